@@ -54,6 +54,11 @@ def memory_mib(pid, field="VmRSS"):
     return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
 
 
+def disk_read_bytes(pid):
+    """Returns the bytes that a process has read from disks, and not from the page cache."""
+    return int(re.search(r"^read_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text(), re.M)[1])
+
+
 def device_written_bytes(directory):
     """Returns the bytes written to a directory's block device, or None if it has no such device.
 

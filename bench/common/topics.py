@@ -1,10 +1,12 @@
 """Topic administration that works on both Apache Kafka and Millrace."""
 
+import json
 from contextlib import suppress
 
 from confluent_kafka import KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from harness import wait_until
+from harness.admin import Admin
 from harness.clients import create_topic
 from harness.wire_admin import WireAdmin
 
@@ -20,14 +22,14 @@ class Topics:
         self._cluster, self.admin = cluster, WireAdmin(cluster)
         self.client = AdminClient(cluster.client_config() | {"log_level": 0})
 
-    def create(self, name, partitions, config=None):
+    def create(self, name, partitions, config=None, **placement):
         """Returns when every partition serves requests. Kafka reports leaders before that."""
 
         def is_serving():
             with suppress(KafkaException):
                 return self.record_count(name, partitions) == 0
 
-        create_topic(self._cluster, name, partitions, config)
+        create_topic(self._cluster, name, partitions, config, **placement)
         wait_until(f"{name} serves requests", is_serving, IN_SYNC_TIMEOUT_S, interval_s=0.2)
         self.wait_until_in_sync(name)
 
@@ -39,6 +41,14 @@ class Topics:
         latest = {TopicPartition(name, number): OffsetSpec.latest() for number in range(partitions)}
         futures = self.client.list_offsets(latest, request_timeout=REQUEST_TIMEOUT_S)
         return sum(future.result().offset for future in futures.values())
+
+    def bytes_on(self, broker_id):
+        """Returns the size of the replicas on a Millrace broker that has one log directory."""
+        arguments = "--describe", "--broker-list", broker_id
+        output = Admin(self._cluster).run("kafka-log-dirs.sh", *arguments)
+        (broker,) = json.loads(output.splitlines()[-1])["brokers"]
+        (directory,) = broker["logDirs"]
+        return sum(partition["size"] for partition in directory["partitions"])
 
     def wait_until_in_sync(self, *names):
         self.admin.wait_until_in_sync(names, IN_SYNC_TIMEOUT_S)

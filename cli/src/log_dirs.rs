@@ -130,6 +130,7 @@ mod tests {
         let replica = |topic: &str| LogDirReplica {
             partition: TopicPartition::new(topic, 0),
             size_bytes: 10,
+            remote_size_bytes: None,
             offset_lag: 0,
             is_future: false,
         };

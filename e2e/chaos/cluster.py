@@ -18,15 +18,25 @@ SETTINGS = {
     "millrace.log.budget.bytes": 128 << 20,
     "millrace.log.limit.bytes": 192 << 20,
 }
+TIERED_SETTINGS = {
+    "remote.log.manager.task.interval.ms": 500,
+    "log.retention.check.interval.ms": 500,
+    "millrace.remote.storage.delete.delay.ms": 2000,
+}
 
 
 class ChaosCluster(Cluster):
-    """A cluster in which each node has its own rack and its own `Disk`."""
+    """A cluster in which each node has its own rack and its own `Disk`.
 
-    def __init__(self, system, directory, settings, **options):
-        super().__init__(system, directory, settings=SETTINGS | settings, **options)
-        self.disks = {}
+    `store` is the `S3Server` for tiered storage, if there is one.
+    """
+
+    def __init__(self, system, directory, settings, store=None, **options):
+        tiered = TIERED_SETTINGS | store.broker_settings if store else {}
+        super().__init__(system, directory, settings=SETTINGS | tiered | settings, **options)
+        self.disks, self.store = {}, store
         for node in self.nodes.values():
+            node.environment |= store.environment if store else {}
             node.settings["broker.rack"] = f"rack-{node.id}"
             node.settings["log.dirs"] = node.directory / "disk" / "data"
 

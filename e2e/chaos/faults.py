@@ -244,6 +244,23 @@ def drain(nemesis, targets, random):
     nemesis.wait_until(f"the nodes {brokers} have replicas again", have_replicas)
 
 
+@fault(weight=0, duration_s=(3, 40))
+def store_hang(nemesis, targets, random):
+    """Suspends the store for tiered storage, and kills the targets while their uploads hang."""
+    with nemesis.cluster.store.hanging():
+        nemesis.sleep(1)
+        with kill(nemesis, targets, random):
+            yield
+
+
+@fault(weight=0, duration_s=(3, 20), has_targets=False, symptom="the bucket is not usable")
+def store_down(nemesis, _targets, _random):
+    """Kills the store for tiered storage, and starts it again."""
+    nemesis.cluster.store.kill()
+    yield
+    nemesis.cluster.store.start()
+
+
 def transfer_leaders(nemesis, random):
     """Changes the preferred leader of some partitions, and elects it."""
 

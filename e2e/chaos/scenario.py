@@ -1,15 +1,19 @@
 """The parameters and the stages of one chaos run."""
 
 import os
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from harness import logs, wait_until
 from harness.client_pool import STOP_TIMEOUT_S, ClientPool
+from harness.faults import BUCKET_UNAVAILABLE
 from harness.installed import java_classes
-from harness.network import Namespaces
+from harness.metrics import metric
+from harness.network import CLIENTS, Namespaces
+from harness.s3 import S3Server, install_seaweedfs
 from harness.systems import java
 from harness.wire_admin import WireAdmin
 
@@ -24,6 +28,11 @@ JAVA_SOURCES = Path(__file__).parent / "clients" / "java"
 START_TIMEOUT_S = 120
 # How long the clients go on after the last fault.
 FAULT_FREE_S = 3
+
+
+def _downloaded_bytes(cluster):
+    name = "millrace_remote_downloaded_bytes_total"
+    return sum(metric(node, name) for node in cluster.nodes.values())
 
 
 @dataclass(frozen=True)
@@ -42,6 +51,8 @@ class Scenario:
     rate: float = RATE
     load: float = 0
     settings: dict = field(default_factory=dict)
+    # Whether the topics keep their records in SeaweedFS.
+    is_tiered: bool = False
     producer_stop_timeout_s: int = STOP_TIMEOUT_S
 
     def with_environment(self):
@@ -70,25 +81,41 @@ class Scenario:
         # Nothing can be downloaded inside the namespace.
         java_command = partial(java, classes=java_classes(JAVA_SOURCES.glob("*.java")))
         options = {"nodes": self.nodes, "settings": self.settings, **cluster_options}
+        if self.is_tiered:
+            install_seaweedfs()
         with (
             ExitStack() as expected_warnings,
             Namespaces(range(1, self.nodes + 1)) as network,
-            closing(start_cluster(ChaosCluster, network=network, **options)) as cluster,
+            self._store(network) as store,
+            closing(start_cluster(ChaosCluster, network=network, store=store, **options)) as cluster,
             ClientPool(cluster.directory / "clients") as pool,
         ):
             workload = self.workload(pool, cluster.bootstrap, java_command, self.seed, self.rate)
             self._start_workload(cluster, workload)
             problems = self._inject_faults(cluster, workload, expected_warnings)
             history = workload.finish(self.producer_stop_timeout_s)
+            if store and not _downloaded_bytes(cluster):
+                problems.append("no consumer has read from the bucket")
             broker_logs = "".join(node.log() for node in cluster.nodes.values())
         report = Report(history, workload, problems, broker_logs)
         print(report.summary())
         return report
 
+    @contextmanager
+    def _store(self, network):
+        if not self.is_tiered:
+            yield None
+            return
+        with (
+            TemporaryDirectory() as directory,
+            S3Server(Path(directory), "records", network.host(CLIENTS)) as store,
+        ):
+            yield store
+
     def _start_workload(self, cluster, workload):
         admin = WireAdmin(cluster)
         admin.wait_until_in_sync([])
-        workload.create_topics()
+        workload.create_topics(self.is_tiered)
         admin.wait_until_in_sync(workload.topics)
         workload.start_clients()
         if self.load:
@@ -104,6 +131,9 @@ class Scenario:
                 for name in nemesis.schedule():
                     # The warnings stay expected, because a timeout can expire after the recovery.
                     expected_warnings.enter_context(logs.expecting(*FAULTS[name].warnings))
+                    if self.is_tiered:
+                        # A fault of a node's network also separates it from the store.
+                        expected_warnings.enter_context(logs.expecting(*BUCKET_UNAVAILABLE))
                     nemesis.run_fault(name)
                 nemesis.sleep(FAULT_FREE_S)
                 nemesis.await_recovery()

@@ -63,6 +63,28 @@ class TestTransactions(ChaosRun):
         assert not report.findings.counts[kind], report.findings.describe(kind)
 
 
+STORE_FAULTS = {"store-hang": 2, "store-down": 2}
+
+
+@pytest.mark.millrace_only("Apache Kafka has no client for S3")
+class TestTieredRecords(ChaosRun):
+    scenario = Scenario(
+        (*STORE_FAULTS, "isolate", "pause", "wipe", "transfer"),
+        weights=STORE_FAULTS,
+        is_tiered=True,
+    )
+
+
+@pytest.mark.millrace_only("Apache Kafka has no client for S3")
+class TestTieredTransactions(TestTransactions):
+    scenario = Scenario(
+        (*STORE_FAULTS, "kill", "cut", "wipe", "reassign"),
+        weights=STORE_FAULTS,
+        workload=Transactions,
+        is_tiered=True,
+    )
+
+
 @pytest.mark.millrace_only("Apache Kafka has no balancer")
 class TestDrain(ChaosRun):
     # Only this scenario proves that `hang` works, because `full-disk` and `pause` log its symptom.

@@ -15,6 +15,8 @@ from .history import History
 # machine with two cores.
 RATE = 50
 TOPIC_CONFIG = {"min.insync.replicas": 2, "retention.ms": -1, "retention.bytes": -1}
+# A consumer that falls behind by a few seconds reads from the bucket.
+TIERED_CONFIG = {"remote.storage.enable": "true", "local.retention.ms": 1000}
 LOAD_PARTITIONS = 3
 LOAD_CONFIG = {"retention.bytes": 32 << 20, "segment.bytes": 8 << 20}
 FINAL_READ_TIMEOUT_S = 120
@@ -36,9 +38,10 @@ class Workload:
         self._random, self._numbers = Random(seed + 1), itertools.count(1)
         self._journals, self._disturb_at = [], None
 
-    def create_topics(self):
+    def create_topics(self, is_tiered=False):
+        config = TOPIC_CONFIG | (TIERED_CONFIG if is_tiered else {})
         for topic, partitions in (part.split(":") for part in self.TOPICS.split(",")):
-            self._create_topic(topic, int(partitions), TOPIC_CONFIG)
+            self._create_topic(topic, int(partitions), config)
 
     def start_background_load(self, mb_per_s):
         """Fills the brokers' shared logs with unchecked records, which forces the others out."""

@@ -56,6 +56,9 @@ MOVE_CANCELLED = ("snapshot transfer to a follower failed",)
 # A running broker is removed from the cluster, and exits.
 BROKER_DECOMMISSIONED = (*BROKER_DOWN, "was decommissioned")
 
+# The store for tiered storage is down, hangs, or rejects the brokers' credentials.
+BUCKET_UNAVAILABLE = (r"tiered storage: .*(\((unavailable|denied)\)|no response from)",)
+
 TWO_REPLICAS = ("topic has replication factor 2",)
 
 

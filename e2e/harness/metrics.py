@@ -7,7 +7,17 @@ from .server import http
 
 def metric(node, name):
     """Returns the sum of a metric's samples. `name` may include all labels of one sample."""
-    text = http(f"http://{node.settings['millrace.metrics.listener']}/metrics").decode()
-    values = re.findall(rf"^{re.escape(name)}(?:\{{.*\}})? (\S+)", text, re.M)
+    values = re.findall(rf"^{re.escape(name)}(?:\{{.*\}})? (\S+)", _scrape(node), re.M)
     assert values, f"there is no metric {name}"
     return sum(map(float, values))
+
+
+def metrics_by_label(node, name, label):
+    """Maps the values of a metric's only label to its samples."""
+    samples = re.findall(rf'^{name}\{{{label}="(.*)"\}} (\S+)', _scrape(node), re.M)
+    assert samples, f"there is no metric {name} with the label {label}"
+    return {key: float(value) for key, value in samples}
+
+
+def _scrape(node):
+    return http(f"http://{node.settings['millrace.metrics.listener']}/metrics").decode()

@@ -1,8 +1,11 @@
 """SeaweedFS as an S3 server. Tests read its objects through the HTTP API of its filer."""
 
 import json
+import os
+import signal
 import socket
 import urllib.error
+from contextlib import contextmanager
 from urllib.parse import quote
 
 from .installed import conda_prefix
@@ -12,8 +15,13 @@ CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test-secre
 DIRECTORY_MODE = 1 << 31
 
 
+def install_seaweedfs():
+    """Returns the path of the program."""
+    return f"{conda_prefix('seaweedfs', '4.18')}/bin/weed"
+
+
 class S3Server(Server):
-    def __init__(self, directory, bucket, host="127.0.0.1"):
+    def __init__(self, directory, bucket, host="127.0.0.1", max_gb=6):
         super().__init__(directory, host)
         self.bucket, self.environment = bucket, CREDENTIALS
         names = ("master", "volume", "filer", "s3")
@@ -23,10 +31,16 @@ class S3Server(Server):
         self.port = ports["s3.port"]
         self.endpoint = f"http://{host}:{self.port}"
         self._filer = f"http://{host}:{ports['filer.port']}"
+        # The settings of a broker that keeps its tiered storage here.
+        self.broker_settings = {
+            "remote.log.storage.system.enable": "true",
+            "millrace.remote.storage.url": f"s3://{bucket}/millrace",
+            "millrace.remote.storage.endpoint": self.endpoint,
+        }
         self.command = [
-            f"{conda_prefix('seaweedfs', '4.18')}/bin/weed",
+            install_seaweedfs(),
             *("server", "-s3", f"-dir={directory}", f"-ip={host}", f"-ip.bind={host}"),
-            *("-master.volumeSizeLimitMB=64", "-volume.max=100", "-master.telemetry=false"),
+            *("-master.volumeSizeLimitMB=64", f"-volume.max={max_gb * 17}", "-master.telemetry=false"),
             "-s3.port.iceberg=0",
             *(f"-{name}={port}" for name, port in ports.items()),
         ]
@@ -37,6 +51,15 @@ class S3Server(Server):
         url = f"{self._filer}/buckets/{self.bucket}/probe"
         http(url, "PUT", bytes(4096), timeout_s=5)
         http(url, "DELETE")
+
+    @contextmanager
+    def hanging(self):
+        """Suspends the server during the block. It then executes the requests that have queued."""
+        os.killpg(self.process.pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.killpg(self.process.pid, signal.SIGCONT)
 
     def keys(self, prefix=""):
         """Returns the keys of all objects below a directory."""

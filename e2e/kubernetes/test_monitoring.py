@@ -86,7 +86,8 @@ def test_every_query_of_every_dashboard_returns_data(kafka, prometheus):
     def run_round():
         run_workload(config)
         kafka.add("KafkaTopic", f"round-{next(rounds)}", partitions=1)
-        return prometheus.queries_without_data(DASHBOARDS)
+        # This cluster has no bucket. The monitoring suite covers the row for tiered storage.
+        return prometheus.queries_without_data(DASHBOARDS, absent="millrace_remote_")
 
     wait_for_value("queries without data", run_round, [], interval_s=INTERVAL_S)
     assert [rule["name"] for rule in prometheus.rules() if rule["health"] != "ok"] == []

@@ -58,8 +58,12 @@ class Prometheus(Server):
         except HTTPError as error:
             raise AssertionError(f"{query} failed: {error.read().decode()}") from None
 
-    def queries_without_data(self, dashboards):
-        """Returns the queries that yield no number with all the labels that their legend names."""
+    def queries_without_data(self, dashboards, absent):
+        """Returns the queries that yield no number with all the labels that their legend names.
+
+        `absent` is the name or prefix of metrics that the cluster may lack. Their queries are run,
+        but need no data.
+        """
         return [
             f"{name}: {title}: {query}"
             for name, dashboard in dashboards.items()
@@ -68,6 +72,7 @@ class Prometheus(Server):
                 math.isfinite(float(sample["value"][1])) and sample["metric"].keys() >= set(legend)
                 for sample in self.query(query)
             )
+            and absent not in query
         ]
 
     def rules(self):

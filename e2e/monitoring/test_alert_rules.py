@@ -65,6 +65,13 @@ def erasure(age_s, delay_s):
     }
 
 
+def remote_errors(operation, **by_reason):
+    return {
+        series("remote_errors_total", operation=operation, reason=reason): values
+        for reason, values in by_reason.items()
+    }
+
+
 def lag(*by_broker):
     return {
         series("group_lag_records", broker, group="billing", topic="orders"): values
@@ -163,6 +170,14 @@ CASES = {
         # The delay ran out while the broker was down.
         erasure(briefly(DAY_S, 3), delay_s=60),
     ],
+    "RemoteStorageUnreachable": single("remote_storage_up", 0, 1, briefly(0, 3, otherwise=1)),
+    "RemoteUploadDelayed": single("remote_upload_delay_seconds", rising(60), 45, "0+60x13 0x50"),
+    "RemoteObjectUnreadable": [
+        remote_errors("download", missing="0x44 1x5"),
+        remote_errors("download", missing=1, corrupt=1),
+        remote_errors("download", denied=rising(9), unavailable=rising(9)),
+        remote_errors("delete", missing=rising(9)),
+    ],
     "ConsumerLagGrowing": [
         lag(rising(25), rising(25)),
         lag(rising(10)),
@@ -260,6 +275,11 @@ def test_alert_fires_only_on_its_condition(name, run_promtool):
     alert, (firing, *quiet) = f"Millrace{name}", CASES[name]
     assert quiet
     run_promtool(fires(alert, firing), *(stays_quiet(alert, inputs) for inputs in quiet))
+
+
+def test_corrupt_remote_object_is_reported_like_a_missing_one(run_promtool):
+    inputs = remote_errors("download", corrupt="0x44 1x5")
+    run_promtool(fires("MillraceRemoteObjectUnreadable", inputs))
 
 
 def test_cluster_with_failing_targets_stays_unavailable_after_an_hour(run_promtool):

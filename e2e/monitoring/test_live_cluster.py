@@ -15,6 +15,8 @@ from .workload import run_workload
 pytestmark = pytest.mark.millrace_only("Apache Kafka has other metrics")
 
 BROKER_DASHBOARDS = {name: DASHBOARDS[name] for name in DASHBOARDS if name != "operator"}
+# No operation on the bucket fails in these tests.
+BUCKET_ERRORS = "millrace_remote_errors_total"
 # The `for` duration of MillraceBrokerDown, plus a margin.
 FIRING_TIMEOUT_S = 150
 MAY_BE_PENDING = {
@@ -36,8 +38,14 @@ def wait_for_alerts(prometheus, *names):
 
 
 def test_every_query_of_the_broker_dashboards_returns_data(start_cluster, programs, tmp_path):
-    # The certificate panel needs TLS.
-    cluster = start_cluster(SecuredCluster, nodes=3)
+    # The certificate panel needs TLS, and the row for tiered storage needs a bucket.
+    bucket = tmp_path / "bucket"
+    bucket.mkdir()
+    tiered_storage = {
+        "remote.log.storage.system.enable": "true",
+        "millrace.remote.storage.url": bucket.as_uri(),
+    }
+    cluster = start_cluster(SecuredCluster, nodes=3, settings=tiered_storage)
     create_topic(cluster, "orders", partitions=6)
     with Prometheus(programs, tmp_path, broker_jobs(cluster)) as prometheus:
         wait_until_scraped(prometheus)
@@ -45,11 +53,11 @@ def test_every_query_of_the_broker_dashboards_returns_data(start_cluster, progra
         # Some counters appear only with their first event, so a rate needs several rounds.
         def has_data():
             run_workload(cluster.client_config())
-            return not prometheus.queries_without_data(BROKER_DASHBOARDS)
+            return not prometheus.queries_without_data(BROKER_DASHBOARDS, BUCKET_ERRORS)
 
         with suppress(TimeoutError):
             wait_until("every query returns data", has_data)
-        assert prometheus.queries_without_data(BROKER_DASHBOARDS) == []
+        assert prometheus.queries_without_data(BROKER_DASHBOARDS, BUCKET_ERRORS) == []
         assert [rule for rule in prometheus.rules() if rule["health"] != "ok"] == []
 
 

@@ -14,6 +14,11 @@ use std::fmt::Debug;
 
 pub trait HasConditions {
     fn conditions(&self) -> &[Condition];
+
+    /// Returns the events for changes in conditions other than `Ready`.
+    fn other_events(&self, _before: &[Condition]) -> Vec<EventInfo> {
+        Vec::new()
+    }
 }
 
 #[derive(Clone)]
@@ -74,7 +79,11 @@ impl StatusReporter {
         api.patch_status(&key.name, &parameters, &Patch::Apply(&patch))
             .await?;
         let before = before.map_or(&[][..], HasConditions::conditions);
-        if let Some(event) = EventInfo::from_transition(before, status.conditions()) {
+        let mut events = status.other_events(before);
+        events.extend(EventInfo::from_transition(before, status.conditions()));
+        // `Ready` can repeat the reason of another condition.
+        events.dedup_by(|next, previous| next.reason == previous.reason);
+        for event in events {
             let kind = K::kind(&());
             let EventInfo { reason, note, .. } = &event;
             tracing::info!(%kind, object = %key, reason, "{note}");

@@ -307,6 +307,9 @@ fn plan_topic(
         ApiError::new(ErrorCode::UnknownTopicOrPartition, reason)
     })?;
     check_required_config(name, &altered)?;
+    let [old, new] = [&TopicSettings::from_stored(pairs(&before)).0, &altered]
+        .map(|settings| millrace_config::TopicConfig::new(settings, &config).tiering);
+    millrace_config::check_tiering_change(&old, &new).map_err(topic_config_error)?;
     let after = owned(altered.iter());
     Ok((ConfigResource::Topic(topic.id), before, after))
 }

@@ -75,10 +75,27 @@ impl From<ReadError> for ApiError {
             ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             // The replica was deleted while the request had its handle.
             ReadError::Storage(storage::Error::UnknownGroup(_)) => ErrorCode::NotLeaderOrFollower,
+            // A retry finds the records in the bucket, or on the leader.
+            ReadError::Remote(_) | ReadError::Storage(storage::Error::Hole { .. }) => {
+                ErrorCode::NotLeaderOrFollower
+            }
             ReadError::Storage(_) => ErrorCode::KafkaStorageError,
             ReadError::Records { .. } => ErrorCode::CorruptMessage,
         };
         ApiError::new(code, error.to_string())
+    }
+}
+
+impl From<millrace_remote::StoreError> for ApiError {
+    /// OFFSET_OUT_OF_RANGE for a missing object would make consumers skip its records.
+    fn from(error: millrace_remote::StoreError) -> ApiError {
+        ApiError::new(ErrorCode::KafkaStorageError, error.to_string())
+    }
+}
+
+impl From<tokio::time::error::Elapsed> for ApiError {
+    fn from(_: tokio::time::error::Elapsed) -> ApiError {
+        ErrorCode::RequestTimedOut.into()
     }
 }
 
@@ -147,6 +164,7 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         // librdkafka would bump its epoch and could duplicate in-flight batches.
         PartitionRejection::NotLeader { .. }
         | PartitionRejection::Canceled
+        | PartitionRejection::StaleManifest
         | PartitionRejection::AwaitingEarlierBatch { .. } => ErrorCode::NotLeaderOrFollower,
         PartitionRejection::TermTooLarge { .. } | PartitionRejection::OffsetsExhausted { .. } => {
             ErrorCode::UnknownServerError

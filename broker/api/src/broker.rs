@@ -22,6 +22,7 @@ use millrace_metadata as metadata;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
+use millrace_remote::{RemoteReader, RemoteStorage};
 use millrace_security::ListenerSecurity;
 use millrace_tls::Certificates;
 use millrace_wire::ErrorCode;
@@ -39,6 +40,8 @@ pub struct BrokerParts {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    /// `None` unless tiered storage is enabled.
+    pub remote_storage: Option<Arc<RemoteStorage>>,
     pub listeners: Vec<Arc<ListenerSecurity>>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
@@ -58,6 +61,8 @@ pub struct Broker {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    /// `None` unless tiered storage is enabled.
+    pub remote_storage: Option<Arc<RemoteStorage>>,
     pub listeners: Vec<Arc<ListenerSecurity>>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
@@ -105,6 +110,7 @@ impl Broker {
             replicas: parts.replicas,
             groups: parts.groups,
             transactions: parts.transactions,
+            remote_storage: parts.remote_storage,
             listeners: parts.listeners,
             metrics: parts.metrics,
             stopping: parts.stopping,
@@ -150,6 +156,14 @@ impl Broker {
             }
             _ => Ok(()),
         }
+    }
+
+    pub(crate) fn remote_reader(&self) -> Result<&Arc<RemoteReader>, ApiError> {
+        let reader = self.remote_storage.as_deref().map(RemoteStorage::reader);
+        reader.ok_or_else(|| {
+            let reason = "the records are in tiered storage, which is not enabled on this broker";
+            ApiError::new(ErrorCode::KafkaStorageError, reason)
+        })
     }
 
     /// Returns the effective config, including dynamic overrides.

@@ -122,6 +122,10 @@ fn sizes(
             let mut partition = DescribeLogDirsPartition::default();
             partition.partition_index = index;
             partition.partition_size = i64::try_from(bytes).unwrap_or(i64::MAX);
+            if let Some(manifest) = handle.view().manifest().filter(|it| it.has_objects()) {
+                let fields = &mut partition.unknown_tagged_fields;
+                millrace_wire::remote_size_tag::write(fields, manifest.stored_bytes());
+            }
             add(directory.clone(), name, partition);
             // A replica whose move just completed is no longer a future replica.
             let pending_move = moves.get(&handle.group());

@@ -57,6 +57,7 @@ mod leave_group;
 mod list_config_resources;
 mod list_groups;
 mod list_offsets;
+mod list_offsets_timestamps;
 mod list_partition_reassignments;
 mod list_transactions;
 mod loggers;

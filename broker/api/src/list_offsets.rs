@@ -2,19 +2,24 @@
 //! the earliest or latest.
 
 use super::api_error::ApiError;
+use super::list_offsets_timestamps::TimestampSearch;
 use super::topics::{self, LocalReplica};
-use super::work::Executor;
 use super::{Reply, RequestContext, code};
+use futures_util::future::join_all;
+use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ids::Offset;
 use millrace_metadata::acls::Operation;
 use millrace_partition::FetchIsolation;
-use millrace_replica::ReadError;
+use millrace_partition::timestamps::TimestampAndOffset;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_offsets_request::ListOffsetsPartition;
 use millrace_wire::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use millrace_wire::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -30,6 +35,12 @@ const SPECIAL_TIMESTAMP_VERSIONS: [(i64, i16); 4] = [
     (LATEST_TIERED, 9),
     (EARLIEST_PENDING_UPLOAD, 11),
 ];
+
+/// How many partitions of a request download a block from the bucket at once.
+const CONCURRENT_PREFETCHES: usize = 8;
+
+/// Limits how long a request holds its memory while the bucket does not respond.
+const MAX_REMOTE_WAIT: Duration = Duration::from_secs(120);
 
 const READ_COMMITTED: i8 = 1;
 
@@ -67,11 +78,23 @@ pub async fn handle(
         partitions.map(|partition| (topic.name.clone(), partition.partition_index))
     });
     let duplicated = topics::duplicates(named);
+    // Only a search in the bucket has a timeout (KIP-1075).
+    let max_wait_ms = ctx.broker.config().remote_list_offsets_request_timeout_ms;
+    let wait_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
+    let wait = Duration::from_millis(wait_ms.unwrap_or(max_wait_ms));
+    let deadline = Instant::now() + wait.min(MAX_REMOTE_WAIT);
     let mut response = ListOffsetsResponse::default();
     for topic in request.topics {
         let found = ctx.find_topic(Operation::Describe, &hosting, &topic.name);
         let mut topic_response = ListOffsetsTopicResponse::default();
-        for partition in &topic.partitions {
+        for (position, partition) in topic.partitions.iter().enumerate() {
+            if let Ok(hosted) = found
+                && hosted.config.tiering.is_enabled
+                && position.is_multiple_of(CONCURRENT_PREFETCHES)
+            {
+                let end = topic.partitions.len().min(position + CONCURRENT_PREFETCHES);
+                prefetch(ctx, hosted, &topic.partitions[position..end], deadline).await;
+            }
             let (index, epoch) = (partition.partition_index, partition.current_leader_epoch);
             let replica = found.and_then(|topic| match request.replica_id.0 {
                 DEBUGGING_REPLICA_ID => {
@@ -85,7 +108,7 @@ pub async fn handle(
                 _ if duplicated.contains(&(topic.name.clone(), index)) => {
                     Err(ErrorCode::InvalidRequest.into())
                 }
-                Ok(replica) => find(ctx, replica, partition.timestamp, mark, ctx.version).await,
+                Ok(replica) => find(ctx, replica, partition.timestamp, mark, deadline).await,
                 Err(error) => Err(error.into()),
             };
             topic_response
@@ -131,12 +154,12 @@ async fn find(
     replica: LocalReplica,
     timestamp: i64,
     mark: FetchIsolation,
-    version: i16,
+    deadline: Instant,
 ) -> Result<OffsetLookup, ApiError> {
     let first_version = SPECIAL_TIMESTAMP_VERSIONS
         .iter()
         .find(|(special, _)| *special == timestamp);
-    if first_version.is_some_and(|(_, first_version)| version < *first_version) {
+    if first_version.is_some_and(|(_, first_version)| ctx.version < *first_version) {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
     let at = |offset: Offset, leader_epoch: i32| OffsetLookup {
@@ -144,20 +167,37 @@ async fn find(
         timestamp_ms: -1,
         leader_epoch,
     };
-    let positions = replica.positions;
+    let at_record = |offset: Offset| {
+        let epoch = replica.handle.view().epoch_at(offset);
+        at(offset, epoch.unwrap_or_else(|| replica.epoch()))
+    };
+    // The limit is read last, because a search sees records committed since the request arrived.
+    let below = |found: Option<TimestampAndOffset>| match found {
+        Some(found) if found.offset < replica.handle.positions().at(mark) => OffsetLookup {
+            timestamp_ms: found.timestamp_ms,
+            ..at(found.offset, found.leader_epoch)
+        },
+        _ => NOT_FOUND,
+    };
+    let search = TimestampSearch {
+        ctx,
+        handle: &replica.handle,
+        deadline,
+    };
+    let (positions, is_tiered) = (replica.positions, replica.topic.config.tiering.is_enabled);
     match timestamp {
         LATEST => Ok(at(positions.at(mark), replica.epoch())),
-        EARLIEST | EARLIEST_LOCAL => {
-            let epoch = replica.handle.view().epoch_at(positions.log_start);
-            Ok(at(
-                positions.log_start,
-                epoch.unwrap_or_else(|| replica.epoch()),
-            ))
+        EARLIEST => Ok(at_record(positions.log_start)),
+        EARLIEST_LOCAL => Ok(at_record(positions.local_start)),
+        LATEST_TIERED if is_tiered && positions.tiered_end > Offset(0) => {
+            let offset = positions.tiered_end + -1;
+            let epoch = replica.handle.view().epoch_at(offset);
+            Ok(at(offset, epoch.unwrap_or(-1)))
         }
-        // There is no tiered storage, so nothing is uploaded or pending.
+        EARLIEST_PENDING_UPLOAD if is_tiered => Ok(at_record(positions.upload_start())),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOT_FOUND),
-        MAX_TIMESTAMP => look_up_timestamp(ctx, replica, None, mark).await,
-        0.. => look_up_timestamp(ctx, replica, Some(timestamp), mark).await,
+        MAX_TIMESTAMP => Ok(below(search.find_latest().await?)),
+        0.. => Ok(below(search.find(timestamp).await?)),
         other => {
             let message = format!(
                 "Timestamp {other} is negative and is not one of the special values -1 to -6."
@@ -167,39 +207,26 @@ async fn find(
     }
 }
 
-/// Looks up a timestamp, which reads from disk and decompresses a batch. `None` selects the largest
-/// timestamp.
-async fn look_up_timestamp(
+/// Downloads the blocks for the timestamps of several partitions at once, so that the latencies of
+/// the bucket do not add up.
+async fn prefetch(
     ctx: &RequestContext,
-    replica: LocalReplica,
-    timestamp: Option<i64>,
-    mark: FetchIsolation,
-) -> Result<OffsetLookup, ApiError> {
-    let lookup = ctx.run_in(Executor::LookupPool, || -> Result<_, ReadError> {
-        if let Some(timestamp) = timestamp {
-            return replica.handle.offset_for_timestamp(timestamp);
+    topic: &Arc<HostedTopic>,
+    partitions: &[ListOffsetsPartition],
+    deadline: Instant,
+) {
+    let prefetches = partitions.iter().map(|partition| async move {
+        let replica = topics::leader_replica(topic, partition.partition_index, -1);
+        if let (Ok(replica), 0..) = (replica, partition.timestamp) {
+            let search = TimestampSearch {
+                ctx,
+                handle: &replica.handle,
+                deadline,
+            };
+            search.prefetch(partition.timestamp).await;
         }
-        let mut largest = replica.handle.max_timestamp()?;
-        while let Some(target) = largest {
-            if let Some(found) = replica.handle.offset_for_timestamp(target)? {
-                return Ok(Some(found));
-            }
-            // The record may have been removed between the two reads.
-            largest = replica.handle.max_timestamp()?.filter(|new| *new != target);
-        }
-        Ok(None)
     });
-    let found = lookup.await?;
-    // Read the limit last, because the lookup sees records committed since the request arrived.
-    let limit = replica.handle.positions().at(mark);
-    Ok(match found {
-        Some(found) if found.offset < limit => OffsetLookup {
-            offset: found.offset.0,
-            timestamp_ms: found.timestamp_ms,
-            leader_epoch: found.leader_epoch,
-        },
-        _ => NOT_FOUND,
-    })
+    join_all(prefetches).await;
 }
 
 #[cfg(test)]

@@ -31,6 +31,11 @@ impl Broker {
         pools.push(("disk_reads", self.disk_reads.ledger()));
         pools.push(("metadata_barriers", self.metadata_barriers.ledger()));
         pools.push(("raft_commands", self.raft_commands.ledger()));
+        if let Some(storage) = &self.remote_storage {
+            let [(downloads, ledger), _] = storage.memory();
+            pools.push((downloads.label(), ledger));
+            pools.push(("remote_reads", storage.reader().tasks().ledger()));
+        }
         pools
     }
 

@@ -113,6 +113,7 @@ pub fn local_replica(
     }
     let handle = topic
         .partition(partition)
+        .filter(|_| !topic.topic.is_restoring(partition))
         .ok_or(ErrorCode::NotLeaderOrFollower)?;
     let positions = handle.positions();
     let current = epoch(&positions);

@@ -23,6 +23,7 @@ pub(crate) fn image_with_groups(groups: Range<u64>, replicas: &[BrokerId]) -> Me
         name: "orders".to_owned(),
         partitions: groups.map(partition).collect(),
         is_pinned: false,
+        remote: None,
         configs: Default::default(),
     })
 }

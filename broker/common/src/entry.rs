@@ -14,6 +14,13 @@ pub enum EntryKind {
     /// Advances the log start offset to `base_offset` (DeleteRecords, retention). Occupies no
     /// offsets.
     LogStart,
+    /// Advances the local start offset to `base_offset`. The records below it are in the bucket.
+    LocalStart,
+    /// `data` holds the partition's new manifest, whose objects end at `base_offset`.
+    Manifest,
+    /// Makes an empty partition continue at `base_offset`, after the records that `data` describes
+    /// in the bucket. This is the only entry that skips offsets.
+    Restore,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +39,24 @@ pub struct EntryHeader {
 const MAX_LEN: usize = 1 + varint::MAX_LEN + 5 + 2 * varint::MAX_LEN;
 
 impl EntryHeader {
+    pub fn without_records(kind: EntryKind, base_offset: Offset) -> EntryHeader {
+        EntryHeader {
+            kind,
+            base_offset,
+            offset_count: 0,
+            max_timestamp_ms: -1,
+            append_time_ms: None,
+        }
+    }
+
+    /// Returns the end of the log after this entry, given its end before.
+    pub fn end_offset_after(&self, log_end: Offset) -> Offset {
+        match self.kind {
+            EntryKind::Batches | EntryKind::Restore => self.next_offset(),
+            EntryKind::LogStart | EntryKind::LocalStart | EntryKind::Manifest => log_end,
+        }
+    }
+
     pub fn next_offset(&self) -> Offset {
         self.base_offset + i64::from(self.offset_count)
     }
@@ -55,6 +80,9 @@ impl EntryHeader {
         out.put_u8(match self.kind {
             EntryKind::Batches => 1,
             EntryKind::LogStart => 2,
+            EntryKind::LocalStart => 3,
+            EntryKind::Manifest => 4,
+            EntryKind::Restore => 5,
         });
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
         varint::put(&mut out, u64::from(self.offset_count));
@@ -75,6 +103,9 @@ impl EntryHeader {
         let kind = match kind {
             1 => EntryKind::Batches,
             2 => EntryKind::LogStart,
+            3 => EntryKind::LocalStart,
+            4 => EntryKind::Manifest,
+            5 => EntryKind::Restore,
             kind => return Err(HeaderError::Kind(*kind)),
         };
         let malformed = HeaderError::Malformed {
@@ -119,7 +150,8 @@ pub enum HeaderError {
 pub struct SnapshotHeader {
     /// The offset after the last record. The log continues here once the snapshot is installed.
     pub next_offset: Offset,
-    /// The log start offset.
+    /// The first offset that a replica must store. With tiered storage, this is the local start
+    /// offset: the storage layer treats the records in the bucket like deleted ones.
     pub log_start: Offset,
 }
 
@@ -157,7 +189,7 @@ mod tests {
         }
 
         #[test]
-        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 3u8..) {
+        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 6u8..) {
             let (base, offsets, max_timestamp_ms) = header;
             let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms: None };
             let bytes = header.encode();

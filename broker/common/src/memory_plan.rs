@@ -33,6 +33,10 @@ pub enum MemoryHolder {
     BlockCache,
     /// The key map of log compaction.
     Compaction,
+    /// Blocks and footers from tiered storage. See [`MemoryPlan::without_remote_storage`].
+    RemoteDownloads,
+    /// The parts of objects that are being uploaded.
+    RemoteUploads,
 }
 
 const TOTAL_SHARES: usize = 32;
@@ -62,6 +66,8 @@ impl MemoryHolder {
             MemoryHolder::TailCache => ("tail_cache", 2),
             MemoryHolder::BlockCache => ("block_cache", 2),
             MemoryHolder::Compaction => ("compaction", 1),
+            MemoryHolder::RemoteDownloads => ("remote_downloads", 2),
+            MemoryHolder::RemoteUploads => ("remote_uploads", 2),
         }
     }
 
@@ -95,6 +101,16 @@ impl MemoryPlan {
     pub fn for_container(limit_bytes: usize) -> MemoryPlan {
         MemoryPlan {
             total_bytes: (limit_bytes / 2).clamp(64 << 20, 2 << 30),
+        }
+    }
+
+    /// Returns the plan for the other holders on a broker that has tiered storage. Its two holders
+    /// take their shares first, so that a broker without it leaves no memory unused.
+    pub fn without_remote_storage(self) -> MemoryPlan {
+        let remote_bytes =
+            self.share(MemoryHolder::RemoteDownloads) + self.share(MemoryHolder::RemoteUploads);
+        MemoryPlan {
+            total_bytes: self.total_bytes - remote_bytes,
         }
     }
 

@@ -197,6 +197,23 @@ broker_config! {
     balancer_max_moves_per_broker: usize = "millrace.balancer.max.moves.per.broker";
     balancer_dead_broker_timeout_ms: i64 = "millrace.balancer.dead.broker.timeout.ms";
     cordoned_log_dirs: Vec<String> = "cordoned.log.dirs";
+    remote_log_storage_system_enable: bool = "remote.log.storage.system.enable";
+    remote_storage_url: Option<String> = "millrace.remote.storage.url";
+    remote_storage_endpoint: Option<String> = "millrace.remote.storage.endpoint";
+    remote_storage_region: Option<String> = "millrace.remote.storage.region";
+    remote_storage_delete_delay_ms: u64 = "millrace.remote.storage.delete.delay.ms";
+    remote_storage_backup_interval_ms: u64 = "millrace.remote.storage.backup.interval.ms";
+    remote_storage_backup_topics: Vec<String> = "millrace.remote.storage.backup.topics";
+    remote_storage_restore_cluster: Option<String> = "millrace.remote.storage.restore.cluster";
+    remote_storage_restore_url: Option<String> = "millrace.remote.storage.restore.url";
+    remote_storage_restore_take_over: bool = "millrace.remote.storage.restore.take.over";
+    remote_log_manager_task_interval_ms: u64 = "remote.log.manager.task.interval.ms";
+    remote_log_manager_copy_max_bytes_per_second: u64 = "remote.log.manager.copy.max.bytes.per.second";
+    remote_log_manager_fetch_max_bytes_per_second: u64 = "remote.log.manager.fetch.max.bytes.per.second";
+    remote_log_reader_max_pending_tasks: usize = "remote.log.reader.max.pending.tasks";
+    remote_fetch_max_wait_ms: u64 = "remote.fetch.max.wait.ms";
+    remote_list_offsets_request_timeout_ms: u64 = "remote.list.offsets.request.timeout.ms";
+    follower_fetch_last_tiered_offset_enable: bool = "follower.fetch.last.tiered.offset.enable";
 }
 
 /// A field type that can be converted from a setting's value.

@@ -1,7 +1,7 @@
 //! Constraints across settings, such as ordering between two values and required list entries.
 
 use super::derived::SettingsReader;
-use super::{quorum, table};
+use super::{quorum, table, tiering};
 
 /// Pairs in which the first setting must not exceed the second.
 const LESS_OR_EQUAL: &[(&str, &str)] = &[
@@ -84,6 +84,7 @@ pub(super) fn check(reader: &mut SettingsReader<'_>) {
     }
     quorum::check_peer_timeout(reader);
     check_group_settings(reader);
+    tiering::check_broker(reader);
 }
 
 /// Returns the setting to report the error against, preferring one that the user set.

@@ -31,6 +31,7 @@ mod sources;
 mod suggest;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod tls;
 mod topic;
 pub mod topic_name;
@@ -50,6 +51,7 @@ pub use quorum::{QuorumVoter, is_wildcard};
 pub use sasl::SaslSettings;
 pub use setting::{Importance, Scope, Setting, Support};
 pub use sources::{ConfigSources, SettingsFile, SettingsFileError};
+pub use tiering::{Tiering, check_tiering_change};
 pub use topic::{
     CleanupPolicy, CompressionType, ThrottledReplicas, TimestampType, TopicConfig,
     TopicConfigError, TopicSettings,

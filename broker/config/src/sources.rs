@@ -185,7 +185,9 @@ impl ParsedSources {
                 ),
             }
         } else if name.starts_with("rsm.config.") || name.starts_with("rlmm.config.") {
-            "tiered storage is not supported; remove this setting".to_owned()
+            "tiered storage needs no plugin; remove this setting, and set \
+             millrace.remote.storage.url"
+                .to_owned()
         } else {
             unknown_setting_message(&similar_names(
                 name,

@@ -6,6 +6,7 @@ use super::layers::Layers;
 use super::overrides::{ConfigChange, Overrides};
 use super::setting::Support;
 use super::table;
+use super::tiering::{self, Tiering};
 use super::value::{InvalidValue, Value};
 
 /// A rejected change of topic settings. All variants map to `INVALID_CONFIG`.
@@ -22,6 +23,8 @@ pub enum TopicConfigError {
     },
     #[error("min.compaction.lag.ms ({min}) must not exceed max.compaction.lag.ms ({max})")]
     CompactionLag { min: i64, max: i64 },
+    #[error("{0}")]
+    Tiering(String),
     #[error("{reason}")]
     Unsupported {
         name: &'static str,
@@ -137,7 +140,7 @@ impl TopicSettings {
         if min > max {
             return Err(TopicConfigError::CompactionLag { min, max });
         }
-        Ok(())
+        tiering::check_topic(&config, broker.remote_log_storage_system_enable)
     }
 }
 
@@ -227,6 +230,7 @@ pub struct TopicConfig {
     pub retention_ms: Option<i64>,
     pub segment_bytes: u32,
     pub segment_ms: i64,
+    pub tiering: Tiering,
 }
 
 impl TopicConfig {
@@ -287,6 +291,7 @@ impl TopicConfig {
             retention_ms: Some(number("retention.ms")).filter(|ms| *ms >= 0),
             segment_bytes: clamp(number("segment.bytes")),
             segment_ms: number("segment.ms"),
+            tiering: Tiering::resolve(|name| value(name) == Value::Boolean(true), number),
         }
     }
 }

@@ -16,6 +16,7 @@ use millrace_group::state_machine::GroupStateMachine;
 use millrace_limits::ShareRule;
 use millrace_metadata::{self as metadata, MetadataImage};
 use millrace_wire::ErrorCode;
+use millrace_wire::group_records::GroupRecord;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -86,6 +87,13 @@ impl GroupCoordinators {
     pub async fn coordinator_for(&self, group: &str) -> Result<Arc<GroupCoordinator>, ErrorCode> {
         let partition = self.slots.partition_for(group)?;
         self.coordinator_at(partition).await
+    }
+
+    /// Returns the records that recreate the committed offsets in one partition of the offsets topic.
+    pub async fn offset_records(&self, partition: i32) -> Result<Vec<GroupRecord>, ErrorCode> {
+        let coordinator = self.coordinator_at(partition).await?;
+        let records = coordinator.read(|state_machine| state_machine.offsets().records());
+        records.await
     }
 
     pub(crate) async fn coordinator_at(

@@ -139,6 +139,7 @@ mod tests {
             partitions: (1..).zip(replicas).map(partition).collect(),
             configs: BTreeMap::new(),
             is_pinned: true,
+            remote: None,
         });
         let broker = |(id, rack): &(BrokerId, &str)| {
             let broker = Broker {

@@ -165,7 +165,9 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
         partition: i32,
         new: NewMachine<'_, M>,
     ) -> Option<watch::Receiver<LoadState<M>>> {
-        let handle = topic.partition(partition);
+        // The records of a restore are appended without a coordinator, which loads them afterward.
+        let is_restoring = topic.topic.is_restoring(partition);
+        let handle = topic.partition(partition).filter(|_| !is_restoring);
         let led = handle.and_then(|handle| {
             let positions = handle.positions();
             let is_led = positions.is_serving_leader() && !handle.is_offline();

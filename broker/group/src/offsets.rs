@@ -50,6 +50,19 @@ impl OffsetStore {
         self.groups.iter()
     }
 
+    /// Returns the records that recreate all offsets.
+    pub fn records(&self) -> Vec<GroupRecord> {
+        let mut records = Vec::new();
+        for (group, topics) in &self.groups {
+            for (topic, partitions) in topics {
+                records.extend(partitions.iter().map(|(partition, committed)| {
+                    committed.record(group, &committed.owner, topic, *partition)
+                }));
+            }
+        }
+        records
+    }
+
     /// Returns all offsets of a group, or `None` if it has none.
     pub fn for_group(&self, group: &str) -> Option<&OffsetsByTopic> {
         self.groups.get(group)

@@ -136,6 +136,7 @@ fn add_partitions(
             is_manual: false,
         }),
         None => ChangeKind::TopicCreated(TopicRecord {
+            remote: None,
             id,
             name: adoption.topic.clone(),
             partitions,

@@ -7,6 +7,7 @@ use super::deleted_topics::DeletedTopicRecord;
 use super::features::{LevelRange, MillraceVersion};
 use super::owners::OwnerRecord;
 use super::quotas::{EntityQuotas, QuotasChanged};
+use super::remote::{self, RemoteChanged, RemoteStorageState, RemoteTopic};
 use super::scram::ScramChanged;
 use super::{BrokerId, Requester, Rewind, UncleanElection};
 use millrace_common::ports::PeerId;
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28"
     )]
     pub kind: Option<ChangeKind>,
     /// Only written from [`MillraceVersion::Principals`] on.
@@ -70,13 +71,27 @@ pub enum ChangeKind {
     BrokerStatesChanged(BrokerStatesChanged),
     #[prost(message, tag = "27")]
     TopicPinChanged(TopicPinChanged),
+    #[prost(message, tag = "28")]
+    RemoteChanged(RemoteChanged),
 }
 
 impl ChangeKind {
+    pub(crate) fn enables_tiering(&self) -> bool {
+        match self {
+            ChangeKind::TopicCreated(topic) => {
+                topic.remote.is_some() || remote::is_enabled_in(&topic.configs)
+            }
+            ChangeKind::ConfigsChanged(record) => remote::is_enabled_in(&record.set),
+            _ => false,
+        }
+    }
+
     /// Returns the `millrace.version` that must be finalized before this record is written. A new
     /// record needs a new level, and so does a new field that an older release must not ignore.
     pub fn required_level(&self) -> i16 {
         match self {
+            change if change.enables_tiering() => MillraceVersion::TieredStorage.level(),
+            ChangeKind::RemoteChanged(_) => MillraceVersion::TieredStorage.level(),
             #[cfg(test)]
             ChangeKind::TopicCreated(topic) if topic.name == crate::features::TEST_LEVEL_TOPIC => {
                 crate::features::TEST_LEVEL
@@ -228,6 +243,8 @@ pub struct TopicRecord {
     pub configs: BTreeMap<String, String>,
     #[prost(bool, tag = "5")]
     pub is_pinned: bool,
+    #[prost(message, optional, boxed, tag = "6")]
+    pub remote: Option<Box<RemoteTopic>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -390,6 +407,8 @@ pub struct MetadataSnapshot {
     pub broker_states: Vec<BrokerStateRecord>,
     #[prost(message, optional, tag = "50")]
     pub last_rewind: Option<Rewind>,
+    #[prost(message, optional, tag = "51")]
+    pub remote: Option<RemoteStorageState>,
 }
 
 impl MetadataSnapshot {

@@ -5,6 +5,7 @@ use super::change::ObservedProgress;
 use super::features::FeatureUpdate;
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
+use super::remote::{RemoteChange, RemoteTopic};
 use super::scram::ScramChanged;
 use super::{Adoption, BrokerId, BrokerState, Requester, placement};
 use millrace_common::ports::PeerId;
@@ -120,6 +121,12 @@ pub enum MetadataCommand {
     /// Creates the cluster's first users. It has no effect if the cluster has ever had one, so
     /// restarting or reformatting a broker never restores a deleted user.
     BootstrapScram(ScramChanged),
+    /// Creates a topic whose records come from the bucket.
+    RestoreTopic(NewTopic, Box<RemoteTopic>),
+    ChangeRemote(RemoteChange),
+    /// Continues the producer IDs at this value or later, so that they differ from those in a
+    /// restored cluster's records.
+    SkipProducerIds(i64),
     /// A command on behalf of a client. Submit it only if
     /// [`crate::MetadataImage::records_requesters`], because an older controller cannot decode it.
     Requested(Box<Requester>, Box<MetadataCommand>),

@@ -10,6 +10,7 @@
 
 pub mod acls;
 mod adoption;
+pub mod backup;
 mod broker_state;
 pub mod change;
 pub mod chunked_vec;
@@ -24,6 +25,7 @@ mod machine;
 mod owners;
 mod placement;
 mod quotas;
+pub mod remote;
 mod requester;
 mod rewind;
 mod scram;
@@ -48,7 +50,7 @@ pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
 pub use requester::{CommitObserver, CommittedChange, Requester};
-pub use rewind::{Rewind, RewindMode};
+pub use rewind::{Rewind, RewindMode, first_producer_id_after, first_term_after};
 pub use scram::{ScramChanged, ScramCredentials, ScramRecord};
 pub use topics::Topics;
 pub use unclean_election::UncleanElection;

@@ -211,14 +211,7 @@ impl StateMachine for MetadataStateMachine {
     fn persisted(&mut self, _index: u64) {}
 
     fn snapshot(&mut self) -> Result<Bytes, MetadataFault> {
-        let header = SnapshotHeader {
-            next_offset: Offset(0),
-            log_start: Offset(0),
-        };
-        let mut out = header.encode().to_vec();
-        let encoded = self.image.borrow().to_snapshot().encode(&mut out);
-        encoded.map_err(|error| MetadataFault(error.to_string()))?;
-        Ok(out.into())
+        Ok(encode(&self.image.borrow()))
     }
 
     fn restore(&mut self, snapshot: &raft::eraftpb::Snapshot) -> Result<(), MetadataFault> {
@@ -228,6 +221,18 @@ impl StateMachine for MetadataStateMachine {
         self.image.send_replace(Arc::new(image));
         Ok(())
     }
+}
+
+/// Encodes an image as the state machine's snapshot.
+pub(crate) fn encode(image: &MetadataImage) -> Bytes {
+    let header = SnapshotHeader {
+        next_offset: Offset(0),
+        log_start: Offset(0),
+    };
+    let mut out = header.encode().to_vec();
+    let encoded = image.to_snapshot().encode(&mut out);
+    encoded.expect("a vector has room for any message");
+    out.into()
 }
 
 #[cfg(test)]

@@ -62,8 +62,11 @@ impl MetadataImage {
     /// Prepares this image, whose log ends at `last_index`, to continue with `survivor` as its only
     /// replica. The caller must restart the log at the index and term of `self.last_rewind`.
     pub fn rewind(&mut self, mode: RewindMode, survivor: PeerId, last_index: u64, now_ms: u64) {
-        let clock_ms = now_ms.saturating_sub(CLOCK_ORIGIN_MS).min(MAX_CLOCK_MS);
-        let index = skip(last_index.max(self.version), clock_ms, FALLBACK_SKIP);
+        let index = skip(
+            last_index.max(self.version),
+            clock_ms(now_ms),
+            FALLBACK_SKIP,
+        );
         let skip_ids = |used| skip(used, index * IDS_PER_INDEX, FALLBACK_SKIP * IDS_PER_INDEX);
         let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
         let known_term = partitions
@@ -76,7 +79,7 @@ impl MetadataImage {
         self.version = index;
         self.last_rewind = Rewind {
             index,
-            term: skip(known_term, clock_ms / 1_000, FALLBACK_SKIP),
+            term: first_term_after(known_term, now_ms),
             producer_id: self.next_producer_id,
             expects_fenced_brokers: false,
         };
@@ -85,6 +88,7 @@ impl MetadataImage {
         self.fenced_replicas.extend(replicas);
         self.fenced_replicas.remove(&survivor);
         self.replica_progress.clear();
+        self.rewind_remote(mode == RewindMode::KeepRecords);
 
         let mut next_group = self.next_group;
         self.amend_partitions(|partition| match mode {
@@ -100,6 +104,22 @@ impl MetadataImage {
             }
         });
     }
+}
+
+fn clock_ms(now_ms: u64) -> u64 {
+    now_ms.saturating_sub(CLOCK_ORIGIN_MS).min(MAX_CLOCK_MS)
+}
+
+/// Returns a term above those of a raft group that is known to have reached `term`.
+pub fn first_term_after(term: u64, now_ms: u64) -> u64 {
+    skip(term, clock_ms(now_ms) / 1_000, FALLBACK_SKIP)
+}
+
+/// Returns a producer ID above those of a cluster that is known to have reached `producer_id`.
+pub fn first_producer_id_after(producer_id: i64, now_ms: u64) -> i64 {
+    let from_clock = clock_ms(now_ms) * IDS_PER_INDEX;
+    let fallback = FALLBACK_SKIP * IDS_PER_INDEX;
+    i64::try_from(skip(producer_id.unsigned_abs(), from_clock, fallback)).unwrap_or(i64::MAX)
 }
 
 /// Returns the value at which a counter continues that is known to have reached `used`.

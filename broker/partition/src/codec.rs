@@ -28,6 +28,8 @@ pub enum DecodeError {
         value: i64,
         reason: &'static str,
     },
+    #[error("invalid manifest: {0}")]
+    Manifest(#[from] millrace_tiered::FormatError),
 }
 
 pub(super) struct Reader<'a> {
@@ -89,6 +91,14 @@ impl<'a> Reader<'a> {
         let count = self.u32(field)?;
         self.ensure_remaining(field, u64::from(count) * element_bytes as u64)?;
         Ok(count as usize)
+    }
+
+    /// Reads bytes that are preceded by their length.
+    pub(super) fn bytes(&mut self, field: &'static str) -> Result<&'a [u8], DecodeError> {
+        let length = self.count(field, 1)?;
+        let (bytes, rest) = self.bytes.split_at(length);
+        self.bytes = rest;
+        Ok(bytes)
     }
 
     pub(super) fn version(&mut self, what: &'static str, supported: u8) -> Result<(), DecodeError> {

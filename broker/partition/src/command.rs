@@ -2,10 +2,12 @@
 
 use super::batch_effect::BatchEffect;
 use super::producer::ProducerRejection;
+use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_limits::Holder;
+use millrace_tiered::Manifest;
 use millrace_wire::features::MillraceVersion;
 use std::any::Any;
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub enum Command {
     Append(Append),
     SetLogStart(SetLogStart),
+    Tiered(TieredCommand),
 }
 
 impl Command {
@@ -28,8 +31,20 @@ impl Command {
                 | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base.level(),
             },
             Command::SetLogStart(_) => MillraceVersion::Base.level(),
+            Command::Tiered(_) => MillraceVersion::TieredStorage.level(),
         }
     }
+}
+
+#[derive(Clone, Debug)]
+pub enum TieredCommand {
+    /// Lets the replicas drop their records below this offset, as far as they are in the bucket.
+    SetLocalStart(Offset),
+    /// Commits an object that has been uploaded. A manifest without objects ends tiered storage,
+    /// and moves the log start to the local start.
+    SetManifest(Box<Manifest>),
+    /// Makes an empty partition continue a log in the bucket. It has no effect on any other.
+    Restore(Box<RestoredLog>),
 }
 
 /// Appends batches to the log atomically. [`Append::new`] validates them on the caller's thread, so
@@ -117,6 +132,7 @@ pub enum Output {
     Appended(AppendInfo),
     /// The log start offset after the command has taken effect.
     LogStart(Offset),
+    Tiered,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,6 +195,8 @@ pub enum PartitionRejection {
     },
     #[error("records cannot be deleted: cleanup.policy does not contain delete")]
     DeletionNotAllowed,
+    #[error("the manifest does not follow the partition's current one")]
+    StaleManifest,
     #[error(
         "this operation needs millrace.version level {required}, but the cluster is at level \
          {finalized}"

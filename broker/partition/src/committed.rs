@@ -10,14 +10,17 @@ use super::batch_effect::{BatchEffect, ControlBatchError, effect_of};
 use super::codec::{DecodeError, Reader};
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::producers::ProducerStates;
+use super::restored::{RestoredLog, decode_tiered, encode_tiered};
 use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_common::injected::{self, InjectedBug};
+use millrace_tiered::Manifest;
 use millrace_wire::batch::{self, split};
 use raft::eraftpb::{Entry, EntryType};
+use std::sync::Arc;
 
 /// An inconsistency in this replica's state or log. The replica goes offline.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +61,8 @@ pub enum PartitionFault {
         offset: Offset,
         error: ControlBatchError,
     },
+    #[error("entry {index}: {error}")]
+    Tiered { index: u64, error: DecodeError },
     #[error("invalid partition snapshot: {0}")]
     Snapshot(#[from] DecodeError),
 }
@@ -72,6 +77,9 @@ pub(super) enum EntryContent {
         batches: Vec<BatchEffect>,
     },
     LogStart(Offset),
+    LocalStart(Offset),
+    Manifest(Box<Manifest>),
+    Restore(Box<RestoredLog>),
 }
 
 impl EntryContent {
@@ -85,7 +93,15 @@ impl EntryContent {
         else {
             return Ok(EntryContent::Empty);
         };
+        let invalid = |error| PartitionFault::Tiered { index, error };
         match header.kind {
+            EntryKind::LocalStart => Ok(EntryContent::LocalStart(header.base_offset)),
+            EntryKind::Manifest => Manifest::from_bytes(&entry.data)
+                .map(|manifest| EntryContent::Manifest(manifest.into()))
+                .map_err(|error| invalid(error.into())),
+            EntryKind::Restore => RestoredLog::decode(&entry.data)
+                .map(|restored| EntryContent::Restore(restored.into()))
+                .map_err(invalid),
             EntryKind::LogStart => Ok(EntryContent::LogStart(header.base_offset)),
             EntryKind::Batches => Ok(EntryContent::Batches {
                 header,
@@ -149,15 +165,22 @@ pub(super) struct AppliedChanges {
     pub aborted: Vec<AbortedTransaction>,
     pub is_new_epoch: bool,
     pub is_new_log_start: bool,
+    pub is_new_local_start: bool,
+    pub is_new_manifest: bool,
+    pub is_restore: bool,
 }
 
-/// The state derived from committed entries. Invariant: `log_start <= last_stable <=
-/// high_watermark`.
+/// The state derived from committed entries. Invariant: `log_start <= local_start <= last_stable
+/// <= high_watermark`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CommittedState {
     /// The offset after the last committed record.
     pub high_watermark: Offset,
     pub log_start: Offset,
+    /// The first offset that replicas store. `aborted` and `append_times` begin here.
+    pub local_start: Offset,
+    /// `None` if the partition has never used tiered storage.
+    pub manifest: Option<Arc<Manifest>>,
     /// The largest timestamp that was ever appended, or -1.
     pub max_timestamp_ms: i64,
     pub producers: ProducerStates,
@@ -167,6 +190,10 @@ pub(super) struct CommittedState {
 }
 
 const VERSION: u8 = 1;
+
+/// The version of a snapshot that has a manifest. Other partitions keep the version that older
+/// releases can read.
+const TIERED_VERSION: u8 = 2;
 
 impl CommittedState {
     pub(super) fn empty() -> CommittedState {
@@ -183,8 +210,38 @@ impl CommittedState {
         self.producers
             .first_unstable()
             .map_or(self.high_watermark, |first| {
-                (first + error).max(self.log_start)
+                (first + error).max(self.local_start)
             })
+    }
+
+    /// Returns the offset after the last record in the bucket, or 0.
+    pub(super) fn tiered_end(&self) -> Offset {
+        let manifest = self.manifest.as_ref();
+        manifest.map_or(Offset(0), |manifest| manifest.end_offset())
+    }
+
+    /// Returns true if `manifest` may replace the current one.
+    pub(super) fn accepts(&self, manifest: &Manifest) -> bool {
+        let current = self.manifest.clone().unwrap_or_default();
+        manifest.follows(&current, self.log_start) && manifest.end_offset() <= self.last_stable()
+    }
+
+    fn advance_log_start(&mut self, offset: Offset, changes: &mut AppliedChanges) {
+        if offset > self.log_start {
+            self.log_start = offset;
+            self.epochs.truncate_from_start(offset);
+            changes.is_new_log_start = true;
+        }
+        self.advance_local_start(offset, changes);
+    }
+
+    fn advance_local_start(&mut self, offset: Offset, changes: &mut AppliedChanges) {
+        if offset > self.local_start {
+            self.local_start = offset;
+            self.aborted.truncate_from_start(offset);
+            self.append_times.truncate_from_start(offset);
+            changes.is_new_local_start = true;
+        }
     }
 
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<AppliedChanges, PartitionFault> {
@@ -197,14 +254,27 @@ impl CommittedState {
         };
         match content {
             EntryContent::Empty => {}
-            EntryContent::LogStart(offset) => {
-                if offset > self.log_start {
-                    self.log_start = offset;
-                    self.epochs.truncate_from_start(offset);
-                    self.aborted.truncate_from_start(offset);
-                    self.append_times.truncate_from_start(offset);
-                    changes.is_new_log_start = true;
+            EntryContent::LogStart(offset) => self.advance_log_start(offset, &mut changes),
+            EntryContent::LocalStart(offset) => {
+                self.advance_local_start(offset.min(self.tiered_end()), &mut changes);
+            }
+            // Another manifest was in flight when this one was proposed.
+            EntryContent::Manifest(manifest) if !self.accepts(&manifest) => {}
+            EntryContent::Manifest(manifest) => {
+                if !manifest.has_objects() {
+                    self.advance_log_start(self.local_start, &mut changes);
                 }
+                self.manifest = Some(manifest.into());
+                changes.is_new_manifest = true;
+            }
+            EntryContent::Restore(restored) => {
+                self.high_watermark = restored.manifest.end_offset();
+                self.manifest = Some(restored.manifest.into());
+                self.epochs = restored.epochs;
+                self.epochs.assign(epoch, self.high_watermark);
+                self.advance_log_start(restored.log_start, &mut changes);
+                self.advance_local_start(self.high_watermark, &mut changes);
+                (changes.is_new_manifest, changes.is_restore) = (true, true);
             }
             EntryContent::Batches { header, batches } => {
                 for batch in &batches {
@@ -229,6 +299,13 @@ impl CommittedState {
                     index,
                     expected: high_watermark,
                     found: header.base_offset,
+                })
+            }
+            EntryContent::Restore(_) if high_watermark > Offset(0) => {
+                Err(PartitionFault::OffsetGap {
+                    index,
+                    expected: high_watermark,
+                    found: Offset(0),
                 })
             }
             EntryContent::LogStart(found) if *found > high_watermark => {
@@ -273,10 +350,14 @@ impl CommittedState {
     pub(super) fn encode(&self) -> Bytes {
         let header = SnapshotHeader {
             next_offset: self.high_watermark,
-            log_start: self.log_start,
+            log_start: self.local_start,
         }
         .encode();
-        let mut body = BytesMut::new();
+        let (mut version, mut body) = (VERSION, BytesMut::new());
+        if let Some(manifest) = &self.manifest {
+            version = TIERED_VERSION;
+            encode_tiered(self.log_start, manifest, &mut body);
+        }
         body.put_i64(self.max_timestamp_ms);
         self.producers.encode(&mut body);
         self.epochs.encode(&mut body);
@@ -284,7 +365,7 @@ impl CommittedState {
         append_times::encode(&self.append_times, &mut body);
         let mut out = BytesMut::with_capacity(header.len() + 1 + 4 + body.len());
         out.put_slice(&header);
-        out.put_u8(VERSION);
+        out.put_u8(version);
         out.put_u32(crc32c_append(crc32c(&header), &body));
         out.put_slice(&body);
         out.freeze()
@@ -293,14 +374,22 @@ impl CommittedState {
     pub(super) fn decode(bytes: &[u8]) -> Result<CommittedState, DecodeError> {
         let mut reader = Reader::new(bytes);
         let high_watermark = Offset(reader.i64("high watermark")?);
-        let log_start = Offset(reader.i64("log start")?);
-        reader.version("partition state", VERSION)?;
+        let local_start = Offset(reader.i64("log start")?);
+        let is_tiered = reader.rest().first() == Some(&TIERED_VERSION);
+        let version = if is_tiered { TIERED_VERSION } else { VERSION };
+        reader.version("partition state", version)?;
         let stored = reader.u32("checksum")?;
         let computed = crc32c_append(crc32c(&bytes[..SnapshotHeader::LEN]), reader.rest());
         if stored != computed {
             return Err(DecodeError::Checksum { stored, computed });
         }
-        if log_start < Offset(0) || log_start > high_watermark {
+        let (log_start, manifest) = if is_tiered {
+            let (log_start, manifest) = decode_tiered(&mut reader)?;
+            (log_start, Some(Arc::new(manifest)))
+        } else {
+            (local_start, None)
+        };
+        if ![Offset(0), log_start, local_start, high_watermark].is_sorted() {
             return Err(reader.invalid(
                 "log start",
                 log_start.0,
@@ -310,6 +399,8 @@ impl CommittedState {
         let committed = CommittedState {
             high_watermark,
             log_start,
+            local_start,
+            manifest,
             max_timestamp_ms: reader.i64("max timestamp")?,
             producers: ProducerStates::decode(&mut reader)?,
             epochs: LeaderEpochs::decode(&mut reader)?,

@@ -65,6 +65,11 @@ pub struct TopicConfig {
     /// The cluster's finalized level of `millrace.version`. It never decreases, so a stale value is
     /// safe.
     pub millrace_version: i16,
+    /// `None` unless `remote.storage.enable` is set.
+    pub tiering: Option<config::Tiering>,
+    /// `follower.fetch.last.tiered.offset.enable`: whether a new replica copies only the records that
+    /// are not in the bucket.
+    pub fills_replicas_from_tiered_end: bool,
 }
 
 impl Default for TopicConfig {
@@ -84,6 +89,8 @@ impl Default for TopicConfig {
             delete_retention_ms: 24 * HOUR_MS,
             producer_id_expiration_ms: 24 * HOUR_MS,
             millrace_version: MillraceVersion::Base.level(),
+            tiering: None,
+            fills_replicas_from_tiered_end: false,
         }
     }
 }
@@ -115,6 +122,8 @@ impl TopicConfig {
             delete_retention_ms: topic.delete_retention_ms,
             producer_id_expiration_ms,
             millrace_version: MillraceVersion::Base.level(),
+            tiering: topic.tiering.is_enabled.then_some(topic.tiering),
+            fills_replicas_from_tiered_end: false,
         }
     }
 }

@@ -8,9 +8,13 @@
 //! index for consumers. [`timestamps`] finds offsets by time, and [`config`] holds the topic
 //! settings that a partition needs.
 //!
-//! **Invariant:** `log_start <= last_stable <= high_watermark <= log_end`. Clocks, configuration
-//! and clients affect only [`command::Append::new`] and the leader's `prepare`. The result of
-//! `apply` depends only on the raft entries.
+//! With tiered storage, every replica stores the records from `local_start` on, and the bucket has
+//! those from `log_start` to `tiered_end`. Without it, `local_start` equals `log_start`.
+//!
+//! **Invariants:** `log_start <= local_start <= last_stable <= high_watermark <= log_end`, and
+//! `local_start <= max(log_start, tiered_end)`. Clocks, configuration and clients affect only
+//! [`command::Append::new`] and the leader's `prepare`. The result of `apply` depends only on the
+//! raft entries.
 
 pub mod aborted;
 mod active_producers;
@@ -25,6 +29,7 @@ pub mod config;
 pub mod epochs;
 pub mod producer;
 pub mod producers;
+mod restored;
 pub mod signals;
 mod small_map;
 pub mod state;
@@ -39,10 +44,12 @@ pub use batch_effect::ControlBatchError;
 pub use codec::DecodeError;
 pub use command::{
     Append, AppendInfo, AppendOrigin, Command, Output, PartitionRejection, SetLogStart,
+    TieredCommand,
 };
 pub use committed::PartitionFault;
 pub use config::TopicConfig;
 pub use producer::ProducerRejection;
+pub use restored::RestoredLog;
 pub use state::Partition;
 pub use verification::TransactionGuard;
 pub use view::{FetchIsolation, PartitionView, Positions, Role, RoleChanges, WaitError};

@@ -30,6 +30,10 @@ pub(super) enum PendingEntry {
         may_grow: bool,
     },
     LogStart(Offset),
+    /// An entry of tiered storage. Only a restore moves the log end.
+    Tiered {
+        log_end: Offset,
+    },
 }
 
 #[derive(Debug)]
@@ -78,7 +82,12 @@ impl UncommittedTail {
     ) -> Result<(), PartitionFault> {
         self.epochs.assign(leader_epoch(entry)?, self.log_end);
         let pending = match EntryContent::read(entry)? {
-            EntryContent::Empty => return Ok(()),
+            EntryContent::Empty | EntryContent::LocalStart(_) | EntryContent::Manifest(_) => {
+                return Ok(());
+            }
+            EntryContent::Restore(restored) => PendingEntry::Tiered {
+                log_end: restored.manifest.end_offset(),
+            },
             EntryContent::LogStart(offset) => PendingEntry::LogStart(offset),
             EntryContent::Batches { header, batches } => {
                 if header.base_offset != self.log_end {
@@ -140,6 +149,7 @@ impl UncommittedTail {
                 self.producers.extend(producers);
             }
             PendingEntry::LogStart(offset) => self.log_start = self.log_start.max(offset),
+            PendingEntry::Tiered { log_end } => self.log_end = log_end,
         }
         self.in_flight.push_back(InFlightEntry {
             index,
@@ -160,6 +170,15 @@ impl UncommittedTail {
         let at = self.in_flight.partition_point(|e| e.log_start < offset);
         let entry = self.in_flight.get(at)?;
         Some((entry.index, entry.log_start))
+    }
+
+    /// Puts the epochs of a restored log before this leader's.
+    pub(super) fn on_restored(&mut self, committed: &CommittedState) {
+        let own = std::mem::replace(&mut self.epochs, committed.epochs.clone());
+        for entry in own.entries() {
+            let start = entry.start.max(committed.high_watermark);
+            self.epochs.assign(entry.epoch, start);
+        }
     }
 
     pub(super) fn shrink(&mut self) {

@@ -4,6 +4,7 @@
 use super::aborted::{AbortedIndex, AbortedTransaction};
 use super::active_producers::ActiveProducers;
 use super::command::PartitionRejection;
+use super::committed::CommittedState;
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::producer::{ProducerBatch, is_ahead};
 use super::signals::MaintenanceSignals;
@@ -12,6 +13,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_limits::Holder;
 use millrace_raft::RaftError;
+use millrace_tiered::{EpochRecord, Manifest};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -96,11 +98,15 @@ pub enum Role {
     Leaderless,
 }
 
-/// The offsets and leadership state of a replica. `log_start <= last_stable <= high_watermark <=
-/// log_end` always holds.
+/// The offsets and leadership state of a replica. `log_start <= local_start <= last_stable <=
+/// high_watermark <= log_end` always holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Positions {
     pub log_start: Offset,
+    /// The first offset on the replicas' disks. Earlier records are only in the bucket.
+    pub local_start: Offset,
+    /// The offset after the last record in the bucket, or 0.
+    pub tiered_end: Offset,
     /// Every transaction below this offset has ended. read_committed consumers stop here.
     pub last_stable: Offset,
     /// Every record below this offset is committed. Consumers stop here.
@@ -135,10 +141,30 @@ impl Positions {
         }
     }
 
+    /// Returns the first offset that has yet to be uploaded.
+    pub fn upload_start(&self) -> Offset {
+        self.tiered_end.max(self.log_start)
+    }
+
+    /// Returns true if the record at `offset` can only be read from the bucket.
+    pub fn is_remote(&self, offset: Offset) -> bool {
+        (self.log_start..self.local_start).contains(&offset)
+    }
+
+    pub(super) fn set_committed(&mut self, committed: &CommittedState) {
+        self.log_start = committed.log_start;
+        self.local_start = committed.local_start;
+        self.tiered_end = committed.tiered_end();
+        self.last_stable = committed.last_stable();
+        self.high_watermark = committed.high_watermark;
+    }
+
     fn check(&self) {
         debug_assert!(
             Offset(0) <= self.log_start
-                && self.log_start <= self.last_stable
+                && self.log_start <= self.local_start
+                && self.local_start <= self.upload_start()
+                && self.local_start <= self.last_stable
                 && self.last_stable <= self.high_watermark
                 && self.high_watermark <= self.log_end,
             "positions out of order: {self:?}"
@@ -171,6 +197,7 @@ struct History {
     aborted: AbortedIndex,
     /// `aborted` has every transaction whose marker is at or above this offset.
     aborted_from: Offset,
+    manifest: Option<Arc<Manifest>>,
     /// The signals of the log directory that hosts this replica.
     maintenance: Option<(GroupId, Arc<MaintenanceSignals>)>,
 }
@@ -246,6 +273,7 @@ impl PartitionView {
                     epochs,
                     aborted,
                     aborted_from: positions.high_watermark,
+                    manifest: None,
                     maintenance: None,
                 }),
                 is_closed: AtomicBool::new(false),
@@ -270,7 +298,7 @@ impl PartitionView {
         history.maintenance = Some((group, signals.clone()));
         history.signal_aborted();
         drop(history);
-        if self.positions().log_start > Offset(0) {
+        if self.positions().local_start > Offset(0) {
             signals.note_log_start_moved();
         }
     }
@@ -351,6 +379,22 @@ impl PartitionView {
     /// Returns the epoch of the record at `offset`.
     pub fn epoch_at(&self, offset: Offset) -> Option<i32> {
         self.shared.history.lock().epochs.epoch_at(offset)
+    }
+
+    /// Returns the leader epochs in the form that an object's footer stores.
+    pub fn epoch_records(&self) -> Vec<EpochRecord> {
+        let history = self.shared.history.lock();
+        let epochs = history.epochs.entries().iter();
+        let records = epochs.map(|entry| EpochRecord {
+            epoch: entry.epoch,
+            start_offset: entry.start.0,
+        });
+        records.collect()
+    }
+
+    /// Returns the committed manifest. It is at least as recent as any positions read before.
+    pub fn manifest(&self) -> Option<Arc<Manifest>> {
+        self.shared.history.lock().manifest.clone()
     }
 
     /// Returns the aborted transactions in memory that have records in `from..to`. The storage
@@ -438,7 +482,7 @@ impl PartitionView {
             )
         };
         let role_changed = leadership(&positions) != leadership(&before);
-        let has_log_start_moved = positions.log_start != before.log_start;
+        let has_log_start_moved = positions.local_start != before.local_start;
         drop(positions);
         if has_log_start_moved && let Some((_, signals)) = &self.shared.history.lock().maintenance {
             signals.note_log_start_moved();
@@ -453,6 +497,10 @@ impl PartitionView {
 
     pub(super) fn publish_epochs(&self, epochs: &LeaderEpochs) {
         self.shared.history.lock().epochs.clone_from(epochs);
+    }
+
+    pub(super) fn publish_manifest(&self, manifest: &Option<Arc<Manifest>>) {
+        self.shared.history.lock().manifest.clone_from(manifest);
     }
 
     pub(super) fn publish_abort(&self, transaction: AbortedTransaction) {

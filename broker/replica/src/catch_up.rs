@@ -152,7 +152,7 @@ impl PartitionHandle {
         batch.aborted = match self.aborted_in(from, batch.next_offset) {
             Ok(aborted) => aborted,
             Err(ReadError::Storage(error)) => return Err(error),
-            Err(ReadError::OffsetOutOfRange { .. } | ReadError::Records { .. }) => return Ok(None),
+            Err(_) => return Ok(None),
         };
         batch
             .aborted

@@ -5,13 +5,13 @@
 //! sealing, a restart nor a leader change postpones it.
 
 use crate::compaction::CompactionParams;
-use millrace_common::append_times::TimeRange;
+use millrace_common::append_times::{AppendTimes, TimeRange};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use millrace_partition::TopicConfig;
+use millrace_partition::{Command, Positions, SetLogStart, TieredCommand, TopicConfig};
 use millrace_storage::Error;
 use millrace_storage::log_dir::LogDir;
-use millrace_storage::retention::Retention;
+use millrace_storage::retention::{self, Retention};
 use millrace_storage::rows::SealedRun;
 use millrace_storage::spans::{self, Span};
 
@@ -30,6 +30,44 @@ pub(crate) fn retention(config: &TopicConfig) -> Retention {
         slack_ms: config.segment_ms.clamp(0, MAX_EXPIRY_SLACK_MS),
         slack_bytes: config.segment_bytes,
     }
+}
+
+/// Returns the command with which the leader enforces retention, if one is needed.
+///
+/// With tiered storage, local retention drops only records that are in the bucket. While some
+/// records are only there, the total retention is enforced on the objects, by `millrace-remote`.
+pub(crate) fn retention_command(
+    log_dir: &LogDir,
+    group: GroupId,
+    config: &TopicConfig,
+    (positions, append_times): (Positions, AppendTimes),
+    now_ms: i64,
+) -> Result<Option<Command>, Error> {
+    let start_offset = |limits: Retention| {
+        if (limits.max_age_ms, limits.max_bytes) == (None, None) {
+            return Ok(None);
+        }
+        let (from, upto) = (positions.local_start, positions.high_watermark);
+        retention::start_offset(log_dir, group, limits, now_ms, from, upto, &append_times)
+    };
+    let total = retention(config);
+    let mut log_start = None;
+    if positions.log_start == positions.local_start {
+        log_start = start_offset(total)?;
+    }
+    if let Some(tiering) = config.tiering {
+        let local = Retention {
+            max_age_ms: tiering.local_retention_ms,
+            max_bytes: tiering.local_retention_bytes,
+            ..total
+        };
+        let local_start = start_offset(local)?.map(|offset| offset.min(positions.tiered_end));
+        let dropped_to = log_start.unwrap_or(positions.local_start);
+        if let Some(offset) = local_start.filter(|offset| *offset > dropped_to) {
+            return Ok(Some(Command::Tiered(TieredCommand::SetLocalStart(offset))));
+        }
+    }
+    Ok(log_start.map(|_| Command::SetLogStart(SetLogStart { offset: log_start })))
 }
 
 /// Returns whether [`seal_tail_if_due`] or a compaction round has anything to do. An error counts

@@ -54,6 +54,9 @@ pub enum ReadError {
         log_start: Offset,
         upto: Offset,
     },
+    /// The caller can read the record from tiered storage instead.
+    #[error("offset {0} is no longer on the broker's disk")]
+    Remote(Offset),
     #[error(transparent)]
     Storage(#[from] storage::Error),
     #[error("batch at offset {base_offset} cannot be read: {error}")]
@@ -227,7 +230,7 @@ impl PartitionHandle {
             view.record_result(&result, holder.as_ref());
             callback(match result {
                 Ok(Output::Appended(appended)) => Ok(appended),
-                Ok(Output::LogStart(_)) => unreachable!("an append returns its offsets"),
+                Ok(_) => unreachable!("an append returns its offsets"),
                 Err(failure) => Err(failure.into()),
             });
         });
@@ -239,16 +242,24 @@ impl PartitionHandle {
         &self,
         before: Option<Offset>,
     ) -> Result<Offset, RaftError<PartitionRejection>> {
-        let (sender, receiver) = oneshot::channel();
         let command = Command::SetLogStart(SetLogStart { offset: before });
+        match self.submit(command).await? {
+            Output::LogStart(offset) => Ok(offset),
+            _ => unreachable!("a deletion returns the log start"),
+        }
+    }
+
+    /// Submits a command that is not an append, and waits until it is committed.
+    pub(super) async fn submit(
+        &self,
+        command: Command,
+    ) -> Result<Output, RaftError<PartitionRejection>> {
+        let (sender, receiver) = oneshot::channel();
         self.shared
             .command(command, Ack::Committed { voters: 1 }, move |result| {
                 let _ = sender.send(result);
             });
-        match receiver.await.unwrap_or(Err(RaftError::Stopped))? {
-            Output::LogStart(offset) => Ok(offset),
-            Output::Appended(_) => unreachable!("a deletion returns the log start"),
-        }
+        receiver.await.unwrap_or(Err(RaftError::Stopped))
     }
 
     /// Like [`PartitionHandle::read`], but never blocks. Returns `None` unless the data is small
@@ -307,27 +318,20 @@ impl PartitionHandle {
         isolation: FetchIsolation,
         max_bytes: u64,
     ) -> Result<Bytes, ReadError> {
-        let range = self.range(from, isolation, max_bytes)?;
-        let upto = range.upto;
+        self.read_range(self.range(from, isolation, max_bytes)?)
+    }
+
+    pub(super) fn read_range(&self, range: ReadRange) -> Result<Bytes, ReadError> {
         let group = self.shared.group;
-        match self
+        let read = self
             .shared
-            .read_storage(|log_dir| read::records(log_dir, group, range))
-        {
-            Ok(read) => Ok(read),
-            // Retention may have advanced the log start between the range check and the read.
-            Err(error) => match self.positions().log_start {
-                log_start if from < log_start => Err(ReadError::OffsetOutOfRange {
-                    found: from,
-                    log_start,
-                    upto,
-                }),
-                _ => {
-                    self.shared.check_corruption(&error);
-                    Err(error.into())
-                }
-            },
-        }
+            .read_storage(|log_dir| read::records(log_dir, group, range));
+        read.or_else(|error| {
+            // Retention may have dropped the records between the range check and the read.
+            self.check_local(range.from, range.upto)?;
+            self.shared.check_corruption(&error);
+            Err(error.into())
+        })
     }
 
     /// Returns the aborted transactions with records in `from..to`, ordered by marker. Call this
@@ -338,18 +342,28 @@ impl PartitionHandle {
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         let (group, recent) = (self.shared.group, self.view().aborted_in(from, to));
-        let found = self
-            .shared
-            .read_storage(|log_dir| aborted::in_range(log_dir, group, from, to, recent.clone()))
-            .inspect_err(|error| self.shared.check_corruption(error))?;
+        let found = self.shared.read_storage(|log_dir| {
+            let found = aborted::in_range(log_dir, group, from, to, recent.clone())?;
+            read::check_no_hole(log_dir, group, from).map(|()| found)
+        });
         // Retention may have dropped entries since the records were read.
-        match self.positions().log_start {
-            log_start if from < log_start => Err(ReadError::OffsetOutOfRange {
+        self.check_local(from, to)?;
+        Ok(found.inspect_err(|error| self.shared.check_corruption(error))?)
+    }
+
+    /// Fails if the record at `from` has been deleted, or is only in the bucket.
+    pub(super) fn check_local(&self, from: Offset, upto: Offset) -> Result<(), ReadError> {
+        let positions = self.positions();
+        if from < positions.log_start || from > upto {
+            Err(ReadError::OffsetOutOfRange {
                 found: from,
-                log_start,
-                upto: to,
-            }),
-            _ => Ok(found),
+                log_start: positions.log_start,
+                upto,
+            })
+        } else if from < positions.local_start {
+            Err(ReadError::Remote(from))
+        } else {
+            Ok(())
         }
     }
 
@@ -359,15 +373,8 @@ impl PartitionHandle {
         isolation: FetchIsolation,
         max_bytes: u64,
     ) -> Result<ReadRange, ReadError> {
-        let positions = self.positions();
-        let upto = positions.at(isolation);
-        if from < positions.log_start || from > upto {
-            return Err(ReadError::OffsetOutOfRange {
-                found: from,
-                log_start: positions.log_start,
-                upto,
-            });
-        }
+        let upto = self.positions().at(isolation);
+        self.check_local(from, upto)?;
         Ok(ReadRange {
             from,
             upto,
@@ -375,14 +382,14 @@ impl PartitionHandle {
         })
     }
 
-    /// Returns the first record below the high watermark with a timestamp of at least
+    /// Returns the first local record below the high watermark with a timestamp of at least
     /// `timestamp_ms` (ListOffsets).
     pub fn offset_for_timestamp(
         &self,
         timestamp_ms: i64,
     ) -> Result<Option<TimestampAndOffset>, ReadError> {
         let positions = self.positions();
-        let mut from = positions.log_start;
+        let mut from = positions.local_start;
         let upto = positions.high_watermark;
         while from < upto {
             let range = ReadRange {
@@ -397,8 +404,8 @@ impl PartitionHandle {
             let read = match read {
                 Ok(read) => read,
                 // Retention may have advanced the log start in the meantime.
-                Err(_) if self.positions().log_start > from => {
-                    from = self.positions().log_start;
+                Err(_) if self.positions().local_start > from => {
+                    from = self.positions().local_start;
                     continue;
                 }
                 Err(error) => {
@@ -429,11 +436,11 @@ impl PartitionHandle {
         Ok(None)
     }
 
-    /// Returns the largest timestamp in the log, or `None` if there is none. May read from disk.
+    /// Returns the largest local timestamp, or `None` if there is none. May read from disk.
     pub fn max_timestamp(&self) -> Result<Option<i64>, ReadError> {
         loop {
             let positions = self.positions();
-            let (from, upto) = (positions.log_start, positions.high_watermark);
+            let (from, upto) = (positions.local_start, positions.high_watermark);
             let group = self.shared.group;
             let newest = self
                 .shared
@@ -441,7 +448,7 @@ impl PartitionHandle {
             match newest {
                 Ok(newest) => return Ok(newest),
                 // Retention may have advanced the log start in the meantime.
-                Err(_) if self.positions().log_start > from => {}
+                Err(_) if self.positions().local_start > from => {}
                 Err(error) => {
                     self.shared.check_corruption(&error);
                     return Err(error.into());
@@ -533,9 +540,9 @@ impl PartitionHandle {
     /// Like [`PartitionHandle::size_bytes`], without the deleted records that wait for their space
     /// to be reclaimed. A partly deleted run counts in full, like a segment in Kafka.
     pub fn retained_bytes(&self) -> Result<u64, storage::Error> {
-        let (group, log_start) = (self.shared.group, self.positions().log_start);
+        let (group, local_start) = (self.shared.group, self.positions().local_start);
         self.shared
-            .with_log_dir(|log_dir| retention::group_bytes_from(log_dir, group, log_start))
+            .with_log_dir(|log_dir| retention::group_bytes_from(log_dir, group, local_start))
     }
 
     /// Returns the size of the replica's records on disk.

@@ -41,6 +41,7 @@ pub mod test_util;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod tiered;
 mod traffic;
 mod unclean_election;
 mod unpin;
@@ -537,7 +538,7 @@ impl Engine {
                 let positions = self.partition(group)?.positions();
                 let host = &self.log_dirs[to].host;
                 let arrived = host.log_dir.groups.copy_progress(group).unwrap_or_default();
-                let copied_to = arrived.next_offset.max(positions.log_start);
+                let copied_to = arrived.next_offset.max(positions.local_start);
                 Some(ReplicaMove {
                     group,
                     to: host.path.clone(),

@@ -16,11 +16,11 @@ use crate::compaction;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ports::{Ack, GroupId};
 use millrace_partition::signals::MAX_RECENT_ABORTED;
-use millrace_partition::{Command, Positions, Role, SetLogStart};
+use millrace_partition::{Positions, Role};
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::aborted;
-use millrace_storage::retention::{self, Retention};
+use millrace_storage::retention;
 use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -446,11 +446,13 @@ pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
         let applied = propose_log_starts(host, slice, now_ms());
         timeout = wait_for_log_starts(&applied, timeout);
     }
-    let log_start = |shared: &SharedPartition| shared.view.positions().log_start;
+    let local_start = |shared: &SharedPartition| shared.view.positions().local_start;
     let partitions = host.partitions();
-    let expired = partitions
-        .iter()
-        .filter(|p| host.log_dir.groups.has_expired_runs(p.group, log_start(p)));
+    let expired = partitions.iter().filter(|p| {
+        host.log_dir
+            .groups
+            .has_expired_runs(p.group, local_start(p))
+    });
     let expired: Vec<GroupId> = expired.map(|shared| shared.group).collect();
     for ids in expired.chunks(EXPIRE_STEP_GROUPS) {
         expire_all(host, ids.to_vec(), urgent);
@@ -508,28 +510,13 @@ fn propose_log_starts(
     let mut states = host.cleanup_states(partitions);
     for shared in partitions {
         let config = shared.config.read().clone();
-        let retention = cleanup_plan::retention(&config);
-        if retention == Retention::default() {
-            continue;
-        }
-        let Some((positions, append_times)) = states.remove(&shared.group) else {
+        let Some(state) = states.remove(&shared.group) else {
             continue;
         };
         let group = shared.group;
-        let (start, end) = (positions.log_start, positions.high_watermark);
-        if let Ok(Some(offset)) = retention::start_offset(
-            &host.log_dir,
-            group,
-            retention,
-            now_ms,
-            start,
-            end,
-            &append_times,
-        ) {
-            tracing::info!(%group, %offset, "advancing log start for retention");
-            let command = Command::SetLogStart(SetLogStart {
-                offset: Some(offset),
-            });
+        let command = cleanup_plan::retention_command(&host.log_dir, group, &config, state, now_ms);
+        if let Ok(Some(command)) = command {
+            tracing::info!(%group, ?command, "advancing log start for retention");
             let applied_tx = applied_tx.clone();
             shared.command(command, Ack::Committed { voters: 1 }, move |result| {
                 if let Err(error) = result {
@@ -562,7 +549,7 @@ fn compaction_params(
 ) -> compaction::CompactionParams {
     compaction::CompactionParams {
         now_ms: now_ms(),
-        log_start: positions.log_start,
+        log_start: positions.local_start,
         last_stable: positions.last_stable,
         append_times,
         delete_horizon_ms: shared.delete_horizon_ms.load(Ordering::Relaxed),

@@ -17,6 +17,15 @@ pub(crate) fn plan(config: &BrokerConfig) -> MemoryPlan {
     limit.map_or(MemoryPlan::DEFAULT, MemoryPlan::for_container)
 }
 
+/// Returns the plan for everything other than tiered storage.
+pub(crate) fn local_plan(config: &BrokerConfig) -> MemoryPlan {
+    if config.remote_log_storage_system_enable {
+        plan(config).without_remote_storage()
+    } else {
+        plan(config)
+    }
+}
+
 /// Returns the lowest memory limit of the process's cgroup and its ancestors. `cgroups` has the
 /// format of `/proc/self/cgroup`. Inside a container, the container's cgroup is mounted at `root`.
 fn cgroup_limit(cgroups: &str, root: &Path) -> Option<usize> {

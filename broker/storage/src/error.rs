@@ -1,6 +1,7 @@
 //! Errors of the storage layer.
 
 use super::{column_families, log, rows};
+use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 
 /// A failure of a whole log directory or of one group in it. [`Error::is_log_dir_fault`] tells the
@@ -27,6 +28,10 @@ pub enum Error {
     GroupExists(GroupId),
     #[error("group {0} is being moved to another log directory")]
     Moving(GroupId),
+    /// A snapshot transfer has skipped records that are in the bucket or deleted. The replica learns
+    /// that when it installs the snapshot, or catches up from the log.
+    #[error("group {group} is catching up, and has no complete log below offset {end}")]
+    Hole { group: GroupId, end: Offset },
 }
 
 impl Error {
@@ -43,7 +48,8 @@ impl Error {
             | Error::Version { .. }
             | Error::UnknownGroup(_)
             | Error::GroupExists(_)
-            | Error::Moving(_) => false,
+            | Error::Moving(_)
+            | Error::Hole { .. } => false,
         }
     }
 
@@ -63,7 +69,8 @@ impl Error {
             | Error::Row { .. }
             | Error::UnknownGroup(_)
             | Error::GroupExists(_)
-            | Error::Moving(_) => false,
+            | Error::Moving(_)
+            | Error::Hole { .. } => false,
         }
     }
 }

@@ -11,7 +11,9 @@ use super::seal::MAX_SEAL_BATCH_BYTES;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
+use millrace_wire::batch::{
+    BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, RecordsError, headers, split,
+};
 
 /// Bounds the retries when an entry is sealed, or its run is replaced, between lookup and read.
 const MAX_ATTEMPTS: usize = 16;
@@ -72,6 +74,22 @@ pub fn cached(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Opti
     } else {
         Ok(None)
     }
+}
+
+/// Fails if there is a hole at or after `from`. The index of aborted transactions lacks the markers
+/// in it, and is thus incomplete even for the records before it.
+pub fn check_no_hole(log_dir: &LogDir, id: GroupId, from: Offset) -> Result<(), Error> {
+    let group = log_dir.groups.get(id)?;
+    let sealed = group.sealed.lock();
+    let mut covered_to = from;
+    for run in &sealed.runs[sealed.runs.partition_point(|run| run.next_offset <= from)..] {
+        if run.base_offset > covered_to {
+            let end = run.base_offset;
+            return Err(Error::Hole { group: id, end });
+        }
+        covered_to = run.next_offset;
+    }
+    Ok(())
 }
 
 /// Returns whether the record at `offset` has left the shared log. Never waits for the disk.
@@ -142,7 +160,7 @@ fn find_timestamp_in_run(
         batch.max_timestamp_ms >= timestamp_ms && batch.last_offset() >= from.0
     };
     let mut visit = |base, entry: &[u8]| {
-        found = batches(entry).any(is_hit).then_some(base);
+        found = headers(entry).any(is_hit).then_some(base);
         found.is_none()
     };
     runs.scan_from(group, run, run.base_offset, READAHEAD_BYTES, &mut visit)?;
@@ -195,7 +213,7 @@ fn read_max_timestamp(
     };
     loop {
         let data = records(log_dir, id, range)?;
-        let Some(last) = batches(&data).last() else {
+        let Some(last) = headers(&data).last() else {
             return Ok(largest);
         };
         let found = max_timestamp_from(data, from).map_err(|error| Error::Group {
@@ -249,6 +267,14 @@ fn read_sealed(
             let at = sealed.runs.partition_point(|run| run.next_offset <= from);
             sealed.runs.get(at).copied()
         };
+        if let Some(run) = run.filter(|run| run.base_offset > from) {
+            // Compaction never leaves a gap between runs, so the records in it still exist.
+            if !collector.is_empty() {
+                return Ok(Some(collector.into_bytes()));
+            }
+            let end = run.base_offset;
+            return Err(Error::Hole { group: id, end });
+        }
         let Some(run) = run.filter(|run| run.base_offset < range.upto) else {
             // The records after the last run are in the log.
             let rest = ReadRange { from, ..range };
@@ -287,13 +313,10 @@ fn read_run(
 }
 
 /// Returns the largest timestamp of the records in `data` at or after `from`.
-fn max_timestamp_from(
-    data: Bytes,
-    from: Offset,
-) -> Result<Option<i64>, Box<dyn std::error::Error>> {
+pub fn max_timestamp_from(data: Bytes, from: Offset) -> Result<Option<i64>, RecordsError> {
     let mut largest: Option<i64> = None;
-    for batch in split(data) {
-        let batch = batch?;
+    // The batches were validated when they were appended.
+    for batch in split(data).flatten() {
         let header = batch.header();
         if header.record_count == 0 {
             continue;
@@ -390,7 +413,7 @@ impl BatchCollector {
         let (mut start, mut end) = (None, 0);
         let mut at = 0;
         let mut more = true;
-        for batch in batches(data) {
+        for batch in headers(data) {
             let size = batch.size_bytes;
             if batch.last_offset() >= range.upto.0 {
                 more = false;
@@ -440,14 +463,4 @@ impl BatchCollector {
             false => copied.freeze(),
         }
     }
-}
-
-/// Iterates over the batch headers of an entry. The batches were validated when they were appended.
-pub(super) fn batches(data: &[u8]) -> impl Iterator<Item = BatchHeader> + '_ {
-    let mut rest = data;
-    std::iter::from_fn(move || {
-        let header = BatchHeader::decode(rest).ok()?;
-        rest = rest.get(header.size_bytes..)?;
-        Some(header)
-    })
 }

@@ -127,3 +127,14 @@ pub fn group_bytes_from(log_dir: &LogDir, group: GroupId, from: Offset) -> Resul
     let unsealed: u64 = spans.unsealed().iter().map(|span| span.bytes).sum();
     Ok(sealed + unsealed)
 }
+
+/// Estimates the size of the records in `offsets`, without reading them.
+pub fn estimate_bytes(
+    log_dir: &LogDir,
+    group: GroupId,
+    offsets: std::ops::Range<Offset>,
+) -> Result<u64, Error> {
+    let append_times = AppendTimes::default();
+    let spans = spans::between(log_dir, group, offsets.start, offsets.end, &append_times)?;
+    Ok(spans.estimate_bytes())
+}

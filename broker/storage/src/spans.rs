@@ -9,11 +9,11 @@
 
 use super::error::Error;
 use super::log_dir::LogDir;
-use super::read::batches;
 use super::rows::SealedRun;
 use millrace_common::append_times::{AppendTimes, TimeRange};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use millrace_wire::batch::headers;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
@@ -75,6 +75,17 @@ impl LogSpans<'_> {
             .iter()
             .filter(move |run| run.next_offset <= self.upto);
         whole.map(move |run| self.span_of(run))
+    }
+
+    /// Estimates the size of the range. A run that it covers in part counts in proportion.
+    pub fn estimate_bytes(&self) -> u64 {
+        let in_range = |run: &SealedRun| {
+            let offsets = run.next_offset.min(self.upto) - run.base_offset.max(self.from);
+            let fraction = offsets as f64 / (run.next_offset - run.base_offset).max(1) as f64;
+            (run.bytes as f64 * fraction).ceil() as u64
+        };
+        let unsealed = self.unsealed.iter().map(|span| span.bytes);
+        self.runs.iter().map(in_range).chain(unsealed).sum()
     }
 
     pub fn unsealed(&self) -> &[Span] {
@@ -215,7 +226,7 @@ impl LogSpans<'_> {
         let mut more = true;
         // Most scans stop at the first batch, so they request no readahead.
         store.scan_from(self.group, run, self.from, 0, &mut |_, entry| {
-            more = batches(entry).all(|batch| {
+            more = headers(entry).all(|batch| {
                 let (base, next) = (Offset(batch.base_offset), Offset(batch.next_offset()));
                 let span = self.span(base, next, batch.size_bytes as u64, batch.max_timestamp_ms);
                 next <= self.from || (next <= self.upto && visit(span))

@@ -300,6 +300,46 @@ groups:
             may still hold records that were removed {{ $value | humanizeDuration }} ago.
           runbook: docs/runbooks.md#millraceerasureoverdue
 
+  # Only brokers with tiered storage report these metrics.
+  - name: millrace-tiered-storage
+    rules:
+      - alert: MillraceRemoteStorageUnreachable
+        expr: millrace_remote_storage_up == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker cannot use the bucket of tiered storage.
+          description: >-
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} cannot write, read, list or
+            delete objects. Uploads and reads of remote records may fail.
+          runbook: docs/runbooks.md#millraceremotestorageunreachable
+
+      # The rule uses the delay, because the normal lag in bytes grows with the partition count.
+      - alert: MillraceRemoteUploadDelayed
+        expr: millrace_remote_upload_delay_seconds > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Uploads to tiered storage are falling behind.
+          description: >-
+            A partition on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has been due
+            for an upload for {{ $value | humanizeDuration }}. Its records stay on the local disks.
+          runbook: docs/runbooks.md#millraceremoteuploaddelayed
+
+      # Only a failed download keeps records from consumers.
+      - alert: MillraceRemoteObjectUnreadable
+        expr: |
+          sum by (namespace, job, reason) (
+            increase(millrace_remote_errors_total{operation="download", reason=~"missing|corrupt"}[15m])
+          ) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: An object in tiered storage is missing or corrupt.
+          description: >-
+            A broker of {{ $labels.job }} found a {{ $labels.reason }} object in the last 15
+            minutes. Consumers cannot read past it.
+          runbook: docs/runbooks.md#millraceremoteobjectunreadable
+
   - name: millrace-clients
     rules:
       - alert: MillraceConsumerLagGrowing

@@ -26,6 +26,7 @@ pub mod sasl_message;
 pub mod schema_text;
 pub mod schema_value;
 pub mod telemetry_push;
+pub mod tiered_object;
 pub mod wire_batch;
 
 pub mod libfuzzer;

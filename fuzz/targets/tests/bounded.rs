@@ -22,6 +22,9 @@ const COST_OF_CRYPTOGRAPHY: usize = 4;
 /// The same for targets that send a request to a server, or compile a pattern.
 const COST_OF_REQUEST: usize = 50;
 
+/// The same for `tiered_object`, which searches and restores several manifests in each run.
+const COST_OF_SEARCHES: usize = 4;
+
 fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().expect("the environment variable is a number"))
@@ -126,5 +129,6 @@ targets! {
     schema_text: COST_OF_REQUEST,
     schema_value: COST_OF_REQUEST,
     telemetry_push: COST_OF_REQUEST,
+    tiered_object: COST_OF_SEARCHES,
     wire_batch: 1,
 }

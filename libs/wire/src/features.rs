@@ -18,10 +18,12 @@ pub enum MillraceVersion {
     /// Metadata and coordinator records name the principal that caused them, for the audit log and
     /// for the limits of each principal.
     Principals = 2,
+    /// Partitions and the metadata record which records are in tiered storage.
+    TieredStorage = 3,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::Principals;
+    pub const LATEST: MillraceVersion = MillraceVersion::TieredStorage;
 
     pub const fn level(self) -> i16 {
         self as i16

@@ -45,6 +45,7 @@ pub mod owner_tag;
 mod parts;
 pub mod properties;
 pub mod record;
+pub mod remote_size_tag;
 mod scan;
 pub mod transaction_records;
 pub mod uuid;

@@ -8,6 +8,7 @@ use super::rules;
 use super::security::{AuthorityStatus, Authorization, CertificateAuthority, InterBroker};
 use super::setting::{Settings, settings_schema};
 use super::template::Template;
+use super::tiered_storage::TieredStorage;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::CustomResource;
@@ -92,6 +93,10 @@ pub struct KafkaClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub pools: Vec<Pool>,
+    /// If set, topics with `remote.storage.enable` keep their older records in object storage. Can
+    /// be added to an existing cluster, but not removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tiered_storage: Option<TieredStorage>,
     /// Listeners that clients connect to. Defaults to one listener named `plain` on port 9092.
     #[serde(default = "default_listeners")]
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"], "x-kubernetes-validations" = rules::listener::all()))]
@@ -294,7 +299,8 @@ pub struct NetworkPolicy {
 #[serde(rename_all = "camelCase")]
 pub struct KafkaClusterStatus {
     /// Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
-    /// while true.
+    /// while true. `TieredStorageReady` is present with `spec.tieredStorage`, and `Restored` with
+    /// its `restoreFrom`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The `metadata.generation` that this status describes.

@@ -17,17 +17,22 @@ pub const STALLED: &str = "Stalled";
 /// A message can quote a pod or a spec, so it is cut to this length.
 const MAX_MESSAGE_BYTES: usize = 8 << 10;
 
-/// Sets the condition of type `kind`. Keeps `lastTransitionTime` if the status is unchanged.
+/// Sets the condition of type `kind`. Keeps `lastTransitionTime` if the status is unchanged. A
+/// `status` of `None` means `Unknown`.
 pub fn set(
     conditions: &mut Vec<Condition>,
     kind: &str,
-    status: bool,
+    status: impl Into<Option<bool>>,
     reason: &str,
     message: impl Into<String>,
     generation: Option<i64>,
     now: Timestamp,
 ) {
-    let status = if status { "True" } else { "False" };
+    let status = match status.into() {
+        Some(true) => "True",
+        Some(false) => "False",
+        None => "Unknown",
+    };
     let old = conditions.iter().position(|old| old.type_ == kind);
     let last_transition_time = match old {
         Some(index) if conditions[index].status == status => {

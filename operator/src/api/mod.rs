@@ -18,6 +18,7 @@ pub mod security;
 pub mod setting;
 pub mod stream;
 pub mod template;
+pub mod tiered_storage;
 pub mod topic;
 pub mod user;
 pub mod validation;

@@ -29,6 +29,36 @@ pub struct ClusterHealth {
     pub rebuilding_bytes: Option<u64>,
     pub under_replicated: Vec<PartitionProblem>,
     pub under_replicated_count: usize,
+    /// The previous release does not report this.
+    #[serde(default)]
+    pub remote_storage: Option<RemoteStorageHealth>,
+}
+
+/// The state of tiered storage. A broker without tiered storage is in neither list.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RemoteStorageHealth {
+    /// The brokers that can use the bucket.
+    pub healthy: BTreeSet<i32>,
+    pub problems: Vec<BucketProblem>,
+    pub restoring_partitions: usize,
+    /// Set if the cluster was created from a bucket.
+    pub restore: Option<RestoreReport>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct BucketProblem {
+    pub broker: i32,
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreReport {
+    pub source: String,
+    pub is_complete: bool,
+    /// Describes what was restored, and what was not.
+    pub summary: String,
 }
 
 #[derive(Clone, Debug, Deserialize)]

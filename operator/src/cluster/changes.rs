@@ -2,6 +2,7 @@
 //! objects, and restarts.
 
 use super::addresses::Addresses;
+use super::bucket_credentials::BucketCredentials;
 use super::context::ClusterReconciler;
 use super::credentials::{self, Credentials};
 use super::roll::{PodStates, RollAction};
@@ -16,6 +17,7 @@ pub struct ClusterState<'a> {
     pub snapshot: &'a ClusterSnapshot,
     pub pod_states: &'a PodStates,
     pub addresses: &'a Addresses,
+    pub bucket_credentials: &'a BucketCredentials,
 }
 
 /// What a reconcile did.
@@ -69,6 +71,7 @@ impl ClusterReconciler {
             snapshot,
             pod_states,
             addresses,
+            bucket_credentials,
         } = *state;
         let (client, namespace) = (&self.client, &plan.namespace());
         let mut progress = Progress::default();
@@ -88,7 +91,12 @@ impl ClusterReconciler {
                 .iter()
                 .flat_map(|it| it.keystores.problems.clone()),
         );
+        let copied = bucket_credentials.write_copy(client, plan.cluster, is_rolled_out);
+        let is_copied = progress.absorb(copied.await, rejections)?.is_some();
+        rejections.extend(bucket_credentials.problem.clone());
         let can_start_pods = addresses.pending_service.is_none()
+            && is_copied
+            && !bucket_credentials.are_missing()
             && credentials
                 .as_ref()
                 .is_some_and(|it| !it.keystores.is_incomplete);

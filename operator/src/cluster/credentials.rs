@@ -27,8 +27,10 @@ pub struct Credentials {
 
 fn spec_names_secrets(plan: &ClusterPlan<'_>) -> bool {
     let spec = &plan.cluster.spec;
+    let tiered = spec.tiered_storage.as_ref();
     spec.cluster_ca.secret_name.is_some()
         || spec.clients_ca.secret_name.is_some()
+        || tiered.is_some_and(|tiered| tiered.credentials_ref.is_some())
         || !keystores::referenced_secrets(plan).is_empty()
 }
 

@@ -8,7 +8,7 @@
 //! changes. It stays Ready through a problem that is shorter than that problem's grace period, such
 //! as an election or a lagging follower. A lost replica has no grace period.
 
-use super::broker_admin::{ClusterHealth, PartitionProblem};
+use super::broker_admin::{ClusterHealth, PartitionProblem, RemoteStorageHealth};
 use super::readiness::ConditionDetail;
 use crate::untrusted::{MAX_NAME_BYTES, cut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +30,8 @@ pub type HealthResult = Result<ClusterHealth, String>;
 pub struct HealthHistory {
     /// Whether the latest answer names an active controller.
     pub has_controller: bool,
+    /// The latest answer's report on tiered storage. `None` if the latest request has failed.
+    pub remote_storage: Option<RemoteStorageHealth>,
     /// The most severe problem comes first.
     problems: Vec<HealthProblem>,
     /// By the problem's reason and the affected partition. A broker lists at most 100 of each kind.
@@ -49,6 +51,7 @@ impl HealthHistory {
             has_controller: result
                 .as_ref()
                 .is_ok_and(|health| health.metadata_leader.is_some()),
+            remote_storage: (result.as_ref().ok()).and_then(|health| health.remote_storage.clone()),
             ..HealthHistory::default()
         };
         let mut add = |reason, grace, subjects: Vec<String>, message| {

@@ -1,10 +1,12 @@
 //! The KafkaCluster controller. `reconcile.rs` reconciles one cluster.
 //!
 //! The modules that make decisions (`pools.rs`, `roll.rs`, `scale_down/decide.rs`, `status.rs`,
-//! `health.rs`, `identity.rs`, `addresses.rs`, `keystores.rs` and `crate::objects`) do no I/O.
+//! `tiered_status.rs`, `health.rs`, `identity.rs`, `addresses.rs`, `keystores.rs` and
+//! `crate::objects`) do no I/O.
 
 mod addresses;
 mod broker_admin;
+mod bucket_credentials;
 mod changes;
 mod claims;
 mod context;
@@ -28,6 +30,7 @@ mod roll;
 mod scale_down;
 mod state_cache;
 mod status;
+mod tiered_status;
 mod volumes;
 
 pub use context::DependentTriggers;

@@ -38,8 +38,8 @@ pub struct Observations {
 }
 
 impl ClusterReconciler {
-    /// Triggers a reconcile when a healthy cluster has a problem. Unlike a periodic reconcile, this
-    /// sends no request to the API server. It never returns.
+    /// Triggers a reconcile when a healthy cluster has a problem, or a new report on its bucket.
+    /// Unlike a periodic reconcile, this sends no request to the API server. It never returns.
     pub async fn poll_health(&self, triggers: &TriggerQueue) {
         let slots = Pool::new(MAX_CONCURRENT_POLLS, ShareRule::DEFAULT);
         let (mut polls, mut pending) = (FuturesUnordered::new(), BTreeSet::new());
@@ -72,7 +72,9 @@ impl ClusterReconciler {
         let (snapshot, history) = (self.observed.snapshot(&key), HealthHistory::default());
         let check = millrace_process::contain_panic(self.check_health(&history, &snapshot));
         let health = self.clients.new_account(&key.namespace).scope(check).await;
-        if health.is_none_or(|health| health.problem().is_some()) {
+        let known = self.state.remote_storage(&key);
+        if health.is_none_or(|health| health.problem().is_some() || health.remote_storage != known)
+        {
             triggers.add(key.clone());
         }
         key

@@ -18,7 +18,7 @@ pub struct ConditionDetail {
 }
 
 impl ConditionDetail {
-    fn new(reason: &'static str, message: impl Into<String>) -> ConditionDetail {
+    pub fn new(reason: &'static str, message: impl Into<String>) -> ConditionDetail {
         let message = message.into();
         ConditionDetail { reason, message }
     }
@@ -55,6 +55,7 @@ impl StatusInputs<'_> {
                 .map(|cause| ConditionDetail::new("Waiting", cause)),
             self.deleted_claim_detail(),
             self.pods_detail(status.roll.as_ref()),
+            self.restore_detail(),
             lasting(false),
             self.scale_down_detail(false),
             self.config_detail(),
@@ -204,7 +205,7 @@ fn blocker_suffix(blocker: &RollBlocker) -> String {
     }
 }
 
-fn format_brokers(ids: &[i32]) -> String {
+pub fn format_brokers(ids: &[i32]) -> String {
     let listed: Vec<String> = ids.iter().map(ToString::to_string).collect();
     match ids {
         [id] => format!("broker {id}"),

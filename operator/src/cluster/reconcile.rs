@@ -5,6 +5,7 @@
 //! next reconcile.
 
 use super::addresses::Addresses;
+use super::bucket_credentials::BucketCredentials;
 use super::changes::{ClusterState, Progress};
 use super::context::ClusterReconciler;
 use super::dynamic_config::DynamicConfig;
@@ -75,6 +76,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             drained,
             &snapshot,
         );
+        let bucket_credentials = BucketCredentials::read(&self.client, cluster).await?;
         let tls_modes = snapshot.pods.values().map(|pod| pod.inter_broker_tls);
         let mut plan = ClusterPlan {
             cluster,
@@ -85,6 +87,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             has_pod_monitors: self.observed.is_watched(Kind::PodMonitor),
             pools: pools.planned,
             inter_broker_tls: TlsMode::next(cluster.spec.inter_broker.tls, tls_modes),
+            bucket_credentials: bucket_credentials.describe(),
             eviction_blocker: None,
         };
         volumes::enforce_retention(&self.client, &plan, &snapshot).await?;
@@ -133,6 +136,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
                 snapshot: &snapshot,
                 pod_states: &pod_states,
                 addresses: &addresses,
+                bucket_credentials: &bucket_credentials,
             };
             let progress = self.make_changes(&state, &mut rejections).await?;
             scale_down = self.scale_down(&state).await?;

@@ -1,6 +1,7 @@
 //! In-memory state kept about each cluster between reconciles. Losing it is safe, and only causes
 //! some requests to be repeated.
 
+use super::broker_admin::RemoteStorageHealth;
 use super::dynamic_config::DynamicConfig;
 use super::observe::Observations;
 use crate::api::grant::Grant;
@@ -126,6 +127,13 @@ impl StateCache {
             .iter()
             .filter(|(_, state)| state.observations.health.problem().is_none());
         healthy.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Returns the report on tiered storage that the last reconcile has seen.
+    pub fn remote_storage(&self, cluster: &ObjectKey) -> Option<RemoteStorageHealth> {
+        let clusters = self.clusters.lock();
+        let health = &clusters.get(cluster)?.observations.health;
+        health.remote_storage.clone()
     }
 
     pub fn observations(&self, cluster: &ObjectKey) -> Observations {

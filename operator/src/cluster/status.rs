@@ -3,7 +3,7 @@
 
 use super::observe::Observations;
 use super::roll::{PodStates, RollAction};
-use super::volumes;
+use super::{tiered_status, volumes};
 use crate::api::KafkaCluster;
 use crate::api::cluster::{
     BrokerStatus, KafkaClusterStatus, PoolStatus, RollPhase, RollStatus, ScaleDownStatus,
@@ -12,6 +12,7 @@ use crate::api::conditions::{self, Condition, READY};
 use crate::api::listener::ListenerStatus;
 use crate::api::security::AuthorityStatus;
 use crate::dependent::Outcome;
+use crate::events::EventInfo;
 use crate::objects::{PlannedPool, names};
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use crate::report::HasConditions;
@@ -48,6 +49,10 @@ impl HasConditions for KafkaClusterStatus {
     fn conditions(&self) -> &[Condition] {
         &self.conditions
     }
+
+    fn other_events(&self, before: &[Condition]) -> Vec<EventInfo> {
+        tiered_status::events(before, &self.conditions)
+    }
 }
 
 /// Returns the stored status without `gateway`, which the gateway's controller writes.
@@ -76,6 +81,7 @@ pub fn failing(
     let generation = cluster.metadata.generation;
     status.observed_generation = generation;
     Outcome::failing(error).set_conditions(&mut status.conditions, "", generation, at);
+    tiered_status::set_unknown(&mut status.conditions, generation, at);
     status
 }
 
@@ -104,6 +110,7 @@ impl StatusInputs<'_> {
             selector: Some(selector.collect::<Vec<_>>().join(",")),
         };
         self.set_conditions(&mut status, at);
+        self.set_tiered_conditions(&mut status.conditions, at);
         status
     }
 

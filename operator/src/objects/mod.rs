@@ -25,6 +25,7 @@ mod stateful_set;
 pub mod test_util;
 #[cfg(test)]
 mod tests;
+mod tiered_storage;
 
 pub use inter_broker::{TLS_MODE_ANNOTATION, TlsMode};
 pub use kind::Kind;
@@ -37,6 +38,7 @@ pub use pod::{
 pub use privileges::find as find_privileges;
 pub use settings::{is_dynamic, render as render_properties};
 pub use stateful_set::{CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS_ANNOTATION};
+pub use tiered_storage::CredentialVariables;
 
 use crate::api::KafkaCluster;
 use crate::api::cluster::{Pool, VolumeDeletionPolicy};
@@ -61,6 +63,7 @@ pub struct ClusterPlan<'a> {
     pub has_pod_monitors: bool,
     pub pools: Vec<PlannedPool>,
     pub inter_broker_tls: TlsMode,
+    pub bucket_credentials: CredentialVariables,
     /// Why no broker may be evicted at the moment.
     pub eviction_blocker: Option<&'static str>,
 }

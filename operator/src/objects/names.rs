@@ -80,6 +80,11 @@ pub fn authority_secret(cluster: &str, role: &str) -> String {
     format!("{cluster}-{role}-ca")
 }
 
+/// Returns the name of the Secret with the brokers' environment variables for tiered storage.
+pub fn environment_secret(cluster: &str) -> String {
+    format!("{cluster}-broker-env")
+}
+
 /// Returns the name of the Secret with the keystores and truststores that the brokers mount.
 pub fn certificates_secret(cluster: &str) -> String {
     format!("{cluster}-broker-certs")

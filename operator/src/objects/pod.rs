@@ -4,6 +4,7 @@
 use super::config_map::{INITIAL_CONTROLLERS_KEY, SETTINGS_FILE, format_file_name};
 use super::{
     ClusterPlan, PlannedPool, TLS_MODE_ANNOTATION, merge, names, security, services, settings,
+    tiered_storage,
 };
 use crate::api::listener::Listener;
 use crate::api::template::{PodTemplate, Template};
@@ -72,6 +73,7 @@ fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTempl
     let tls_mode = plan.inter_broker_tls.name().to_owned();
     annotations.insert(TLS_MODE_ANNOTATION.to_owned(), tls_mode);
     annotations.insert(SETTINGS_ANNOTATION.to_owned(), settings::file(plan, pool));
+    annotations.extend(tiered_storage::pod_annotation(plan));
     json!({ "labels": labels, "annotations": annotations })
 }
 
@@ -269,6 +271,7 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         let annotation = format!("metadata.annotations['{RACK_ANNOTATION}']");
         env.push(env_from_field("RACK", &annotation));
     }
+    env.extend(tiered_storage::env(plan));
     let mut mounts = vec![
         json!({ "name": DATA_VOLUME, "mountPath": settings::DATA_DIR }),
         json!({ "name": "config", "mountPath": CONFIG_DIR, "readOnly": true }),

@@ -1,7 +1,7 @@
 //! Generates the brokers' settings file. In increasing precedence, it contains defaults for the
 //! cluster's size, the user's settings, and the settings that the operator manages.
 
-use super::{ClusterPlan, PlannedPool, names, pod, security};
+use super::{ClusterPlan, PlannedPool, names, pod, security, tiered_storage};
 use millrace_settings::{Scope, Setting, Support, table};
 use std::collections::BTreeMap;
 
@@ -143,6 +143,7 @@ fn managed_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Properties {
     let all = all.map(|(name, value)| (name.to_owned(), value));
     all.into_iter()
         .chain(security::settings(plan, pool))
+        .chain(tiered_storage::settings(plan))
         .collect()
 }
 

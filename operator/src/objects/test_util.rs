@@ -42,6 +42,7 @@ pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
         user_ids: UserIds::Fixed,
         has_pod_monitors: true,
         inter_broker_tls: TlsMode::Required,
+        bucket_credentials: Default::default(),
         eviction_blocker: None,
     }
 }

@@ -119,6 +119,52 @@ fn only_startup_configuration_changes_the_revision() {
     assert_ne!(base, revision(json!({ "image": "other" })));
 }
 
+#[test]
+fn every_node_gets_the_settings_for_tiered_storage() {
+    let cluster = cluster(json!({
+        "pools": [
+            { "name": "data", "replicas": 1, "roles": ["broker"] },
+            { "name": "voters", "replicas": 1, "roles": ["controller"] },
+        ],
+        "tieredStorage": {
+            "url": "s3://new/kafka",
+            "endpoint": "http://s3:9000",
+            "region": "eu-west-1",
+            "restoreFrom": { "clusterId": "MkU3OEVBNTcwNTJENDM2Qg", "url": "s3://old" },
+        },
+    }));
+    let plan = plan(&cluster);
+    for pool in &plan.pools {
+        let file = plan.settings_file(pool);
+        let lines = Vec::from_iter(file.lines().filter(|line| line.contains("remote.")));
+        let expected = [
+            "millrace.remote.storage.endpoint=http://s3:9000",
+            "millrace.remote.storage.region=eu-west-1",
+            "millrace.remote.storage.restore.cluster=MkU3OEVBNTcwNTJENDM2Qg",
+            "millrace.remote.storage.restore.take.over=false",
+            "millrace.remote.storage.restore.url=s3://old",
+            "millrace.remote.storage.url=s3://new/kafka",
+            "remote.log.storage.system.enable=true",
+        ];
+        assert_eq!(lines, expected);
+        for (name, _) in lines.iter().filter_map(|line| line.split_once('=')) {
+            let setting = millrace_settings::table::broker_setting(name);
+            assert!(setting.is_some(), "the brokers do not know {name}");
+        }
+    }
+}
+
+#[test]
+fn another_cloud_role_changes_the_revision() {
+    let revision = |role: &str| {
+        let tiered =
+            json!({ "url": "gs://archive", "serviceAccountAnnotations": { "role": role } });
+        let cluster = cluster(json!({ "tieredStorage": tiered }));
+        plan(&cluster).revisions()[&0].clone()
+    };
+    assert_ne!(revision("reader"), revision("writer"));
+}
+
 fn privileged_fields(overrides: Value) -> Vec<String> {
     let pool = json!({ "name": "a", "replicas": 1, "template": { "podOverrides": overrides } });
     let cluster = cluster(json!({ "pools": [{ "name": "b", "replicas": 1 }, pool] }));

@@ -117,8 +117,8 @@ fn replacement(topic: &KafkaTopic, id: &str, at: Timestamp) -> Option<TopicRecre
 /// not show whether the topic is new and empty, or an older one with records of its own.
 pub fn describe(recreation: &TopicRecreation) -> String {
     format!(
-        "was recreated or restored from other volumes at {}, and lacks the records written to the \
-         topic that it replaced (ID {})",
+        "was recreated, or restored from other volumes or a bucket, at {}, and may lack records of \
+         the topic that it replaced (ID {})",
         recreation.time.0, recreation.previous_topic_id
     )
 }

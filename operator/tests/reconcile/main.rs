@@ -27,6 +27,7 @@ mod scheduling;
 mod services;
 mod stream_handover;
 mod stream_state;
+mod tiered_storage;
 mod topic;
 mod topic_and_user_edits;
 mod topic_claims;

@@ -142,3 +142,14 @@
 ---
 # before: {apiVersion: millrace.dev/v1, kind: KafkaConnector, metadata: {name: orders}, spec: {class: A, connectRef: {name: wrokers}}, status: {resetOffsets: 0}}
 {apiVersion: millrace.dev/v1, kind: KafkaConnector, metadata: {name: orders}, spec: {class: A, connectRef: {name: workers}}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka"}}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka"}}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}, credentialsRef: {name: s3}}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "az://archive", endpoint: "http://azurite:10000/account", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg.0123abcd, takeOver: true}}}}

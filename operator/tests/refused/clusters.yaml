@@ -311,3 +311,44 @@
 ---
 # says: must not exceed log.cleaner.max.compaction.lag.ms
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {log.cleaner.min.compaction.lag.ms: 2000, log.cleaner.max.compaction.lag.ms: "1000"}}}
+---
+# says: ["remote.log.storage.system.enable"]: configure the bucket in spec.tieredStorage instead
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {remote.log.storage.system.enable: "true"}}}
+---
+# says: ["millrace.remote.storage.url"]: configure the bucket in spec.tieredStorage instead
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {millrace.remote.storage.url: "s3://archive"}}}
+---
+# says: must be s3://BUCKET, gs://BUCKET or az://CONTAINER
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "file:///tmp/archive"}}}
+---
+# says: applies only to s3:// and az:// URLs
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "gs://archive", endpoint: "http://gcs:4443"}}}
+---
+# says: applies only to s3:// URLs
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "az://archive", region: westeurope}}}
+---
+# says: cannot be changed or removed
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka"}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://other"}}}
+---
+# says: cannot be changed or removed
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka"}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
+---
+# says: must be the status.clusterId of the original cluster
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: events}}}}
+---
+# says: takeOver leaves the objects where they are
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg, url: "s3://old", takeOver: true}}}}
+---
+# says: can be set only when the cluster is created
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}}}}
+---
+# says: can be set only when the cluster is created
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka"}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}}}}
+---
+# says: can be set only when the cluster is created
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg, takeOver: true}}}}

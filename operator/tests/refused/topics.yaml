@@ -54,9 +54,6 @@
 # says: ["min.cleanable.dirty.ratio"]: must be a number from 0 to 1, in quotes
 {apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {name: orders}, spec: {clusterRef: {name: events}, config: {min.cleanable.dirty.ratio: "50%"}}}
 ---
-# says: ["remote.storage.enable"]: tiered storage is not supported
-{apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {name: orders}, spec: {clusterRef: {name: events}, config: {remote.storage.enable: "true"}}}
----
 # says: min.insync.replicas must be at most spec.replicas, or the topic will reject writes
 {apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {name: orders}, spec: {clusterRef: {name: events}, replicas: 2, config: {min.insync.replicas: 3}}}
 ---

@@ -7,9 +7,10 @@ use crate::Broker;
 use crate::topics::{self, LocalReplica};
 use millrace_cluster::reconcile::HostedTopics;
 use millrace_common::ids::Offset;
-use millrace_limits::MEDIUM_CLASS_BYTES;
+use millrace_limits::{Holder, MEDIUM_CLASS_BYTES};
 use millrace_metadata::BrokerId;
 use millrace_partition::{FetchIsolation, Positions, WaitError};
+use millrace_remote::RemoteRead;
 use millrace_wire::ErrorCode;
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub struct LookupEnv<'a> {
     /// The listener that the client connected to.
     pub listener: &'a str,
     pub selector: Option<&'a RackSelector>,
+    /// The principal that is charged for downloads from the bucket.
+    pub holder: &'a Holder,
 }
 
 impl LookupEnv<'_> {
@@ -85,6 +88,8 @@ pub(super) enum LookupState {
         end: Offset,
     },
     Readable(Box<LocalReplica>),
+    /// The offset is only in the bucket.
+    Remote(Box<LocalReplica>, Box<RemoteRead>),
     /// The client should read from a follower in its rack.
     Redirected {
         replica: Box<LocalReplica>,
@@ -120,6 +125,13 @@ impl LookupState {
             Some(preferred_replica) => LookupState::Redirected {
                 replica: Box::new(replica),
                 preferred_replica,
+            },
+            None if replica.positions.is_remote(offset) => match env.broker.remote_reader() {
+                Ok(reader) => {
+                    let read = reader.read(&replica.handle, offset, env.holder);
+                    LookupState::Remote(Box::new(replica), Box::new(read))
+                }
+                Err(error) => LookupState::Failed(error.code),
             },
             None => LookupState::Readable(Box::new(replica)),
         }
@@ -159,7 +171,34 @@ impl PartitionLookup {
             LookupState::Failed(_)
             | LookupState::Diverges { .. }
             | LookupState::Redirected { .. } => true,
+            // A block is not held during a wait for `min_bytes`, because others need its memory.
+            LookupState::Remote(..) => !self.is_downloading(),
             LookupState::Readable(_) => false,
+        }
+    }
+
+    pub fn is_downloading(&self) -> bool {
+        matches!(&self.state, LookupState::Remote(_, read) if matches!(**read, RemoteRead::Pending(_)))
+    }
+
+    /// Returns a future that completes when the download that this partition needs has ended.
+    pub fn wait_for_download(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
+        match &self.state {
+            LookupState::Remote(_, read) => Some(read.clone().wait()),
+            _ => None,
+        }
+    }
+
+    /// Returns the size of the downloaded records that fit in `max_bytes`, or of the first batch.
+    fn downloaded_bytes(&self, max_bytes: u64) -> Option<u64> {
+        match &self.state {
+            LookupState::Remote(_, read) => match &**read {
+                RemoteRead::Ready(cached) => {
+                    Some(cached.block.read(self.offset, max_bytes).0.len() as u64)
+                }
+                RemoteRead::Pending(_) | RemoteRead::Failed(_) => None,
+            },
+            _ => None,
         }
     }
 
@@ -167,7 +206,7 @@ impl PartitionLookup {
     /// sent, whatever its size.
     pub(super) fn has_small_batches(&self) -> bool {
         match &self.state {
-            LookupState::Readable(replica) => {
+            LookupState::Readable(replica) | LookupState::Remote(replica, _) => {
                 replica.topic.config.max_message_bytes as usize <= MEDIUM_CLASS_BYTES
             }
             _ => true,
@@ -175,7 +214,10 @@ impl PartitionLookup {
     }
 
     pub fn is_readable(&self) -> bool {
-        matches!(self.state, LookupState::Readable(_))
+        matches!(
+            self.state,
+            LookupState::Readable(_) | LookupState::Remote(..)
+        )
     }
 
     pub(super) fn has_records(&self, limits: &FetchLimits) -> bool {
@@ -191,7 +233,9 @@ impl PartitionLookup {
                 let bytes = replica.handle.bytes_between(self.offset, limit, max);
                 bytes.clamp(1, max)
             }
-            _ => 0,
+            _ => self
+                .downloaded_bytes(self.max_bytes)
+                .map_or(0, |bytes| bytes.min(self.max_bytes.max(1))),
         }
     }
 
@@ -201,7 +245,7 @@ impl PartitionLookup {
             LookupState::Readable(replica) if self.has_records(limits) => {
                 Some(batch_bytes_at(replica, self.offset))
             }
-            _ => None,
+            _ => self.downloaded_bytes(0),
         }
     }
 

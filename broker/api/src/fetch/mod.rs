@@ -21,6 +21,7 @@ pub use session_cache::FetchSessions;
 
 use super::memory;
 use super::{FramePart, Reply, RequestContext, code, topics};
+use futures_util::FutureExt as _;
 use futures_util::future::select_all;
 use lookup::{FetchLimits, LookupEnv, PartitionLookup};
 use millrace_common::injected::{self, InjectedBug};
@@ -116,7 +117,8 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         .memory
         .waiting_fetches
         .try_reserve(&ctx.memory_holder, bytes);
-    if waiting.is_err() && bytes > memory::UNRESERVED_BYTES {
+    let is_contended = waiting.is_err() && bytes > memory::UNRESERVED_BYTES;
+    if is_contended {
         // Other requests may need this memory, so the client has to poll instead.
         wait = wait.min(MAX_CONTENDED_WAIT);
         if let Err(error) = ctx
@@ -134,6 +136,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         is_consumer,
         min_bytes,
         deadline,
+        may_wait_longer: !is_contended,
     };
     let parts = fetch(ctx, &plan, &limits).await;
     if exceeds_quota(ctx, &parts) {
@@ -190,6 +193,8 @@ struct FetchPlan<'a> {
     is_consumer: bool,
     min_bytes: u64,
     deadline: Instant,
+    /// False if the request holds memory that other requests may need.
+    may_wait_longer: bool,
 }
 
 /// Waits until enough bytes are available or the deadline passes, then reads the partitions.
@@ -198,13 +203,22 @@ async fn fetch(
     plan: &FetchPlan<'_>,
     limits: &FetchLimits,
 ) -> Vec<PartitionResult> {
-    let (min_bytes, deadline) = (plan.min_bytes, plan.deadline);
+    let (min_bytes, mut remote_deadline) = (plan.min_bytes, None);
     loop {
         let (partitions, respond_now) = look_up(ctx, plan, limits);
+        let mut deadline = plan.deadline;
+        // As in Kafka, a download gets its time even if the client asked for a shorter wait.
+        if partitions.iter().any(PartitionLookup::is_downloading) && plan.may_wait_longer {
+            deadline = deadline.max(*remote_deadline.get_or_insert_with(|| {
+                let wait = Duration::from_millis(ctx.broker.config().remote_fetch_max_wait_ms);
+                Instant::now() + wait.min(MAX_WAIT)
+            }));
+        }
         let available = lookup::readable_bytes(&partitions, limits, min_bytes);
         let timed_out = Instant::now() >= deadline || ctx.broker.stopping.is_cancelled();
         if timed_out
             || respond_now
+            || available > 0 && Instant::now() >= plan.deadline
             || plan.targets.is_empty()
             || available >= min_bytes.min(limits.max_bytes)
             || available > 0 && min_bytes <= 1
@@ -232,6 +246,7 @@ fn look_up(
         hosting: &ctx.broker.replicas.hosted(),
         listener: &ctx.caller.listener,
         selector: plan.selector.as_ref(),
+        holder: &ctx.memory_holder,
     };
     let targets = plan.targets.iter();
     let mut previous = None;
@@ -267,12 +282,14 @@ fn authorize(
     }
 }
 
-/// Waits until a partition has new records or changes leader, or until `deadline`.
+/// Waits until a partition has new records, changes leader or ends a download, or until `deadline`.
 async fn await_more(partitions: &[PartitionLookup], limits: &FetchLimits, deadline: Instant) {
     let waits: Vec<_> = partitions
         .iter()
-        .filter_map(|partition| partition.wait_past(limits))
-        .map(Box::pin)
+        .filter_map(|partition| match partition.wait_past(limits) {
+            Some(wait) => Some(wait.map(drop).boxed()),
+            None => Some(partition.wait_for_download()?.boxed()),
+        })
         .collect();
     if waits.is_empty() {
         tokio::time::sleep_until(deadline).await

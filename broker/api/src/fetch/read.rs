@@ -11,7 +11,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use millrace_common::ids::Offset;
 use millrace_limits::MEDIUM_CLASS_BYTES;
-use millrace_partition::{FetchIsolation, Positions};
+use millrace_partition::{FetchIsolation, Positions, aborted};
+use millrace_remote::{CachedBlock, RemoteRead};
 use millrace_replica::{ReadError, next_offset};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
@@ -233,6 +234,21 @@ async fn read_partition(
             set_positions(&mut data, &replica.positions);
             data.preferred_read_replica = messages::BrokerId(preferred_replica);
         }
+        LookupState::Remote(replica, read) => {
+            set_positions(&mut data, &replica.positions);
+            if limits.mark == FetchIsolation::LastStable {
+                data.aborted_transactions = Some(Vec::new());
+            }
+            match *read {
+                RemoteRead::Ready(cached) => {
+                    let range = (offset, max_bytes);
+                    fetched = read_block(ctx, &replica, &cached, range, progress, &mut data);
+                }
+                RemoteRead::Pending(_) => {}
+                // The download has logged its failure.
+                RemoteRead::Failed(error) => set_error(&mut data, ApiError::from(error).code),
+            }
+        }
         // This follower is behind the client's position. The leader may have the offset.
         LookupState::Readable(replica) if offset > replica.positions.log_end => {
             set_error(&mut data, ErrorCode::OffsetNotAvailable);
@@ -254,6 +270,8 @@ async fn read_partition(
                     fills_response =
                         is_truncated && progress.remaining < limits.max_bytes / NEARLY_FULL_DIVISOR
                 }
+                // The records have left the disk since the lookup. The next fetch downloads them.
+                Err(_) if replica.handle.positions().is_remote(offset) => {}
                 Err(api_error) => {
                     if !matches!(
                         api_error.code,
@@ -278,6 +296,35 @@ async fn read_partition(
         fills_response,
         discarded_bytes: fetched.discarded_bytes,
     }
+}
+
+/// Like [`read_records`], for a block from the bucket. All of its records are stable.
+fn read_block(
+    ctx: &RequestContext,
+    replica: &LocalReplica,
+    cached: &CachedBlock,
+    (from, max_bytes): (Offset, u64),
+    progress: ResponseProgress,
+    data: &mut PartitionData,
+) -> FetchedRecords {
+    let (block, max_bytes) = (&cached.block, max_bytes.min(progress.remaining));
+    let (mut records, to) = block.read(from, max_bytes);
+    if records.len() as u64 > max_bytes && !progress.is_first {
+        return FetchedRecords::default();
+    }
+    // A slice keeps the whole block in memory, although the response is charged only for the slice.
+    if records.len() < block.records.len() / 2 {
+        records = Bytes::copy_from_slice(&records);
+    }
+    if let Some(aborted) = &mut data.aborted_transactions {
+        *aborted = to_response(&block.aborted_in(from..to));
+    }
+    if let (Ok(reader), true) = (ctx.broker.remote_reader(), to == block.offsets.end) {
+        reader.release(cached);
+    }
+    replica.topic.counters.fetched(records.len());
+    replica.handle.count_fetched(records.len());
+    FramePart::Ready(records).into()
 }
 
 /// Reads the records that fit in the response, and adds their aborted transactions to `data`. Also
@@ -448,13 +495,17 @@ async fn aborted_transactions(
             })??
         }
     };
-    let entry = |transaction: &millrace_partition::aborted::AbortedTransaction| {
+    Ok(to_response(&found))
+}
+
+fn to_response(found: &[aborted::AbortedTransaction]) -> Vec<AbortedTransaction> {
+    let entry = |transaction: &aborted::AbortedTransaction| {
         let mut entry = AbortedTransaction::default();
         entry.producer_id = ProducerId(transaction.producer_id);
         entry.first_offset = transaction.first_offset.0;
         entry
     };
-    Ok(found.iter().map(entry).collect())
+    found.iter().map(entry).collect()
 }
 
 #[cfg(test)]

@@ -205,6 +205,7 @@ impl From<AppendError> for ProduceRejection {
                 | PartitionRejection::Canceled
                 | PartitionRejection::AwaitingEarlierBatch { .. }
                 | PartitionRejection::TransactionNotVerified { .. }
+                | PartitionRejection::StaleManifest
                 | PartitionRejection::StaleMarker { .. }
                 | PartitionRejection::CorruptBatch { .. }
                 | PartitionRejection::CorruptRecords { .. }

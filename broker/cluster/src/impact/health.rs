@@ -7,6 +7,7 @@
 use super::report::GroupReport;
 use super::verdict::{ClusterReport, MAX_LISTED_PARTITIONS, METADATA_TOPIC};
 use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::remote::ClusterRestore;
 use millrace_metadata::{BrokerId, GROUP, MetadataImage, Partition};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -38,6 +39,24 @@ pub struct ClusterHealth {
     pub rebuilding_bytes: Option<u64>,
     pub under_replicated: BTreeSet<UnhealthyPartition>,
     pub under_replicated_count: usize,
+    pub remote_storage: RemoteStorageHealth,
+}
+
+/// The state of tiered storage. A broker without it, or that did not report, is in neither list.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RemoteStorageHealth {
+    pub healthy: Vec<BrokerId>,
+    pub problems: Vec<RemoteStorageProblem>,
+    /// The partitions that serve no clients, because they are being restored from the bucket.
+    pub restoring_partitions: usize,
+    pub restore: Option<ClusterRestore>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct RemoteStorageProblem {
+    pub broker: BrokerId,
+    pub reason: String,
 }
 
 /// The reasons for which one group appears in each list.
@@ -85,6 +104,7 @@ impl ClusterReport {
             metadata_leader: self.metadata_leader(),
             serving: self.serving.iter().copied().collect(),
             with_strays: self.with_strays.clone(),
+            remote_storage: self.remote_storage_health(image),
             ..ClusterHealth::default()
         };
         health.add(METADATA_TOPIC, 0, self.metadata_problems());
@@ -100,6 +120,24 @@ impl ClusterReport {
             }
         }
         health.rebuilding_bytes = remaining_bytes.into_iter().sum();
+        health
+    }
+
+    pub fn remote_storage_health(&self, image: &MetadataImage) -> RemoteStorageHealth {
+        let restores = image.topics.values().filter_map(|topic| topic.restore());
+        let mut health = RemoteStorageHealth {
+            restoring_partitions: restores.map(|restore| restore.pending.len()).sum(),
+            restore: image.remote.restore.clone(),
+            ..RemoteStorageHealth::default()
+        };
+        for (broker, status) in self.remote_storage.iter().cloned() {
+            match status {
+                Ok(()) => health.healthy.push(broker),
+                Err(reason) => health
+                    .problems
+                    .push(RemoteStorageProblem { broker, reason }),
+            }
+        }
         health
     }
 

@@ -28,6 +28,7 @@ fn health(cluster: &TestCluster, partitions: impl IntoIterator<Item = Partition>
         name: "orders".to_owned(),
         partitions: partitions.into_iter().collect(),
         is_pinned: false,
+        remote: None,
         configs: Default::default(),
     });
     ClusterReport::new(cluster.reports.clone()).health(1, &image)

@@ -58,6 +58,7 @@ pub struct ImpactReporter {
     leadership: Arc<Leadership>,
     quorum: Arc<Quorum>,
     is_serving: AtomicBool,
+    remote_storage: Mutex<Option<Result<(), String>>>,
     /// The latest reports, and when their collection began.
     latest: Arc<Mutex<Option<(Instant, Arc<ClusterReport>)>>>,
 }
@@ -73,6 +74,7 @@ impl ImpactReporter {
             leadership,
             quorum,
             is_serving: AtomicBool::new(false),
+            remote_storage: Mutex::default(),
             latest: Arc::default(),
         }
     }
@@ -80,6 +82,12 @@ impl ImpactReporter {
     /// Records whether this broker serves clients. Restart checks count on it only while it does.
     pub fn set_serving(&self, is_serving: bool) {
         self.is_serving.store(is_serving, Ordering::Release);
+    }
+
+    /// Records whether tiered storage works on this broker, or why it does not. `None` means that
+    /// this is not known.
+    pub fn set_remote_storage_status(&self, status: Option<Result<(), String>>) {
+        *self.remote_storage.lock() = status;
     }
 
     /// Returns the report on this broker and on the groups that it leads.
@@ -92,6 +100,7 @@ impl ImpactReporter {
         let mut report = BrokerReport {
             is_serving: self.is_serving.load(Ordering::Acquire),
             has_strays: self.context.has_strays.load(Ordering::Relaxed),
+            remote_storage: self.remote_storage.lock().clone(),
             ..BrokerReport::default()
         };
         if engine.metadata_write_duration() >= STALL_THRESHOLD

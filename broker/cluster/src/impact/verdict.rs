@@ -79,6 +79,7 @@ enum Effect {
 pub struct ClusterReport {
     pub(super) serving: BTreeSet<BrokerId>,
     pub(super) with_strays: Vec<BrokerId>,
+    pub(super) remote_storage: Vec<(BrokerId, Result<(), String>)>,
     /// For each group, the report from the leader with the highest term.
     pub(super) leaders: HashMap<GroupId, (BrokerId, GroupReport)>,
     unhealthy: HashSet<(GroupId, BrokerId)>,
@@ -96,6 +97,10 @@ impl ClusterReport {
             situation
                 .with_strays
                 .extend(report.has_strays.then_some(broker));
+            let status = report.remote_storage.clone();
+            situation
+                .remote_storage
+                .extend(status.map(|status| (broker, status)));
             if report.is_serving {
                 situation.serving.insert(broker);
             }

@@ -452,10 +452,12 @@ impl Reconciler {
         min_term: u64,
     ) -> bool {
         let mut specs = Vec::new();
+        let mut terms = Vec::new();
         let mut survivors = Vec::new();
         let mut leaderless = Vec::new();
         let mut is_complete = true;
-        for updated @ UpdatedTopic { config, .. } in changed {
+        for updated @ UpdatedTopic { config, topic, .. } in changed {
+            let min_term = min_term.max(topic.restore().map_or(0, |restore| restore.term));
             for (_, partition) in updated.partitions() {
                 let group = partition.group;
                 let Some(peer) = partition.peer_of(self.broker) else {
@@ -486,15 +488,13 @@ impl Reconciler {
                     && self.action(partition).may_run(is_marked)
                 {
                     specs.push((group, spec(members)));
+                    terms.extend((min_term > 0).then_some((group, min_term)));
                 }
             }
         }
         let restarted = self.jobs.run_by_directory(survivors, restart_survivors);
         is_complete &= restarted.into_iter().all(|is_done| is_done);
-        if min_term > 0 {
-            let terms = specs.iter().map(|(group, _)| (*group, min_term)).collect();
-            self.jobs.run_by_directory(terms, raise_terms);
-        }
+        self.jobs.run_by_directory(terms, raise_terms);
         let started = self.jobs.run_by_directory(specs, Engine::start);
         for (group, started) in started.into_iter().flatten() {
             match started {
@@ -564,6 +564,7 @@ impl Reconciler {
     fn engine_config(&self, config: &config::TopicConfig, broker: &BrokerConfig) -> TopicConfig {
         TopicConfig {
             millrace_version: self.millrace_version,
+            fills_replicas_from_tiered_end: broker.follower_fetch_last_tiered_offset_enable,
             ..TopicConfig::from_topic(config, broker.producer_id_expiration_ms.into())
         }
     }

@@ -10,7 +10,7 @@ use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::BrokerId;
-use millrace_partition::Role;
+use millrace_partition::{Role, TieredCommand};
 use millrace_replica::PartitionHandle;
 use millrace_rpc::RpcError;
 use millrace_storage as storage;
@@ -30,6 +30,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long reading a transfer batch may take.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long a transfer waits for a new local start offset to be committed.
+const LOCAL_START_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to keep retrying a follower that is busy with other transfers, and how often.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -378,6 +381,7 @@ impl OutgoingTransfer<'_> {
                 }
                 Some(_) => {}
                 None => {
+                    self.skip_uploaded_records(requested).await?;
                     self.log_if_large(requested)?;
                     self.pause_producers()?;
                 }
@@ -410,6 +414,23 @@ impl OutgoingTransfer<'_> {
 
     fn target(&self) -> Target {
         (self.group, self.to)
+    }
+
+    /// Implements `follower.fetch.last.tiered.offset.enable` for a follower that needs the whole
+    /// local log. All replicas share one local start, so this advances it and ends the transfer. The
+    /// snapshot that raft sends next covers only the records that are not in the bucket.
+    async fn skip_uploaded_records(&self, requested: Offset) -> Result<(), TransferError> {
+        let handle = self.inner.leader_handle(self.group, self.from)?;
+        let (config, tiered_end) = (handle.config(), handle.positions().tiered_end);
+        let is_wanted = config.fills_replicas_from_tiered_end && config.tiering.is_some();
+        if is_wanted && requested == self.header.log_start && requested < tiered_end {
+            let advanced = handle.submit_tiered(TieredCommand::SetLocalStart(tiered_end));
+            // If the commit needs this very follower, the transfer continues unchanged.
+            if let Ok(Ok(())) = tokio::time::timeout(LOCAL_START_TIMEOUT, advanced).await {
+                return Err(TransferError::LogStartAdvanced(requested));
+            }
+        }
+        Ok(())
     }
 
     /// Pauses the partition's producers if sealing has overtaken several short rounds.

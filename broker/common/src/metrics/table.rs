@@ -350,6 +350,38 @@ metrics! {
     CERTIFICATE_EXPIRY: Gauge "millrace_certificate_expiry_timestamp_seconds" ["listener"]
         "Earliest expiry time in a listener's certificate chain, in seconds since the Unix epoch. \
          Absent without TLS.",
+    REMOTE_UP: Gauge "millrace_remote_storage_up" []
+        "1 if the last check could write, read, list and delete in the bucket for tiered storage, \
+         and 0 otherwise. This and the following metrics exist only with tiered storage.",
+    REMOTE_UPLOADED_BYTES: Counter "millrace_remote_uploaded_bytes" []
+        "Record bytes uploaded to the bucket."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyBytesPerSec",
+    REMOTE_UPLOADED_OBJECTS: Counter "millrace_remote_uploaded_objects" []
+        "Objects with records or committed offsets that were uploaded to the bucket."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyRequestsPerSec",
+    REMOTE_DOWNLOADED_BYTES: Counter "millrace_remote_downloaded_bytes" []
+        "Record bytes downloaded from the bucket for clients."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchBytesPerSec",
+    REMOTE_DELETED_OBJECTS: Counter "millrace_remote_deleted_objects" []
+        "Objects deleted because they had expired, were never committed, or belonged to a \
+         deleted topic."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteDeleteRequestsPerSec",
+    REMOTE_ERRORS: Counter "millrace_remote_errors" ["operation", "reason"]
+        "Operations on the bucket that failed after their retries. The reason is missing, \
+         corrupt, denied or unavailable."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchErrorsPerSec",
+    REMOTE_UPLOAD_LAG: Gauge "millrace_remote_upload_lag_bytes" []
+        "Committed bytes that are not in the bucket yet, in the tiered partitions that this \
+         broker leads. Each partition normally collects up to 64 MiB."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteCopyLagBytes",
+    REMOTE_UPLOAD_DELAY: Gauge "millrace_remote_upload_delay_seconds" []
+        "How long the most delayed partition has been due for an upload without catching up. An \
+         open transaction also delays uploads.",
+    REMOTE_STORED_BYTES: Gauge "millrace_remote_stored_bytes" []
+        "Record bytes in the bucket, of the partitions that this broker leads."
+        ; "kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes",
+    REMOTE_RESTORING: Gauge "millrace_remote_restoring_partitions" []
+        "Partitions that this broker leads and is still restoring from the bucket.",
     PROCESS_START: Gauge "process_start_time_seconds" []
         "When the process started, in seconds since the Unix epoch.",
     PROCESS_CPU: Counter "process_cpu_seconds" []

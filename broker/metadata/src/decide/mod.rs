@@ -9,11 +9,11 @@ mod cluster;
 mod replicas;
 mod topics;
 
-use crate::change::{ChangeKind, MetadataChange};
+use crate::change::{ChangeKind, MetadataChange, ProducerIdsAllocated};
 use crate::features::MILLRACE_VERSION;
 use crate::{
     MetadataCommand, MetadataImage, MetadataLimits, MetadataOutput, MetadataRejection, Topic,
-    adoption, broker_state, limits, quotas,
+    adoption, broker_state, limits, quotas, remote,
 };
 use std::sync::Arc;
 use uuid::Uuid;
@@ -46,6 +46,9 @@ pub(super) fn decide_within(
         return Ok((None, output));
     };
     limits.check(image, record)?;
+    if let Some(tenant) = requester.as_ref().filter(|it| !it.is_administrator) {
+        remote::check_tenant(image, record, &tenant.principal)?;
+    }
     let mut change = MetadataChange { kind, requester };
     limits.check_share(image, &change)?;
     if !image.records_requesters() {
@@ -92,7 +95,9 @@ fn change_for(
         } => brokers::exclude_from_voting(image, broker, is_excluded)?,
         RecordProgress(progress) => brokers::record_progress(image, progress),
 
-        CreateTopic(new) => return topics::create(image, new),
+        CreateTopic(new) => return topics::create(image, new, None),
+        RestoreTopic(new, remote) => return topics::create(image, new, Some(remote)),
+        ChangeRemote(change) => remote::decide(image, change)?,
         DeleteTopic(id) => return topics::delete(image, id),
         AddPartitions {
             id,
@@ -141,6 +146,9 @@ fn change_for(
             updates,
         } => cluster::update_features(image, controller, &updates)?,
         AllocateProducerIds => return cluster::allocate_producer_ids(image),
+        SkipProducerIds(next) => (next > image.next_producer_id).then_some(
+            ChangeKind::ProducerIdsAllocated(ProducerIdsAllocated { next }),
+        ),
 
         ChangeQuotas(alterations) => {
             quotas::decide(&image.quotas, alterations).map(ChangeKind::QuotasChanged)

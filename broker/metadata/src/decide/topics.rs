@@ -4,6 +4,7 @@ use super::{Decision, topic_of};
 use crate::change::{
     ChangeKind, PartitionRecord, PartitionsAdded, TopicDeleted, TopicPinChanged, TopicRecord,
 };
+use crate::remote::RemoteTopic;
 use crate::{
     BrokerId, MetadataFault, MetadataImage, MetadataOutput, MetadataRejection, NewTopic, Placement,
     Topic, placement,
@@ -12,12 +13,19 @@ use millrace_common::ports::PeerId;
 use std::sync::Arc;
 use uuid::Uuid;
 
-pub(super) fn create(image: &MetadataImage, new: NewTopic) -> Result<Decision, MetadataRejection> {
+pub(super) fn create(
+    image: &MetadataImage,
+    new: NewTopic,
+    remote: Option<Box<RemoteTopic>>,
+) -> Result<Decision, MetadataRejection> {
     // This is a retry whose first response was lost with the previous controller.
     if let Some(created) = image.topic_by_id(&new.id) {
         return Ok((None, MetadataOutput::Topic(created.clone())));
     }
-    let record = topic_record(image, new)?;
+    let record = TopicRecord {
+        remote,
+        ..topic_record(image, new)?
+    };
     let topic = Topic::from_record(&record)
         .map_err(|MetadataFault(reason)| MetadataRejection::InvalidPartitions(reason))?;
     Ok((
@@ -92,6 +100,7 @@ fn topic_record(image: &MetadataImage, new: NewTopic) -> Result<TopicRecord, Met
         partitions: partition_records(image, replicas),
         configs: new.configs,
         is_pinned,
+        remote: None,
     })
 }
 

@@ -61,6 +61,7 @@ impl MetadataImage {
                     self.topics
                         .remove(index, &decode_uuid(&record.id)?, &mut self.usage)
                 {
+                    self.note_remote_deletion(&topic, tenant.unwrap_or_default());
                     self.deleted_topics.insert(
                         topic.id,
                         &topic.name,
@@ -98,6 +99,7 @@ impl MetadataImage {
             }
             ChangeKind::QuotasChanged(record) => self.change_quotas(&record.entities)?,
             ChangeKind::AclsChanged(record) => self.change_acls(record)?,
+            ChangeKind::RemoteChanged(record) => self.change_remote(index, record)?,
             ChangeKind::ScramChanged(record) => self.change_scram(record),
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
@@ -150,7 +152,7 @@ impl MetadataImage {
     }
 
     /// Does nothing if the topic has been deleted in the meantime.
-    fn change_topic(&mut self, index: u64, id: &Uuid, change: impl FnOnce(&mut Topic)) {
+    pub(crate) fn change_topic(&mut self, index: u64, id: &Uuid, change: impl FnOnce(&mut Topic)) {
         if let Some(mut topic) = self.topic_by_id(id).map(|topic| Topic::clone(topic)) {
             change(&mut topic);
             self.insert(index, topic);

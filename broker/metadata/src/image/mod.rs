@@ -19,6 +19,7 @@ pub use topic::{INTERNAL_TOPICS, Topic, is_internal};
 use crate::acls::Acls;
 use crate::change::{BrokerStateRecord, ObservedProgress};
 use crate::deleted_topics::DeletedTopics;
+use crate::remote::RemoteStorageState;
 use crate::{
     BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
 };
@@ -62,6 +63,7 @@ pub struct MetadataImage {
     /// less has a stale (rolled-back) disk.
     pub replica_progress: BTreeMap<PeerId, ObservedProgress>,
     pub last_rewind: Rewind,
+    pub remote: Arc<RemoteStorageState>,
 }
 
 impl Default for MetadataImage {
@@ -85,6 +87,7 @@ impl Default for MetadataImage {
             excluded_from_voting: BTreeSet::new(),
             replica_progress: BTreeMap::new(),
             last_rewind: Rewind::default(),
+            remote: Arc::default(),
         }
     }
 }

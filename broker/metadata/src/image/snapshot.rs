@@ -44,6 +44,7 @@ impl MetadataImage {
             replica_progress: self.replica_progress.values().cloned().collect(),
             broker_states: self.broker_states.values().cloned().collect(),
             last_rewind: self.was_rewound().then_some(self.last_rewind),
+            remote: (!self.remote.directory.is_empty()).then(|| (*self.remote).clone()),
         }
     }
 
@@ -75,6 +76,7 @@ impl MetadataImage {
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
         image.last_rewind = snapshot.last_rewind.unwrap_or_default();
+        image.remote = Arc::new(snapshot.remote.clone().unwrap_or_default());
         image.topics.restart_journal(snapshot.version);
         image.change_broker_states(&snapshot.broker_states)?;
         image.change_quotas(&snapshot.quotas)?;

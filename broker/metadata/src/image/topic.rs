@@ -2,9 +2,11 @@
 
 use super::{Partition, decode_uuid};
 use crate::change::TopicRecord;
+use crate::remote::RemoteTopic;
 use crate::{ChunkedVec, MetadataFault};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use uuid::Uuid;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +19,9 @@ pub struct Topic {
     /// An administrator has placed replicas of this topic, so the balancer moves them only off
     /// draining and dead brokers.
     pub is_pinned: bool,
+    /// Present once the topic may have objects in tiered storage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote: Option<Arc<RemoteTopic>>,
 }
 
 impl Topic {
@@ -31,6 +36,7 @@ impl Topic {
                 .collect::<Result<_, _>>()?,
             configs: record.configs.clone(),
             is_pinned: record.is_pinned,
+            remote: record.remote.clone().map(Arc::from),
         })
     }
 
@@ -41,6 +47,7 @@ impl Topic {
             partitions: self.partitions.iter().map(Partition::record).collect(),
             configs: self.configs.clone(),
             is_pinned: self.is_pinned,
+            remote: self.remote.as_deref().cloned().map(Box::new),
         }
     }
 

@@ -4,11 +4,12 @@
 //! the entries it has proposed since. `prepare` validates a command against both and changes
 //! neither: its result is held in `pending` until raft reports the index of the new entry.
 //!
-//! `prepare.rs` turns commands into entries, and `coalesce.rs` merges several appends into one
-//! entry.
+//! `prepare.rs` and `tiered.rs` turn commands into entries, and `coalesce.rs` merges several appends
+//! into one entry.
 
 mod coalesce;
 mod prepare;
+mod tiered;
 
 use super::aborted::AbortedTransaction;
 use super::batch_effect::BatchEffect;
@@ -73,6 +74,8 @@ impl Partition {
         let view = PartitionView::new(
             Positions {
                 log_start: committed.log_start,
+                local_start: committed.local_start,
+                tiered_end: committed.tiered_end(),
                 last_stable: committed.last_stable(),
                 high_watermark: committed.high_watermark,
                 log_end: committed.high_watermark,
@@ -83,6 +86,7 @@ impl Partition {
             committed.epochs.clone(),
             committed.aborted.clone(),
         );
+        view.publish_manifest(&committed.manifest);
         Partition {
             config,
             max_entry_bytes,
@@ -173,6 +177,12 @@ impl Partition {
         expired.len()
     }
 
+    /// Records that an offline recovery continues this replica's log in `term`, so that the objects
+    /// of lost leaders are never deleted.
+    pub fn note_recovery(&mut self, term: u64) {
+        Arc::make_mut(self.committed.manifest.get_or_insert_default()).note_recovery(term);
+    }
+
     /// Rejects a command that a replica on an older release might be unable to apply.
     fn check_version(&self, command: &Command) -> Result<(), PartitionRejection> {
         let required = command.required_level();
@@ -221,9 +231,7 @@ impl Partition {
         let is_own_term = self.tail.as_ref().is_some_and(|tail| tail.term == term);
         self.view.publish(|positions| {
             positions.has_committed_in_term |= is_own_term;
-            positions.log_start = self.committed.log_start;
-            positions.last_stable = self.committed.last_stable();
-            positions.high_watermark = self.committed.high_watermark;
+            positions.set_committed(&self.committed);
             positions.log_end = log_end
                 .unwrap_or(positions.log_end)
                 .max(self.committed.high_watermark);
@@ -276,6 +284,7 @@ impl StateMachine for Partition {
         let result = match command {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
+            Command::Tiered(command) => self.prepare_tiered(tail, command),
         };
         // The coordinator does not repeat a marker that is rejected for its epoch. The verification
         // must end now, or it would admit a batch once the partition has forgotten that epoch.
@@ -369,12 +378,19 @@ impl StateMachine for Partition {
         let changes = self.committed.apply(entry)?;
         if let Some(tail) = &mut self.tail {
             tail.on_applied(entry.index, &changes.producer_ids, &self.committed);
-            if changes.is_new_log_start {
+            if changes.is_restore {
+                tail.on_restored(&self.committed);
+            }
+            if changes.is_new_log_start || changes.is_restore {
                 tail.epochs.truncate_from_start(self.committed.log_start);
                 self.view.publish_epochs(&tail.epochs);
             }
-        } else if changes.is_new_epoch || changes.is_new_log_start {
+        } else if changes.is_new_epoch || changes.is_new_log_start || changes.is_restore {
             self.view.publish_epochs(&self.committed.epochs);
+        }
+        // Publish the manifest first, so that a reader finds every offset below the local start.
+        if changes.is_new_manifest {
+            self.view.publish_manifest(&self.committed.manifest);
         }
         // Publish aborts before the last stable offset advances, so that a reader sees every abort
         // below it.
@@ -382,9 +398,9 @@ impl StateMachine for Partition {
             self.view.publish_abort(aborted);
         }
         self.publish_committed(entry.term);
-        // Trim after the log start has advanced, so that a reader can tell what may be missing.
-        if changes.is_new_log_start {
-            self.view.trim_aborted(self.committed.log_start);
+        // Trim after the local start has advanced, so that a reader can tell what may be missing.
+        if changes.is_new_local_start {
+            self.view.trim_aborted(self.committed.local_start);
         }
         Ok(())
     }
@@ -402,15 +418,14 @@ impl StateMachine for Partition {
         self.tail = None;
         self.pending = None;
         self.idle = IdleProducers::default();
+        self.view.publish_manifest(&self.committed.manifest);
         self.view.publish_epochs(&self.committed.epochs);
         self.view
             .reset_aborted(&self.committed.aborted, self.committed.high_watermark);
         // The log restarts after the snapshot.
         let high_watermark = self.committed.high_watermark;
         self.view.publish(|positions| {
-            positions.log_start = self.committed.log_start;
-            positions.last_stable = self.committed.last_stable();
-            positions.high_watermark = high_watermark;
+            positions.set_committed(&self.committed);
             positions.log_end = high_watermark;
         });
         Ok(())

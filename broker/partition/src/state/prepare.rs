@@ -328,13 +328,7 @@ impl Partition {
             let output = Output::LogStart(log_start);
             return Ok((PreparedCommand::After { index, output }, None));
         }
-        let header = EntryHeader {
-            kind: EntryKind::LogStart,
-            base_offset: offset,
-            offset_count: 0,
-            max_timestamp_ms: -1,
-            append_time_ms: None,
-        };
+        let header = EntryHeader::without_records(EntryKind::LogStart, offset);
         let prepared = PreparedCommand::Entry {
             context: header.encode(),
             data: Bytes::new(),

@@ -63,6 +63,7 @@ fn show(output: Output) -> String {
     match output {
         Output::Appended(a) => format!("offsets {}..={}", a.base_offset, a.last_offset),
         Output::LogStart(offset) => format!("log start {offset}"),
+        Output::Tiered => "tiered".to_owned(),
     }
 }
 

@@ -90,6 +90,7 @@ pub fn all(
         super::clients::clients(&mut families, &broker);
         directories(&mut families, &broker);
         super::cluster::cluster(&mut families, &broker, quorum);
+        super::remote_storage::remote_storage(&mut families, &broker);
     }
     process(&mut families, admin);
     families
@@ -190,6 +191,12 @@ fn memory(families: &mut Vec<MetricFamily>, broker: &Broker) {
     ];
     let mut usage = broker.memory.usage();
     usage.extend(others.map(|(holder, bytes)| broker.memory.plan.usage(holder, bytes)));
+    let remote = broker.remote_storage.iter().flat_map(|it| it.memory());
+    usage.extend(remote.map(|(holder, ledger)| MemoryUsage {
+        holder,
+        used_bytes: ledger.holdings().total(),
+        limit_bytes: ledger.capacity(),
+    }));
     let by_holder = |bytes: fn(&MemoryUsage) -> usize| {
         usage.iter().map(move |usage| {
             (

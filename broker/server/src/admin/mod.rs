@@ -24,7 +24,10 @@ mod liveness;
 mod pools;
 mod probes;
 pub mod process;
+mod remote_storage;
+pub mod request_file;
 mod restart_impact;
+pub mod restore;
 pub mod strays;
 mod transactions;
 
@@ -64,10 +67,10 @@ pub struct AdminBindError {
 const QUORUM_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Whether the broker serves clients, as reported by `/readyz`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
     /// Starting up, with a description of the current phase.
-    Starting(&'static str),
+    Starting(String),
     Serving,
     Stopping,
 }
@@ -91,7 +94,7 @@ impl Admin {
     /// Must be called on the runtime that serves clients.
     pub fn new(metrics: Arc<Metrics>) -> Admin {
         Admin {
-            readiness: Mutex::new(Readiness::Starting("reading the settings")),
+            readiness: Mutex::new(Readiness::Starting("reading the settings".to_owned())),
             metrics,
             serving: OnceLock::new(),
             scrapes: Arc::new(Semaphore::new(1)),
@@ -103,11 +106,11 @@ impl Admin {
     }
 
     pub fn readiness(&self) -> Readiness {
-        *self.readiness.lock()
+        self.readiness.lock().clone()
     }
 
-    pub fn set_starting(&self, phase: &'static str) {
-        *self.readiness.lock() = Readiness::Starting(phase);
+    pub fn set_starting(&self, phase: &str) {
+        *self.readiness.lock() = Readiness::Starting(phase.to_owned());
     }
 
     /// Makes `/healthz` fail while a raft worker or the client runtime has been stuck for

@@ -95,7 +95,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
         .log_dir
         .set_log_bounds(config.log_budget_bytes, config.log_limit_bytes);
     options.log_dir.min_free_bytes = config.min_free_bytes;
-    let plan = memory::plan(config);
+    let plan = memory::local_plan(config);
     let share_per_directory = |holder| plan.share(holder) / config.log_dirs.len();
     options.log_dir.cache_bytes = share_per_directory(MemoryHolder::TailCache);
     options.log_dir.max_run_bytes = config.sealed_run_bytes;

@@ -44,6 +44,8 @@ pub enum ServerError {
     Security(#[from] SecurityLoadError),
     #[error(transparent)]
     Bootstrap(#[from] cluster::BootstrapError),
+    #[error("tiered storage: {0}")]
+    RemoteStorage(String),
     #[error("no active controller after {CONTROLLER_TIMEOUT:?}")]
     NoLeader,
 }

@@ -4,7 +4,8 @@
 //! 2. Read the broker's identity, and open the log directories with their replicas dormant.
 //! 3. Join the metadata quorum, and register with the controller.
 //! 4. Start the replicas, and then the group and transaction coordinators.
-//! 5. Accept clients.
+//! 5. Start tiered storage, and restore the cluster from the bucket if the settings ask for that.
+//! 6. Accept clients.
 
 use super::client_listeners::{connection_limits, endpoints, reserve_all, serve_clients};
 use super::engine::{follow_maintenance_settings, open_engine};
@@ -23,6 +24,7 @@ use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, features};
 use millrace_process::log_filter::LogFilter;
+use millrace_remote::{RemoteStorage, RemoteStorageParts};
 use millrace_security::ListenerSecurity;
 use millrace_wire::uuid;
 use std::sync::Arc;
@@ -135,6 +137,7 @@ impl Server {
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
         replicas.cluster().spawn_balancer(config.clone());
+        let (total_plan, plan) = (plan, memory::local_plan(&config));
         let memory = MemoryPools::new(plan, &config);
         let groups = GroupCoordinators::start(
             replicas.clone(),
@@ -153,7 +156,27 @@ impl Server {
             stop.clone(),
             &tasks,
         );
-        let limits = Arc::new(connection_limits(&config, plan));
+        let remote_storage = RemoteStorage::start(RemoteStorageParts {
+            config: config.clone(),
+            cluster_id: identity.cluster_id.clone(),
+            metadata: metadata.clone(),
+            replicas: replicas.clone(),
+            groups: groups.clone(),
+            memory: total_plan,
+            stop: stop.clone(),
+            tasks: tasks.clone(),
+        })
+        .map_err(ServerError::RemoteStorage)?;
+        if let (Some(storage), Some(_)) = (&remote_storage, &config.remote_storage_restore_cluster)
+        {
+            let phase = "restoring from the bucket";
+            admin_state.set_starting(phase);
+            let on_failure = |reason: &str| admin_state.set_starting(&format!("{phase}: {reason}"));
+            storage.restore_at_startup(on_failure).await;
+            // Clients must find the restored topics, or they would create empty ones.
+            replicas.as_of(metadata.image().version).await;
+        }
+        let limits = Arc::new(connection_limits(&config, total_plan));
         let broker = Arc::new(Broker::new(BrokerParts {
             config,
             log_filter: filter,
@@ -162,6 +185,7 @@ impl Server {
             replicas,
             groups,
             transactions,
+            remote_storage,
             listeners,
             metrics,
             memory,
@@ -178,7 +202,7 @@ impl Server {
             node_id = broker.id(),
             cluster_id = broker.cluster_id,
             topics = broker.metadata.image().topics.len(),
-            memory_bytes = plan.total_bytes,
+            memory_bytes = total_plan.total_bytes,
             after = ?started.elapsed(),
             "serving"
         );

@@ -34,6 +34,7 @@ impl World {
             producer.end_transaction(true);
         }
         self.settle("after the final transactions")?;
+        self.finish_tiered_storage()?;
         for broker in 0..self.brokers.len() {
             self.check_contents(broker)?;
         }

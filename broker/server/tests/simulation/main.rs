@@ -29,6 +29,7 @@
 //!   transaction.
 //! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
 //! - `transactions/` runs exactly-once copiers against the real transaction coordinator.
+//! - `tiered.rs` uploads to, reads from and deletes in an unreliable bucket.
 //! - `finish.rs` checks that the cluster converges once faults stop.
 //! - `trace.rs` keeps the most recent events of a run.
 
@@ -52,6 +53,7 @@ mod produce;
 mod reads;
 mod snapshot_transfer;
 mod state_machine;
+mod tiered;
 mod trace;
 mod transactions;
 mod uncommitted_tail;
@@ -74,6 +76,7 @@ const SEEDS_FULL_CLUSTER: u64 = 10;
 const SEEDS_ADMINISTRATION: u64 = 60;
 const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
 const SEEDS_TRANSACTIONS: u64 = 150;
+const SEEDS_TIERED_STORAGE: u64 = 200;
 /// The simulation must detect each injected bug within this many seeds.
 const SEEDS_INJECTED_BUG: u64 = 400;
 
@@ -91,6 +94,7 @@ fn seed_count(scenario: Scenario) -> u64 {
         (false, true) => SEEDS_FULL_CLUSTER,
         (false, false) if scenario.has_uncommitted_tail => SEEDS_UNCOMMITTED_TAIL,
         (false, false) if scenario.has_transactions => SEEDS_TRANSACTIONS,
+        (false, false) if scenario.has_tiered_storage => SEEDS_TIERED_STORAGE,
         (false, false) => SEEDS,
     })
 }
@@ -209,6 +213,18 @@ fn transactions() -> Scenario {
     }
 }
 
+fn tiered_storage() -> Scenario {
+    Scenario {
+        has_tiered_storage: true,
+        ..simulated_placement(None)
+    }
+}
+
+#[test]
+fn tiered_storage_keeps_records_and_leaves_no_orphans() {
+    check(tiered_storage());
+}
+
 #[test]
 fn transactions_copy_each_value_exactly_once() {
     check(transactions());
@@ -256,8 +272,8 @@ fn membership_changes_keep_a_live_majority_and_finish_or_name_their_blocker() {
 
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
 /// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_ADMINISTRATION`,
-/// `MILLRACE_UNCOMMITTED_TAIL` or `MILLRACE_TRANSACTIONS` for those scenarios. Without a seed,
-/// checks determinism by running several seeds twice and comparing their traces.
+/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS` or `MILLRACE_TIERED` for those scenarios.
+/// Without a seed, checks determinism by running several seeds twice and comparing their traces.
 #[test]
 fn replay() {
     let mut scenario =
@@ -265,6 +281,7 @@ fn replay() {
     scenario.is_full_cluster = env_number("MILLRACE_FULL_CLUSTER").is_some();
     scenario.has_uncommitted_tail = env_number("MILLRACE_UNCOMMITTED_TAIL").is_some();
     scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
+    scenario.has_tiered_storage = env_number("MILLRACE_TIERED").is_some();
     if env_number("MILLRACE_BALANCER").is_some() {
         scenario = with_balancer();
     }
@@ -313,6 +330,7 @@ fn assert_detected(bug: InjectedBug) {
             simulated_placement(Some(3))
         }
         InjectedBug::UncheckedRemoval | InjectedBug::UnreportedBlocker => administration(),
+        InjectedBug::DropBeforeCommit | InjectedBug::DeletedLiveObject => tiered_storage(),
         InjectedBug::PinnedSegment => uncommitted_tail(),
         InjectedBug::SkipTransactionVerification
         | InjectedBug::SkipEpochBump
@@ -432,4 +450,14 @@ fn detects_membership_change_that_removes_the_live_majority() {
 #[test]
 fn detects_reassignment_that_hangs_without_a_blocker() {
     assert_detected(InjectedBug::UnreportedBlocker);
+}
+
+#[test]
+fn detects_records_dropped_before_their_object_is_committed() {
+    assert_detected(InjectedBug::DropBeforeCommit);
+}
+
+#[test]
+fn detects_deletion_of_a_live_object() {
+    assert_detected(InjectedBug::DeletedLiveObject);
 }

@@ -49,6 +49,10 @@ pub enum InjectedBug {
     UncheckedRemoval,
     /// A leader does not report what a reassignment waits for.
     UnreportedBlocker,
+    /// A leader lets the replicas drop records before the store has confirmed their object.
+    DropBeforeCommit,
+    /// A leader deletes an object that an earlier leader committed.
+    DeletedLiveObject,
 }
 
 /// The parameters of a run that the test fixes, independently of the seed.
@@ -67,6 +71,8 @@ pub struct Scenario {
     pub has_transactions: bool,
     /// Whether the events are those of `cluster/administration.rs`.
     pub has_administration: bool,
+    /// Whether two partitions use the bucket of `tiered.rs`.
+    pub has_tiered_storage: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -111,6 +117,8 @@ pub enum Event {
     ShutDown,
     /// An administrator drains, cordons or reactivates a broker, or unpins the main topic.
     BalancerRequest,
+    /// A broker works on its tiered partitions, and the store executes requests.
+    TieredStorage,
 }
 
 /// The parameters of a run with the balancer.
@@ -262,6 +270,8 @@ impl Plan {
                 | InjectedBug::UnguardedMarker
                 | InjectedBug::UncheckedRemoval
                 | InjectedBug::UnreportedBlocker
+                | InjectedBug::DropBeforeCommit
+                | InjectedBug::DeletedLiveObject
                 | InjectedBug::PrematureDeletion,
             )
             | None => {}
@@ -290,6 +300,9 @@ impl Plan {
                 (Event::AdminRequest, rng.random_range(0..15)),
                 (Event::BalancerRequest, rng.random_range(3..12)),
             ]);
+        }
+        if scenario.has_tiered_storage {
+            weights.push((Event::TieredStorage, rng.random_range(50..600)));
         }
         let total_weight = weights.iter().map(|(_, weight)| weight).sum();
         let segment_kib = [12, 16, 24, 32][rng.random_range(0..4)];

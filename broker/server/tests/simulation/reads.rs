@@ -5,6 +5,7 @@ use crate::plan::InjectedBug;
 use crate::world::World;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use millrace_storage::{Error, read};
 use rand::Rng;
 
 impl World {
@@ -22,7 +23,7 @@ impl World {
         if has_injected_bug && let Ok(start) = running.log_dir.groups.start_state(group) {
             upto = start.log.log_end().max(upto);
         }
-        let from = self.first_retained_offset(group, positions.log_start);
+        let from = self.first_retained_offset(group, positions.local_start);
         if from >= upto {
             return Ok(());
         }
@@ -36,8 +37,22 @@ impl World {
 
     /// Returns the first offset that a replica must still have. A replica that is installing a
     /// snapshot may have dropped records before it learns the new log start offset.
-    pub fn first_retained_offset(&self, group: GroupId, log_start: Offset) -> Offset {
-        log_start.max(Offset(self.oracle.model(group).log_start))
+    pub fn first_retained_offset(&self, group: GroupId, local_start: Offset) -> Offset {
+        local_start.max(Offset(self.oracle.model(group).log_start))
+    }
+
+    /// Handles the failure of a read at `from`. A replica that has skipped records in the bucket must
+    /// say so, and neither return later records nor count itself as corrupt.
+    fn handle_read_error(
+        &mut self,
+        (broker, group, from): (usize, GroupId, Offset),
+        error: &Error,
+    ) -> CheckResult {
+        if matches!(error, Error::Hole { .. }) && from.0 < self.oracle.model(group).local_start {
+            return Ok(());
+        }
+        let operation = format!("read offset {from} of group {group}");
+        self.handle_error(broker, &operation, error)
     }
 
     /// Reads a range and checks the result. Returns `None` if the read failed.
@@ -53,8 +68,7 @@ impl World {
         let running = self.brokers[broker].running();
         match running.read(group, from, upto, max_bytes) {
             Err(error) => {
-                let operation = format!("read offset {from} of group {group}");
-                self.handle_error(broker, &operation, &error)?;
+                self.handle_read_error((broker, group, from), &error)?;
                 Ok(None)
             }
             Ok(read) => self
@@ -95,10 +109,12 @@ impl World {
             return Ok(None);
         };
         let end = Offset(fetched.end);
-        let aborted = match self.brokers[broker].running().aborted_in(group, from, end) {
+        let running = self.brokers[broker].running();
+        let complete = read::check_no_hole(&running.log_dir, group, from);
+        let aborted = match complete.and_then(|()| running.aborted_in(group, from, end)) {
             Ok(aborted) => aborted,
             Err(error) => {
-                self.handle_error(broker, "read aborted transactions", &error)?;
+                self.handle_read_error((broker, group, from), &error)?;
                 return Ok(None);
             }
         };
@@ -125,7 +141,7 @@ impl World {
             else {
                 continue;
             };
-            let start = self.first_retained_offset(group, positions.log_start);
+            let start = self.first_retained_offset(group, positions.local_start);
             let mut at = start;
             while at < positions.high_watermark {
                 let read = self.read_at(broker, group, at, positions.high_watermark, 4 << 10)?;

@@ -9,12 +9,14 @@ use crate::network::Network;
 use crate::oracle::{CheckResult, Oracle, violation};
 use crate::plan::{Event, Plan, Scenario};
 use crate::state_machine::Observation;
+use crate::tiered::FakeDirectory;
 use crate::trace::Trace;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata as metadata;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
 use millrace_storage::seal::Checkpoint;
+use millrace_wire::features::MillraceVersion;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +53,8 @@ pub struct World {
     pub applied: BTreeMap<GroupId, u64>,
     /// Checkpoints that were taken earlier and have not been sealed yet.
     pub stale_checkpoints: BTreeMap<usize, Vec<Checkpoint>>,
+    /// The objects of each tiered partition.
+    pub bucket: BTreeMap<GroupId, FakeDirectory>,
     /// Whether fault injection has stopped.
     pub is_healed: bool,
     pub step: usize,
@@ -63,10 +67,13 @@ impl World {
         let plan = Plan::generate(&mut rng, scenario);
         let groups: Vec<GroupId> = (1..=plan.groups).map(GroupId).collect();
         let mut configs = BTreeMap::from([(metadata::GROUP, TopicConfig::default())]);
-        let mut compacted = BTreeMap::new();
+        let (mut compacted, mut bucket) = (BTreeMap::new(), BTreeMap::new());
         for group in &groups {
             let mut config = TopicConfig::default();
-            if rng.random_bool(0.4) {
+            if scenario.has_tiered_storage && bucket.len() < 2 {
+                config.millrace_version = MillraceVersion::TieredStorage.level();
+                bucket.insert(*group, FakeDirectory::default());
+            } else if rng.random_bool(0.4) {
                 config.cleanup_policy = CleanupPolicy::CompactAndDelete;
                 config.delete_retention_ms = [0, 2000, 8000][rng.random_range(0..3)];
                 config.min_cleanable_dirty_ratio = [0.0, 0.5][rng.random_range(0..2)];
@@ -91,6 +98,7 @@ impl World {
             next_peer: plan.brokers as PeerId + 1,
             applied: BTreeMap::new(),
             stale_checkpoints: BTreeMap::new(),
+            bucket,
             is_healed: false,
             step: 0,
             trace,
@@ -343,6 +351,7 @@ impl World {
                 self.free_disk(broker);
                 Ok(())
             }
+            Event::TieredStorage => self.run_tiered_storage(broker),
             Event::Check => self.check_contents(broker),
         }
     }

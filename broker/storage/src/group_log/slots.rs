@@ -211,7 +211,7 @@ impl Slots {
         }
         self.slots.push_back(Slot {
             term: entry.term,
-            next_offset: records.map_or(expected, |header| header.next_offset()),
+            next_offset: header.map_or(expected, |header| header.end_offset_after(expected)),
             max_timestamp_ms: records.map_or(-1, |header| header.max_timestamp_ms),
             segment: 0,
             offset: 0,

@@ -8,7 +8,7 @@ use crate::wire::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, UnregisterBrokerRequest,
 };
 use crate::{Error, TopicPartition, Versions};
-use millrace_wire::ErrorCode;
+use millrace_wire::{ErrorCode, remote_size_tag};
 
 /// A registered broker. Unlike [`crate::Broker`], it may be fenced, and so not serve clients.
 #[derive(Clone, Debug)]
@@ -32,7 +32,11 @@ pub struct ClusterDescription {
 #[derive(Clone, Debug)]
 pub struct LogDirReplica {
     pub partition: TopicPartition,
+    /// The size on the broker's disk.
     pub size_bytes: i64,
+    /// The size of the partition's records in tiered storage, which all its replicas share. `None`
+    /// if it has no records there, or if the broker does not report this Millrace extension.
+    pub remote_size_bytes: Option<u64>,
     pub offset_lag: i64,
     /// Whether the replica is the target of an unfinished move between log directories (KIP-113).
     pub is_future: bool,
@@ -115,6 +119,7 @@ impl Client {
                             partition.partition_index,
                         ),
                         size_bytes: partition.partition_size,
+                        remote_size_bytes: remote_size_tag::read(&partition.unknown_tagged_fields),
                         offset_lag: partition.offset_lag,
                         is_future: partition.is_future_key,
                     });

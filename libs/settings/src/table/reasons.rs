@@ -15,8 +15,6 @@ pub(super) const METADATA: &str =
     "brokers store the metadata in a raft group that has its own timeouts and limits";
 pub(super) const METRICS: &str = "metrics are exposed at /metrics in the Prometheus format";
 pub(super) const NO_CLASSES: &str = "Java classes cannot be loaded; remove this setting";
-pub(super) const NO_TIERS: &str =
-    "tiered storage is not supported, so all records stay on the brokers' disks";
 pub(super) const PATTERNS: &str = "patterns are matched again whenever topics or ACLs change";
 pub(super) const PEERS: &str =
     "the raft transport manages connections between brokers and their retries";
@@ -25,6 +23,13 @@ pub(super) const MOVES: &str =
     "replicas move between log directories one at a time, at twice the rate of incoming records";
 pub(super) const QUOTAS: &str = "replication is throttled continuously, without sample windows";
 pub(super) const RAFT: &str = "records are replicated by raft, not by follower fetches";
+pub(super) const REMOTE_MANIFEST: &str =
+    "each partition's raft group tracks its objects, without a plugin or a metadata topic";
+pub(super) const REMOTE_PLUGIN: &str =
+    "tiered storage needs no plugin; remove this setting, and set millrace.remote.storage.url";
+pub(super) const REMOTE_RATE: &str = "transfers are throttled continuously, without sample windows";
+pub(super) const REMOTE_TASKS: &str =
+    "tiered storage limits its tasks, caches and retries automatically";
 pub(super) const RETRIES: &str = "the broker asks the coordinator once, and clients retry";
 pub(super) const SHARED_LOG: &str =
     "partitions share one log and have no segment or index files of their own";

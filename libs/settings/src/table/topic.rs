@@ -1,7 +1,7 @@
 //! Topic settings. `=>` lists the broker settings that each one falls back to, in order of
 //! precedence.
 
-use super::reasons::{NO_TIERS, SHARE_GROUPS, SHARED_LOG, SYNCED};
+use super::reasons::{SHARE_GROUPS, SHARED_LOG, SYNCED};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Between, BetweenOr, Items, OneOf, Replicas, Within};
@@ -35,9 +35,9 @@ settings! {
         "How many bytes of records lie between two entries of a partition's index." => ["log.index.interval.bytes"];
     "internal.segment.bytes", Int, none, Any, Medium, Topic, Ignored(SHARED_LOG),
         "The size of a partition's segment files, for use in tests.";
-    "local.retention.bytes", Long, "-2", AtLeast(-2), Medium, Topic, Ignored(NO_TIERS),
+    "local.retention.bytes", Long, "-2", AtLeast(-2), Medium, Topic, Supported,
         "How many bytes of a tiered partition stay on the broker. With -2, retention.bytes applies." => ["log.local.retention.bytes"];
-    "local.retention.ms", Long, "-2", AtLeast(-2), Medium, Topic, Ignored(NO_TIERS),
+    "local.retention.ms", Long, "-2", AtLeast(-2), Medium, Topic, Supported,
         "How long records of a tiered partition stay on the broker. With -2, retention.ms applies." => ["log.local.retention.ms"];
     "max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1), Medium, Topic, Supported,
         "The longest time that a record may wait for compaction." => ["log.cleaner.max.compaction.lag.ms"];
@@ -57,12 +57,11 @@ settings! {
         "How many replicas must have a record before a write with acks=all is acknowledged. A majority is always required." => ["min.insync.replicas"];
     "preallocate", Boolean, "false", Any, Medium, Topic, Ignored(SHARED_LOG),
         "Whether a segment file is allocated at its full size when it is created." => ["log.preallocate"];
-    "remote.log.copy.disable", Boolean, "false", Any, Medium, Topic, Ignored(NO_TIERS),
+    "remote.log.copy.disable", Boolean, "false", Any, Medium, Topic, Supported,
         "Whether a tiered topic stops copying to remote storage.";
-    "remote.log.delete.on.disable", Boolean, "false", Any, Medium, Topic, Ignored(NO_TIERS),
+    "remote.log.delete.on.disable", Boolean, "false", Any, Medium, Topic, Supported,
         "Whether records in remote storage are deleted when tiering is disabled.";
-    "remote.storage.enable", Boolean, "false", Any, Medium, Topic,
-        Rejected("tiered storage is not supported, so remote.storage.enable must be false"),
+    "remote.storage.enable", Boolean, "false", Any, Medium, Topic, Supported,
         "Whether old records move to remote storage.";
     "retention.bytes", Long, "-1", Any, Medium, Topic, Supported,
         "How many bytes of each partition are kept. With -1, there is no size limit." => ["log.retention.bytes"];
@@ -85,8 +84,8 @@ settings! {
         Rejected("record size is limited by max.message.bytes and the built-in decompression \
              limit; remove this setting"),
         "The size limit for a record after decompression (Kafka 4.4).";
-    "remote.copy.lag.bytes", Long, "0", AtLeast(-1), Medium, Topic, Ignored(NO_TIERS),
-        "How many bytes of newer data must exist before a record is copied to remote storage (Kafka 4.4)." => ["log.remote.copy.lag.bytes"];
-    "remote.copy.lag.ms", Long, "0", AtLeast(-1), Medium, Topic, Ignored(NO_TIERS),
-        "How long a record waits before it is copied to remote storage (Kafka 4.4)." => ["log.remote.copy.lag.ms"];
+    "remote.copy.lag.bytes", Long, "0", AtLeast(-1), Medium, Topic, Supported,
+        "How many bytes of newer data must exist before a record is copied to remote storage, unless it has reached remote.copy.lag.ms. With 0, only that setting applies, and with -1, the local retention does (Kafka 4.4)." => ["log.remote.copy.lag.bytes"];
+    "remote.copy.lag.ms", Long, "0", AtLeast(-1), Medium, Topic, Supported,
+        "How long a record waits before it is copied to remote storage, unless it has reached remote.copy.lag.bytes. With 0, only that setting applies, and with -1, the local retention does (Kafka 4.4)." => ["log.remote.copy.lag.ms"];
 }

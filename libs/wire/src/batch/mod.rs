@@ -156,6 +156,16 @@ pub struct SplitError {
     pub error: Error,
 }
 
+/// Iterates over the headers of batches that were validated before. A malformed batch ends it.
+pub fn headers(bytes: &[u8]) -> impl Iterator<Item = BatchHeader> + '_ {
+    let mut rest = bytes;
+    std::iter::from_fn(move || {
+        let header = BatchHeader::decode(rest).ok()?;
+        rest = rest.get(header.size_bytes..)?;
+        Some(header)
+    })
+}
+
 /// Iterates over the batches in `bytes` without copying them. Iteration ends after the first error.
 pub fn split(bytes: Bytes) -> Split {
     Split { bytes, position: 0 }

@@ -1,6 +1,6 @@
 //! Validation rules for KafkaCluster.
 
-use super::{Rule, gateway, is_integer, is_number, list, rule_set, settings};
+use super::{Rule, gateway, is_integer, is_number, list, rule_set, settings, tiered_storage};
 use crate::api::cluster::{DEFAULT_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
 use crate::api::security::DEFAULT_VALIDITY_DAYS;
 use millrace_settings::table;
@@ -57,6 +57,18 @@ const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
     (
         &["millrace.peer.allow.plaintext"],
         "use spec.interBroker.tls instead",
+    ),
+    (
+        &[
+            "remote.log.storage.system.enable",
+            "millrace.remote.storage.url",
+            "millrace.remote.storage.endpoint",
+            "millrace.remote.storage.region",
+            "millrace.remote.storage.restore.cluster",
+            "millrace.remote.storage.restore.url",
+            "millrace.remote.storage.restore.take.over",
+        ],
+        "configure the bucket in spec.tieredStorage instead",
     ),
 ];
 
@@ -210,7 +222,8 @@ pub fn spec() -> Value {
         )
         .at(".config"),
     ];
-    rule_set(rules.into_iter().chain(gateway::spec()))
+    let rules = rules.into_iter().chain(gateway::spec());
+    rule_set(rules.chain(tiered_storage::spec()))
 }
 
 pub fn pool() -> Value {

@@ -12,6 +12,7 @@ pub mod gateway;
 pub mod listener;
 mod settings;
 pub mod stream;
+pub mod tiered_storage;
 pub mod topic;
 pub mod user;
 

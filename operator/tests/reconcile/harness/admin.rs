@@ -46,6 +46,13 @@ impl FakeAdmin {
         self.set("/cluster-health", Ok(health));
     }
 
+    /// Sets the section `remoteStorage` in the current response of `/cluster-health`.
+    pub fn set_remote_storage(&self, report: Value) {
+        let mut responses = self.0.lock();
+        let health = responses.get_mut("/cluster-health").expect("a response");
+        health.as_mut().expect("a successful response")["remoteStorage"] = report;
+    }
+
     pub fn get_from(&self, ip: IpAddr, target: &str) -> AdminResponse {
         assert_ne!(ip.to_string(), PANICKING_IP, "an injected panic");
         if ip.to_string() == SILENT_IP {

@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::http::{PathParams, Routes};
 use crate::records::find_topic;
 use axum::Json;
-use millrace_client::admin::OffsetSpec;
+use millrace_client::admin::{LogDirReplica, OffsetSpec};
 use millrace_client::health::Health;
 use millrace_client::{TopicPartition, TopicSelection, uuid};
 use schemars::JsonSchema;
@@ -33,6 +33,8 @@ struct TopicSummary {
     offline: usize,
     /// The size of one replica of each partition. Null unless the caller may describe the cluster.
     size_bytes: Option<i64>,
+    /// The size in tiered storage. Null if no broker reports records there to the caller.
+    remote_size_bytes: Option<u64>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -54,16 +56,51 @@ struct PartitionDetails {
     start_offset: Option<i64>,
     end_offset: Option<i64>,
     size_bytes: Option<i64>,
+    /// The size in tiered storage. Null if no broker reports records there to the caller.
+    remote_size_bytes: Option<u64>,
 }
 
-/// Returns the size of each partition's largest replica, by topic.
-async fn sizes(caller: &Caller, health: &Health) -> Result<HashMap<Arc<str>, HashMap<i32, i64>>> {
-    let mut sizes: HashMap<Arc<str>, HashMap<i32, i64>> = HashMap::new();
+/// The largest sizes that the replicas of one partition report.
+///
+/// All replicas describe the same objects in tiered storage, so their remote sizes do not add up.
+#[derive(Default)]
+struct PartitionSize {
+    local_bytes: i64,
+    remote_bytes: Option<u64>,
+}
+
+/// The sizes of one topic's partitions. A partition is absent if no broker reports a replica of it.
+#[derive(Default)]
+struct TopicSizes(HashMap<i32, PartitionSize>);
+
+impl TopicSizes {
+    fn add_replica(&mut self, replica: &LogDirReplica) {
+        let size = self.0.entry(replica.partition.partition).or_default();
+        size.local_bytes = size.local_bytes.max(replica.size_bytes);
+        size.remote_bytes = size.remote_bytes.max(replica.remote_size_bytes);
+    }
+
+    fn partition(&self, id: i32) -> Option<&PartitionSize> {
+        self.0.get(&id)
+    }
+
+    fn local_bytes(&self) -> i64 {
+        self.0.values().map(|size| size.local_bytes).sum()
+    }
+
+    fn remote_bytes(&self) -> Option<u64> {
+        let reported = self.0.values().filter_map(|size| size.remote_bytes);
+        reported.reduce(u64::saturating_add)
+    }
+}
+
+/// Returns the sizes that the brokers report, by topic.
+async fn sizes(caller: &Caller, health: &Health) -> Result<HashMap<Arc<str>, TopicSizes>> {
+    let mut sizes: HashMap<Arc<str>, TopicSizes> = HashMap::new();
     let dirs = log_dirs(caller, health).await?.into_values().flatten();
     for replica in dirs.flat_map(|dir| dir.replicas) {
-        let topic = sizes.entry(replica.partition.topic).or_default();
-        let size = topic.entry(replica.partition.partition).or_default();
-        *size = replica.size_bytes.max(*size);
+        let topic = sizes.entry(replica.partition.topic.clone()).or_default();
+        topic.add_replica(&replica);
     }
     Ok(sizes)
 }
@@ -85,7 +122,8 @@ async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
             .map_or(0, |first| first.replicas.len()),
         under_replicated: topic.partitions.iter().filter(is_under_replicated).count(),
         offline: topic.partitions.iter().filter(is_offline).count(),
-        size_bytes: sizes.get(&*topic.name).map(|sizes| sizes.values().sum()),
+        size_bytes: sizes.get(&*topic.name).map(TopicSizes::local_bytes),
+        remote_size_bytes: sizes.get(&*topic.name).and_then(TopicSizes::remote_bytes),
         name: topic.name,
     });
     Ok(Json(summaries.collect()))
@@ -114,7 +152,10 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
         in_sync: partition.in_sync.clone(),
         start_offset: starts.get(&name(partition.id)).copied(),
         end_offset: ends.get(&name(partition.id)).copied(),
-        size_bytes: sizes.get(&partition.id).copied(),
+        size_bytes: sizes.partition(partition.id).map(|size| size.local_bytes),
+        remote_size_bytes: sizes
+            .partition(partition.id)
+            .and_then(|size| size.remote_bytes),
     });
     Ok(Json(TopicDetails {
         partitions: partitions.collect(),
@@ -123,4 +164,42 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
         is_internal: topic.is_internal,
         name: topic.name,
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each replica is its partition, its local size and its remote size.
+    fn sizes_of(replicas: &[(i32, i64, Option<u64>)]) -> TopicSizes {
+        let mut sizes = TopicSizes::default();
+        for &(partition, size_bytes, remote_size_bytes) in replicas {
+            sizes.add_replica(&LogDirReplica {
+                partition: TopicPartition::new("orders", partition),
+                size_bytes,
+                remote_size_bytes,
+                offset_lag: 0,
+                is_future: false,
+            });
+        }
+        sizes
+    }
+
+    #[test]
+    fn each_partition_counts_once() {
+        let sizes = sizes_of(&[
+            (0, 10, Some(500)),
+            (0, 12, Some(400)),
+            (0, 0, None),
+            (1, 5, Some(70)),
+            (2, 1, None),
+        ]);
+        assert_eq!(sizes.local_bytes(), 18);
+        assert_eq!(sizes.remote_bytes(), Some(570));
+    }
+
+    #[test]
+    fn unreported_remote_size_is_not_zero() {
+        assert_eq!(sizes_of(&[(0, 10, None)]).remote_bytes(), None);
+    }
 }

@@ -2,8 +2,10 @@
 //! `MILLRACE_LOG=millrace=debug`.
 
 mod backup;
+mod control;
 mod dump_log;
 mod recover;
+mod restore;
 mod serve;
 mod strays;
 
@@ -37,6 +39,8 @@ enum Command {
     /// Recover a cluster from its surviving brokers after a majority is permanently lost; all
     /// brokers must be stopped
     Recover(recover::RecoverOptions),
+    /// Restore a topic or a whole cluster from tiered storage into a running broker's cluster
+    Restore(restore::RestoreOptions),
     /// Run a broker until SIGTERM or Ctrl-C
     Server(serve::Options),
     /// List, adopt or delete a running broker's replicas that the metadata does not account for
@@ -58,7 +62,9 @@ fn run(command: Command) -> Result<(), String> {
         Command::AcceptDataLoss(_) | Command::Metadata(_) | Command::Recover(_) => {
             ("warn", PanicPolicy::Abort)
         }
-        Command::DumpLog(_) | Command::Strays(_) => ("warn", PanicPolicy::Unwind),
+        Command::DumpLog(_) | Command::Restore(_) | Command::Strays(_) => {
+            ("warn", PanicPolicy::Unwind)
+        }
     };
     let filter = Logging::new(level)
         .install()
@@ -73,6 +79,7 @@ fn run(command: Command) -> Result<(), String> {
         Command::Metadata(options) => backup::run(&options, serve::load),
         Command::Recover(options) => serve::load(&options.settings, &options.overrides)
             .and_then(|config| recover::run(&options, &config)),
+        Command::Restore(options) => restore::run(&options),
         Command::Server(options) => serve::run(options, filter),
         Command::Strays(options) => strays::run(&options),
     }

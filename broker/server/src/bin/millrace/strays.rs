@@ -2,17 +2,9 @@
 //! metadata does not account for them. The broker does the work; see `admin/strays.rs`.
 
 use crate::backup::BrokerArgs;
-use crate::serve;
+use crate::{control, serve};
 use millrace_cluster::reconcile::Stray;
-use millrace_config::{BrokerConfig, HostPort};
-use millrace_server::admin::strays::{REQUEST_TIMEOUT, StrayRequest, request_path};
-use millrace_wire::meta_properties::{self, MetaProperties};
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use uuid::Uuid;
-
-/// The description of a stray takes a few hundred bytes.
-const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+use millrace_server::admin::strays::{ENDPOINT, StrayRequest};
 
 #[derive(clap::Args)]
 pub struct StraysOptions {
@@ -71,11 +63,12 @@ pub fn run(options: &StraysOptions) -> Result<(), String> {
     | StraysCommand::Adopt { broker, .. }
     | StraysCommand::Delete { broker, .. }) = &options.command;
     let config = serve::load(&broker.settings, &broker.overrides)?;
-    let listed = send(&config, &StrayRequest::List)?;
+    let listed = control::send(&config, ENDPOINT, &StrayRequest::List)?;
     let strays: Vec<Stray> = serde_json::from_str(&listed)
         .map_err(|error| format!("the broker's response is invalid: {error}"))?;
     let change = |group: u64, request: StrayRequest, done: &str| -> Result<(), String> {
-        send(&config, &request).map_err(|error| format!("group {group}: {error}"))?;
+        control::send(&config, ENDPOINT, &request)
+            .map_err(|error| format!("group {group}: {error}"))?;
         println!("{done} the stray of group {group}.");
         Ok(())
     };
@@ -164,54 +157,4 @@ fn print_table(strays: &[Stray]) {
             .collect();
         println!("{}", cells.join("  ").trim_end());
     }
-}
-
-/// Has the broker execute `request`, and returns the body of its response.
-fn send(config: &BrokerConfig, request: &StrayRequest) -> Result<String, String> {
-    // Nothing may be written to a directory of another format.
-    for directory in &config.log_dirs {
-        if let Err(error @ meta_properties::Error::Malformed { .. }) =
-            MetaProperties::read(directory)
-        {
-            return Err(error.to_string());
-        }
-    }
-    let address = config.control_listener.as_ref().ok_or(
-        "millrace.control.listener is empty, but this command needs it: set it, and restart the \
-         broker",
-    )?;
-    let id = Uuid::new_v4();
-    let path = request_path(&config.log_dirs[0], id);
-    let bytes = serde_json::to_vec(request).map_err(|error| error.to_string())?;
-    std::fs::write(&path, bytes).map_err(|error| format!("{}: {error}", path.display()))?;
-    let response = post(address, &id.to_string());
-    std::fs::remove_file(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let response = response.map_err(|error| {
-        format!("no response from the control port {address}: {error}; the broker must be running")
-    })?;
-    match response.split_once("\r\n\r\n") {
-        Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
-        Some((_, reason)) => Err(reason.trim().to_owned()),
-        None => Err(format!("{address} did not send an HTTP response")),
-    }
-}
-
-fn post(address: &HostPort, body: &str) -> std::io::Result<String> {
-    let host = match address.host.as_str() {
-        "" => "localhost",
-        host => host,
-    };
-    let mut stream = TcpStream::connect((host, address.port))?;
-    stream.set_read_timeout(Some(REQUEST_TIMEOUT * 2))?;
-    let request = format!(
-        "POST /strays HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut response = String::new();
-    stream
-        .take(MAX_RESPONSE_BYTES)
-        .read_to_string(&mut response)?;
-    Ok(response)
 }

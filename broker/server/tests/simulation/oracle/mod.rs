@@ -10,6 +10,7 @@ use history::History;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata as metadata;
+use millrace_tiered::Manifest;
 use millrace_wire::{Batch as WireBatch, BatchHeader};
 use raft::eraftpb::{Entry, Message, MessageType};
 use std::collections::BTreeMap;
@@ -42,6 +43,11 @@ pub struct GroupModel {
     pub batches: BTreeMap<i64, CommittedBatch>,
     pub next_offset: i64,
     pub log_start: i64,
+    /// The records from `log_start` to here are only in the bucket.
+    pub local_start: i64,
+    pub manifest: Manifest,
+    /// The next sequence number after tiered storage was last disabled, or 0.
+    pub disabled_at_sequence: u64,
     leaders: BTreeMap<u64, PeerId>,
     votes: BTreeMap<(PeerId, u64), PeerId>,
     /// Each producer's epoch and next expected sequence number.
@@ -52,6 +58,35 @@ pub struct GroupModel {
 }
 
 impl GroupModel {
+    /// Applies an entry that has no records.
+    fn move_offsets(&mut self, header: &EntryHeader, entry: &Entry) -> CheckResult {
+        let offset = header.base_offset;
+        match header.kind {
+            EntryKind::LogStart => self.log_start = self.log_start.max(offset.0),
+            EntryKind::LocalStart => {
+                let uploaded = offset.min(self.manifest.end_offset());
+                self.local_start = self.local_start.max(uploaded.0);
+            }
+            EntryKind::Manifest => {
+                let manifest = Manifest::from_bytes(&entry.data);
+                let manifest = manifest.map_err(|error| Violation(error.to_string()))?;
+                if manifest.term != entry.term {
+                    return violation(format!("{manifest:?} was proposed in term {}", entry.term));
+                }
+                if manifest.next_sequence == self.manifest.next_sequence + 1 {
+                    if !manifest.has_objects() {
+                        self.log_start = self.local_start;
+                        self.disabled_at_sequence = manifest.next_sequence;
+                    }
+                    self.manifest = manifest;
+                }
+            }
+            EntryKind::Batches | EntryKind::Restore => unreachable!("{header:?} moves the log end"),
+        }
+        self.local_start = self.local_start.max(self.log_start);
+        Ok(())
+    }
+
     pub fn last_applied(&self) -> u64 {
         self.entries.last_key_value().map_or(0, |(index, _)| *index)
     }
@@ -147,11 +182,8 @@ impl Oracle {
         let header = EntryHeader::decode(&entry.context);
         match header.map_err(|error| Violation(error.to_string()))? {
             None => Ok(()),
-            Some(header) if header.kind == EntryKind::LogStart => {
-                model.log_start = model.log_start.max(header.base_offset.0);
-                Ok(())
-            }
-            Some(_) => model.commit(group, entry),
+            Some(header) if header.kind == EntryKind::Batches => model.commit(group, entry),
+            Some(header) => model.move_offsets(&header, entry),
         }
     }
 
@@ -178,7 +210,11 @@ impl Oracle {
             return Ok(());
         }
         let mut tail = BTreeMap::new();
-        for entry in unapplied.iter().filter(|entry| !entry.context.is_empty()) {
+        let has_records = |entry: &&Entry| {
+            let header = EntryHeader::decode(&entry.context);
+            matches!(header, Ok(Some(header)) if header.kind == EntryKind::Batches)
+        };
+        for entry in unapplied.iter().filter(has_records) {
             for (batch, crc) in batches(&entry.data)? {
                 tail.insert(batch.header().base_offset, crc);
             }

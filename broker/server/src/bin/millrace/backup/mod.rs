@@ -1,17 +1,16 @@
 //! `millrace metadata`: backs up the cluster metadata (topics, configs, ACLs, users) to a file,
 //! restores a cluster from such a file, or lets a broker that lost its metadata rejoin.
 //!
-//! [`mod@file`] defines the file format, [`mod@take`] reads the metadata from a log directory, and
-//! [`mod@restore`] writes it back. A backup contains no records.
+//! [`millrace_metadata::backup`] defines the file format, [`mod@take`] reads the metadata from a log
+//! directory, and [`mod@restore`] writes it back. A backup contains no records.
 
-mod file;
 mod restore;
 mod take;
 
 use crate::recover::OfflineLogDirs;
-pub use file::{Backup, BackupHeader, write_atomically};
 use millrace_config::BrokerConfig;
 use millrace_metadata::RewindMode;
+use millrace_metadata::backup::{Backup, write_atomically};
 use millrace_process::clock;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

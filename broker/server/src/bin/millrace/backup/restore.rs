@@ -4,9 +4,9 @@
 //! [`MetadataImage::rewind`] skips the IDs that were allocated after the backup was taken. The
 //! brokers keep the replicas that the backup does not account for as strays.
 
-use super::file::Backup;
 use crate::recover::OfflineLogDirs;
 use millrace_common::ports::{GroupId, StateMachine as _};
+use millrace_metadata::backup::Backup;
 use millrace_metadata::{GROUP, MetadataImage, RewindMode};
 use millrace_process::clock;
 use millrace_storage::log_dir::rewrite;

@@ -1,8 +1,8 @@
 //! Reads the metadata from a broker's first log directory. It is read-only, and works while the
 //! broker is running.
 
-use super::file::{Backup, BackupHeader};
 use millrace_common::ports::StateMachine as _;
+use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::{GROUP, MetadataStateMachine};
 use millrace_rocksdb::directory::{ReadOnlyLogDir, SegmentFile};
 use millrace_storage::log::Record;

@@ -109,6 +109,7 @@ pub fn to_json(change: &MetadataChange) -> Value {
             "TopicPinChanged",
             json!({ "topicId": id(&record.id), "isPinned": record.is_pinned }),
         ),
+        ChangeKind::RemoteChanged(record) => ("RemoteChanged", json!(record.change)),
         ChangeKind::VotingExclusionChanged(record) => (
             "VotingExclusionChanged",
             json!({ "brokerId": record.broker, "isExcluded": record.is_excluded }),

@@ -177,6 +177,9 @@ impl<'a, W: Write> Printer<'a, W> {
             Ok(Some(header)) => match header.kind {
                 EntryKind::Batches => "batches".to_owned(),
                 EntryKind::LogStart => format!("logStart {}", header.base_offset),
+                EntryKind::LocalStart => format!("localStart {}", header.base_offset),
+                EntryKind::Manifest => format!("tieredEnd {}", header.base_offset),
+                EntryKind::Restore => format!("restoredEnd {}", header.base_offset),
             },
             Err(error) => {
                 self.report_corruption(position, &format!("entry {}: {error}", entry.index));

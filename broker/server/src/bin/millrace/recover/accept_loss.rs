@@ -7,10 +7,11 @@
 use super::execute::{rewound_metadata, single_voter};
 use super::report::BrokerReport;
 use super::survey::OfflineLogDirs;
-use crate::backup::{Backup, BackupHeader, BrokerArgs, write_atomically};
+use crate::backup::BrokerArgs;
 use millrace_common::ports::StateMachine as _;
 use millrace_config::BrokerConfig;
 use millrace_metadata::GROUP;
+use millrace_metadata::backup::{Backup, BackupHeader, write_atomically};
 use millrace_process::clock;
 use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
 use millrace_storage::log_dir::rewrite;

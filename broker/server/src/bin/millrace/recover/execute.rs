@@ -36,12 +36,16 @@ pub fn execute(
     let failed = |error: &dyn std::fmt::Display| error.to_string();
     recovery.write(directory).map_err(|error| failed(&error))?;
     let mut rewrites: Vec<Vec<GroupRewrite>> = log_dirs.dirs.iter().map(|_| Vec::new()).collect();
+    // A replica without objects needs its recovery recorded too, because lost leaders may have
+    // uploaded some. Metadata that cannot be read is rebuilt from another broker.
+    let state_machine = log_dirs.metadata().ok().flatten();
+    let uses_bucket = state_machine.is_some_and(|it| !it.image().remote.directory.is_empty());
     for order in &recovery.steps {
         let group = GroupId(order.group);
         if let (RecoveryAction::ForceSoleVoter { .. }, Some((index, start))) =
             (&order.action, log_dirs.find(group))
         {
-            let rewrite = rewrite(&log_dirs, order, &start);
+            let rewrite = rewrite(&log_dirs, order, &start, uses_bucket);
             rewrites[index].extend(rewrite.map_err(|error| format!("{}: {error}", order.name))?);
         }
     }
@@ -79,6 +83,7 @@ fn rewrite(
     log_dirs: &OfflineLogDirs,
     order: &RecoveryStep,
     start: &GroupStartState,
+    uses_bucket: bool,
 ) -> Result<Option<GroupRewrite>, String> {
     let RecoveryAction::ForceSoleVoter {
         peer,
@@ -112,7 +117,12 @@ fn rewrite(
     let (state_machine, rewind) = if is_metadata {
         rewound_metadata(log_dirs, fenced, *last_index)?
     } else {
-        (partition_snapshot(start)?, Rewind::default())
+        let mut partition = replay_partition(start)?;
+        if uses_bucket || partition.view().manifest().is_some() {
+            partition.note_recovery(*term);
+        }
+        let snapshot = partition.snapshot().map_err(|fault| fault.to_string())?;
+        (snapshot, Rewind::default())
     };
     Ok(Some(GroupRewrite {
         group: GroupId(order.group),
@@ -152,7 +162,7 @@ pub(super) fn rewound_metadata(
     Ok((snapshot, state_machine.image().last_rewind))
 }
 
-fn partition_snapshot(start: &GroupStartState) -> Result<bytes::Bytes, String> {
+fn replay_partition(start: &GroupStartState) -> Result<Partition, String> {
     let config = TopicConfig::default();
     let mut state_machine = if start.state_machine.is_empty() {
         Partition::new(config, MAX_ENTRY_BYTES)
@@ -166,5 +176,5 @@ fn partition_snapshot(start: &GroupStartState) -> Result<bytes::Bytes, String> {
             .map_err(|fault| fault.to_string()),
         EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => Ok(()),
     })?;
-    state_machine.snapshot().map_err(|fault| fault.to_string())
+    Ok(state_machine)
 }

@@ -7,8 +7,8 @@ import { Badge, StateBadge } from "../../components/indicators";
 import { Card } from "../../components/layout";
 import { BrokerLink } from "../../components/links";
 import { type Column, numberColumn, Table } from "../../components/Table";
-import { bytes } from "../../lib/format";
 import { AddPartitionsDialog } from "./dialogs";
+import { sizeColumns } from "./sizes";
 
 const COLUMNS: Column<PartitionDetails>[] = [
   {
@@ -41,7 +41,6 @@ const COLUMNS: Column<PartitionDetails>[] = [
   },
   numberColumn("Start offset", (partition) => partition.start_offset),
   numberColumn("End offset", (partition) => partition.end_offset),
-  numberColumn("Size", (partition) => partition.size_bytes, bytes),
 ];
 
 export function Partitions({ topic }: { topic: TopicDetails }) {
@@ -56,7 +55,7 @@ export function Partitions({ topic }: { topic: TopicDetails }) {
         label="partitions"
         hasFilter={false}
         rows={topic.partitions}
-        columns={COLUMNS}
+        columns={[...COLUMNS, ...sizeColumns(topic.partitions)]}
         rowKey={(partition) => partition.id}
         empty={null}
       />

@@ -10,12 +10,13 @@ import { ConfigTable } from "../../components/ConfigTable";
 import { Tile, Tiles } from "../../components/indicators";
 import { Page, Tabs } from "../../components/layout";
 import { Loaded } from "../../components/states";
-import { bytes, count, plural, sum } from "../../lib/format";
+import { count, plural, sum } from "../../lib/format";
 import { useSegment } from "../../lib/url";
 import { ProduceDialog } from "../records/ProduceDialog";
 import { Records } from "../records/Records";
 import { DeleteTopicDialog } from "./dialogs";
 import { Partitions } from "./Partitions";
+import { SizeTiles } from "./sizes";
 
 export function TopicPage() {
   const name = useSegment(1);
@@ -70,7 +71,7 @@ function TopicTiles({ topic: { partitions } }: { topic: TopicDetails }) {
         value={count(sum(records))}
         note={unknown > 0 && `Not counted: ${plural(unknown, "unreachable partition")}`}
       />
-      <Tile label="Size" value={bytes(sum(partitions.map((partition) => partition.size_bytes)))} />
+      <SizeTiles rows={partitions} />
       <Tile label="Partitions" value={count(partitions.length)} />
       <Tile label="Replication factor" value={count(partitions[0]?.replicas.length)} />
       <Tile

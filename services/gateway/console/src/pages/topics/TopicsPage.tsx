@@ -8,9 +8,10 @@ import { Card, Page } from "../../components/layout";
 import { TopicLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
-import { bytes, count, sum } from "../../lib/format";
+import { count, sum } from "../../lib/format";
 import { useParameter } from "../../lib/url";
 import { CreateTopicDialog } from "./dialogs";
+import { sizeColumns, SizeTiles } from "./sizes";
 
 function health(topic: TopicSummary) {
   return topic.offline ? "offline" : topic.under_replicated ? "under-replicated" : "healthy";
@@ -30,7 +31,6 @@ const COLUMNS: Column<TopicSummary>[] = [
   { title: "Health", value: health, render: (topic) => <StateBadge state={health(topic)} /> },
   numberColumn("Partitions", (topic) => topic.partitions),
   numberColumn("Replicas", (topic) => topic.replication_factor),
-  numberColumn("Size", (topic) => topic.size_bytes, bytes),
 ];
 
 export function TopicsPage() {
@@ -61,13 +61,13 @@ function TopicList({ all }: { all: TopicSummary[] }) {
           value={count(underReplicated)}
           tone={underReplicated ? "warn" : "good"}
         />
-        <Tile label="Size" value={bytes(sum(topics.map((topic) => topic.size_bytes)))} />
+        <SizeTiles rows={topics} />
       </Tiles>
       <Card>
         <Table
           label="topics"
           rows={topics}
-          columns={COLUMNS}
+          columns={[...COLUMNS, ...sizeColumns(topics)]}
           rowKey={(topic) => topic.name}
           empty={<Empty title="No topics">Topics that you may describe appear here.</Empty>}
           toolbar={

@@ -7,8 +7,8 @@
 //! <bytes>
 //! ```
 
+use crate::{BrokerId, MetadataImage, MetadataStateMachine, machine};
 use bytes::Bytes;
-use millrace_metadata::{BrokerId, MetadataStateMachine};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -20,7 +20,7 @@ const MAGIC: &str = "millrace-metadata 2";
 const MAX_HEADER_BYTES: usize = 4096;
 
 /// A backup of 500,000 partitions takes a few hundred MiB.
-const MAX_FILE_BYTES: u64 = 1 << 30;
+pub const MAX_FILE_BYTES: u64 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
@@ -64,6 +64,11 @@ impl BackupHeader {
 }
 
 impl Backup {
+    pub fn of(image: &MetadataImage, header: BackupHeader) -> Backup {
+        let snapshot = machine::encode(image);
+        Backup { header, snapshot }
+    }
+
     pub fn encode(&self) -> Result<Vec<u8>, String> {
         let header = BackupHeader {
             bytes: self.snapshot.len() as u64,

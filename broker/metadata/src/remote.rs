@@ -1,0 +1,287 @@
+//! The cluster's use of the bucket for tiered storage: its directory there, the directories of its
+//! topics, the deleted topics whose objects remain, and restores in progress.
+//!
+//! The list of a partition's objects is not here, but in the partition's own raft group.
+
+use crate::change::ChangeKind;
+use crate::image::decode_uuid;
+use crate::{MetadataFault, MetadataImage, MetadataRejection, Topic};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// A tenant with this many deleted topics whose objects remain cannot enable tiered storage on more
+/// topics. Otherwise it could grow the metadata without limit while the bucket is unreachable.
+const MAX_DELETED_PER_TENANT: usize = 1_000;
+
+const ENABLE_CONFIG: &str = "remote.storage.enable";
+const DELETE_ON_DISABLE_CONFIG: &str = "remote.log.delete.on.disable";
+
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RemoteStorageState {
+    /// The cluster's directory in the bucket. It is empty until a broker has used the bucket.
+    #[prost(string, tag = "1")]
+    pub directory: String,
+    /// Deleted topics whose objects may still exist, oldest first.
+    #[prost(message, repeated, tag = "2")]
+    pub deleted_topics: Vec<DeletedRemoteTopic>,
+    #[prost(message, optional, tag = "3")]
+    pub restore: Option<ClusterRestore>,
+}
+
+/// The evidence that a directory's objects may be deleted. Until they are, it also describes the
+/// topic well enough to restore it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct DeletedRemoteTopic {
+    #[prost(string, tag = "1")]
+    pub directory: String,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(uint32, tag = "3")]
+    pub partitions: u32,
+    #[prost(uint32, tag = "4")]
+    pub replication_factor: u32,
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub configs: BTreeMap<String, String>,
+    /// The tenant that deleted the topic. Empty if there is none.
+    #[prost(string, tag = "6")]
+    pub tenant: String,
+}
+
+/// The restore of a whole cluster into this one.
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterRestore {
+    /// The URL of the other cluster's directory.
+    #[prost(string, tag = "1")]
+    pub source: String,
+    /// Whether all topics and settings have been created. Partitions may still be restoring.
+    #[prost(bool, tag = "2")]
+    pub is_complete: bool,
+    #[prost(string, tag = "3")]
+    pub summary: String,
+}
+
+/// A topic's place in the bucket.
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+pub struct RemoteTopic {
+    /// The topic's directory, relative to the bucket's URL. It has one directory for each partition.
+    #[prost(string, tag = "1")]
+    pub directory: String,
+    /// Present until all partitions have been restored.
+    #[prost(message, optional, tag = "2")]
+    pub restore: Option<TopicRestore>,
+}
+
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+pub struct TopicRestore {
+    /// The URL of the bucket to copy from. Empty if the objects are in the topic's own directory.
+    #[prost(string, tag = "1")]
+    pub source_url: String,
+    #[prost(string, tag = "2")]
+    pub source_directory: String,
+    /// The lowest raft term for the partitions, so that their leader epochs keep increasing.
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+    /// Whether the objects are backups of a compacted topic, whose records are appended again.
+    #[prost(bool, tag = "4")]
+    pub is_backup: bool,
+    /// The name of the object from which each remaining partition is restored.
+    #[prost(btree_map = "uint32, string", tag = "5")]
+    pub pending: BTreeMap<u32, String>,
+}
+
+/// A change of this state. It is both a command and a record.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct RemoteChanged {
+    #[prost(oneof = "RemoteChange", tags = "1, 2, 3, 4, 5")]
+    pub change: Option<RemoteChange>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof, Serialize, Deserialize)]
+pub enum RemoteChange {
+    /// Sets the cluster's directory, unless it has one.
+    #[prost(string, tag = "1")]
+    ClusterDirectory(String),
+    /// Gives the topic with this ID a directory. It must be committed before the topic's first
+    /// upload, so that deleting the topic also deletes its objects.
+    #[prost(bytes = "vec", tag = "2")]
+    TopicDirectory(Vec<u8>),
+    /// The directory of a deleted topic has been emptied.
+    #[prost(string, tag = "3")]
+    Purged(String),
+    #[prost(message, tag = "4")]
+    PartitionsRestored(PartitionsRestored),
+    #[prost(message, tag = "5")]
+    ClusterRestore(ClusterRestore),
+}
+
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct PartitionsRestored {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: Vec<u32>,
+}
+
+impl RemoteStorageState {
+    /// Returns the directory that a topic of this cluster gets.
+    pub fn topic_directory(&self, id: Uuid) -> String {
+        let id = millrace_wire::uuid::to_text(id);
+        format!("{}/topics/{id}", self.directory)
+    }
+}
+
+impl Topic {
+    pub fn is_tiered(&self) -> bool {
+        is_enabled_in(&self.configs)
+    }
+
+    pub fn restore(&self) -> Option<&TopicRestore> {
+        self.remote.as_ref()?.restore.as_ref()
+    }
+
+    /// Returns true if the partition must not serve clients, because it does not have its records
+    /// yet.
+    pub fn is_restoring(&self, partition: i32) -> bool {
+        let restore = self.restore().zip(u32::try_from(partition).ok());
+        restore.is_some_and(|(restore, partition)| restore.pending.contains_key(&partition))
+    }
+}
+
+pub(crate) fn is_enabled_in(configs: &BTreeMap<String, String>) -> bool {
+    configs
+        .get(ENABLE_CONFIG)
+        .is_some_and(|value| value == "true")
+}
+
+/// Returns the record for `change`, or `None` if the image already reflects it.
+pub(crate) fn decide(
+    image: &MetadataImage,
+    change: RemoteChange,
+) -> Result<Option<ChangeKind>, MetadataRejection> {
+    let topic = |id: &[u8]| {
+        let id = Uuid::from_slice(id).ok();
+        id.and_then(|id| image.topic_by_id(&id))
+            .ok_or(MetadataRejection::UnknownTopic)
+    };
+    let state = &image.remote;
+    let is_change = match &change {
+        RemoteChange::ClusterDirectory(_) => state.directory.is_empty(),
+        RemoteChange::TopicDirectory(id) => {
+            topic(id)?.remote.is_none() && !state.directory.is_empty()
+        }
+        RemoteChange::Purged(directory) => {
+            let mut deleted = state.deleted_topics.iter();
+            deleted.any(|topic| topic.directory == *directory)
+        }
+        RemoteChange::PartitionsRestored(restored) => topic(&restored.id)?.restore().is_some(),
+        RemoteChange::ClusterRestore(restore) => state
+            .restore
+            .as_ref()
+            .is_none_or(|current| !current.is_complete && current.source == restore.source),
+    };
+    let change = Some(change);
+    Ok(is_change.then_some(ChangeKind::RemoteChanged(RemoteChanged { change })))
+}
+
+/// Rejects a change by `tenant` that enables tiered storage, if too many of its deleted topics still
+/// have objects.
+pub(crate) fn check_tenant(
+    image: &MetadataImage,
+    change: &ChangeKind,
+    tenant: &str,
+) -> Result<(), MetadataRejection> {
+    let deleted = image.remote.deleted_topics.iter();
+    let deleted = deleted.filter(|topic| topic.tenant == tenant);
+    if change.enables_tiering() && deleted.count() >= MAX_DELETED_PER_TENANT {
+        return Err(MetadataRejection::LimitExceeded(format!(
+            "the objects of {MAX_DELETED_PER_TENANT} topics that {tenant} deleted are still in the \
+             bucket: try again after millrace.remote.storage.delete.delay.ms"
+        )));
+    }
+    Ok(())
+}
+
+impl MetadataImage {
+    pub(crate) fn change_remote(
+        &mut self,
+        index: u64,
+        record: &RemoteChanged,
+    ) -> Result<(), MetadataFault> {
+        let unknown = || MetadataFault(format!("metadata entry {index} has an unknown type"));
+        match record.change.as_ref().ok_or_else(unknown)? {
+            RemoteChange::ClusterDirectory(directory) => {
+                Arc::make_mut(&mut self.remote).directory = directory.clone();
+            }
+            RemoteChange::TopicDirectory(id) => {
+                let id = decode_uuid(id)?;
+                let remote = RemoteTopic {
+                    directory: self.remote.topic_directory(id),
+                    restore: None,
+                };
+                self.change_topic(index, &id, |topic| topic.remote = Some(remote.into()));
+            }
+            RemoteChange::Purged(directory) => {
+                let deleted = &mut Arc::make_mut(&mut self.remote).deleted_topics;
+                deleted.retain(|topic| topic.directory != *directory);
+            }
+            RemoteChange::PartitionsRestored(restored) => {
+                self.change_topic(index, &decode_uuid(&restored.id)?, |topic| {
+                    let Some(remote) = topic.remote.as_mut().map(Arc::make_mut) else {
+                        return;
+                    };
+                    remote.restore.take_if(|restore| {
+                        for partition in &restored.partitions {
+                            restore.pending.remove(partition);
+                        }
+                        restore.pending.is_empty()
+                    });
+                });
+            }
+            RemoteChange::ClusterRestore(restore) => {
+                Arc::make_mut(&mut self.remote).restore = Some(restore.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that the objects of a topic that is being deleted may be deleted too.
+    pub(crate) fn note_remote_deletion(&mut self, topic: &Topic, tenant: &str) {
+        let Some(remote) = &topic.remote else {
+            return;
+        };
+        // These lists can be long, and mean nothing for a restored topic.
+        let mut configs = topic.configs.clone();
+        configs.retain(|name, _| !name.ends_with(".throttled.replicas"));
+        let first = topic.partitions.first();
+        Arc::make_mut(&mut self.remote)
+            .deleted_topics
+            .push(DeletedRemoteTopic {
+                directory: remote.directory.clone(),
+                name: topic.name.clone(),
+                partitions: topic.partitions.len() as u32,
+                replication_factor: first.map_or(1, |first| first.replication_factor() as u32),
+                configs,
+                tenant: tenant.to_owned(),
+            });
+    }
+
+    /// Withdraws the requests to delete objects that a rewind may have made obsolete: the lost
+    /// changes may have enabled tiered storage again.
+    ///
+    /// Without its records, the cluster also starts over in a new directory. Its empty partitions
+    /// must not hide the old objects, which can still be restored and may belong to a live cluster.
+    pub(crate) fn rewind_remote(&mut self, keeps_records: bool) {
+        if !keeps_records {
+            self.remote = Arc::default();
+        }
+        for id in Vec::from_iter(self.topics.values().map(|topic| topic.id)) {
+            self.change_topic(self.version, &id, |topic| {
+                topic.configs.remove(DELETE_ON_DISABLE_CONFIG);
+                topic.remote.take_if(|_| !keeps_records);
+            });
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Turns the commands of tiered storage into raft entries.
+
+use super::Partition;
+use crate::command::{Output, PartitionRejection, TieredCommand};
+use crate::tail::{PendingEntry, UncommittedTail};
+use bytes::Bytes;
+use millrace_common::entry::{EntryHeader, EntryKind};
+use millrace_common::ids::Offset;
+use millrace_common::ports::PreparedCommand;
+
+impl Partition {
+    /// `apply` checks each command again, because entries that are still in flight may come first.
+    /// The caller therefore learns the outcome from the partition's state, and not from the output.
+    pub(super) fn prepare_tiered(
+        &self,
+        tail: &UncommittedTail,
+        command: TieredCommand,
+    ) -> Result<(PreparedCommand<Output>, Option<PendingEntry>), PartitionRejection> {
+        let committed = &self.committed;
+        let done = Ok((PreparedCommand::Done(Output::Tiered), None));
+        let (kind, offset, data) = match command {
+            TieredCommand::SetLocalStart(offset) => {
+                let offset = offset.min(committed.tiered_end());
+                if offset <= committed.local_start {
+                    return done;
+                }
+                (EntryKind::LocalStart, offset, Bytes::new())
+            }
+            TieredCommand::SetManifest(manifest) => {
+                // This is the only fencing of a deposed leader's upload.
+                if manifest.term != tail.term {
+                    let term = manifest.term;
+                    return Err(PartitionRejection::NotLeader { term });
+                }
+                if !committed.accepts(&manifest) {
+                    return Err(PartitionRejection::StaleManifest);
+                }
+                let end = manifest.end_offset();
+                (EntryKind::Manifest, end, manifest.to_bytes())
+            }
+            TieredCommand::Restore(restored) => {
+                if tail.log_end > Offset(0) {
+                    return done;
+                }
+                let term = restored.manifest.term;
+                if tail.term <= term {
+                    return Err(PartitionRejection::NotLeader { term });
+                }
+                let end = restored.manifest.end_offset();
+                (EntryKind::Restore, end, restored.encode())
+            }
+        };
+        let header = EntryHeader::without_records(kind, offset);
+        let prepared = PreparedCommand::Entry {
+            context: header.encode(),
+            data,
+            output: Output::Tiered,
+        };
+        let log_end = header.end_offset_after(tail.log_end);
+        Ok((prepared, Some(PendingEntry::Tiered { log_end })))
+    }
+}

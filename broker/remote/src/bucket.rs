@@ -1,0 +1,381 @@
+//! Access to the object store. A *key* is a path relative to the bucket's URL.
+//!
+//! [`Bucket`] can only read. A restore opens another cluster's bucket as that type, so it cannot
+//! change the objects there.
+
+use crate::{Operation, StoreError};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use millrace_config::BrokerConfig;
+use millrace_tiered::footer::{MAX_FOOTER_BYTES, TRAILER_BYTES};
+use millrace_tiered::{Block, BlockLocation, Footer, ObjectName};
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::buffered::BufWriter;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{
+    GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt as _, RetryConfig,
+};
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncWriteExt as _;
+
+/// The size of one request of a large upload, and how many such requests run at once.
+const PART_BYTES: usize = 8 << 20;
+const CONCURRENT_PARTS: usize = 2;
+
+/// The most memory that an [`ObjectSink`] holds.
+pub(crate) const MAX_SINK_BYTES: usize = PART_BYTES * CONCURRENT_PARTS;
+
+/// A block is larger than 1 MiB only if one batch is, and no log entry is larger than this.
+const MAX_BLOCK_BYTES: u64 = 256 << 20;
+
+#[derive(Clone)]
+pub(crate) struct Bucket {
+    store: Arc<dyn ObjectStore>,
+    /// The URL without the path inside the bucket.
+    base_url: String,
+    path: String,
+}
+
+/// An object in a listing.
+#[derive(Clone, Debug)]
+pub(crate) struct ListedObject {
+    /// The last part of the key.
+    pub name: String,
+    pub modified_ms: i64,
+}
+
+pub(crate) fn object_key(directory: &str, name: ObjectName) -> String {
+    format!("{directory}/{name}")
+}
+
+impl Bucket {
+    /// Opens a bucket without contacting the store. The credentials come from the environment.
+    pub fn open(url: &str, config: &BrokerConfig) -> Result<Bucket, String> {
+        let expected = "expected s3://bucket/path, gs://bucket/path, az://container/path or \
+                        file:///path, without credentials or a query";
+        let (scheme, rest) = url
+            .split_once("://")
+            .filter(|(_, rest)| !rest.contains(['@', '?', '#']))
+            .ok_or(expected)?;
+        let (name, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let path = path.trim_matches('/');
+        if name.is_empty() != (scheme == "file") {
+            return Err(expected.to_owned());
+        }
+        let endpoint = config.remote_storage_endpoint.as_deref();
+        let endpoint = endpoint.map(|endpoint| endpoint.trim_end_matches('/'));
+        let region = config.remote_storage_region.as_deref();
+        if endpoint.is_some() && !matches!(scheme, "s3" | "az") {
+            return Err("millrace.remote.storage.endpoint applies only to s3:// and az://".into());
+        }
+        if region.is_some() && scheme != "s3" {
+            return Err("millrace.remote.storage.region applies only to s3://".into());
+        }
+        // This fails if the process has already chosen its provider.
+        #[expect(deprecated, reason = "the workspace uses `ring`; see millrace-tls")]
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        // The tasks retry by themselves, and should report a failure soon.
+        let retry = RetryConfig {
+            max_retries: 3,
+            retry_timeout: Duration::from_secs(10),
+            ..RetryConfig::default()
+        };
+        let store = match scheme {
+            "s3" => {
+                let mut builder = AmazonS3Builder::from_env().with_bucket_name(name);
+                if let Some(region) = region {
+                    builder = builder.with_region(region);
+                }
+                if let Some(endpoint) = endpoint {
+                    builder = builder.with_endpoint(endpoint).with_allow_http(true);
+                }
+                builder.with_retry(retry).build().map(shared)
+            }
+            "az" => {
+                let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(name);
+                if let Some(endpoint) = endpoint {
+                    builder = builder.with_endpoint(endpoint.into()).with_allow_http(true);
+                }
+                builder.with_retry(retry).build().map(shared)
+            }
+            "gs" => {
+                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(name);
+                builder.with_retry(retry).build().map(shared)
+            }
+            "file" => LocalFileSystem::new_with_prefix(format!("/{path}"))
+                .map(|store| shared(store.with_fsync(true))),
+            _ => return Err(expected.to_owned()),
+        };
+        let (base_url, path) = match scheme {
+            "file" => (format!("file:///{path}"), ""),
+            _ => (format!("{scheme}://{name}"), path),
+        };
+        Ok(Bucket {
+            store: store.map_err(|error| error.to_string())?,
+            base_url,
+            path: path.to_owned(),
+        })
+    }
+
+    pub fn url(&self, key: &str) -> String {
+        let parts = [&self.base_url, &self.path, key];
+        Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("/")
+    }
+
+    /// Returns true if listings are sorted by key.
+    pub fn is_sorted(&self) -> bool {
+        !self.base_url.starts_with("file:")
+    }
+
+    fn location(&self, key: &str) -> Path {
+        Path::from(format!("{}/{key}", self.path))
+    }
+
+    fn failure(
+        &self,
+        operation: Operation,
+        key: &str,
+    ) -> impl Fn(object_store::Error) -> StoreError + use<> {
+        let url = self.url(key);
+        move |error| StoreError::new(operation, url.clone(), &error)
+    }
+
+    /// Downloads an object, or a range of it. More than `max_bytes` counts as corruption.
+    pub async fn get(
+        &self,
+        key: &str,
+        range: Option<GetRange>,
+        max_bytes: u64,
+    ) -> Result<Bytes, StoreError> {
+        let failure = self.failure(Operation::Download, key);
+        let options = GetOptions {
+            range,
+            ..GetOptions::default()
+        };
+        let response = self.store.get_opts(&self.location(key), options).await;
+        let response = response.map_err(&failure)?;
+        if response.range.end - response.range.start > max_bytes {
+            let reason = "it is larger than any object that Millrace writes";
+            return Err(StoreError::corrupt(self.url(key), reason));
+        }
+        response.bytes().await.map_err(failure)
+    }
+
+    /// Downloads and verifies the footer that begins at byte `position` of an object.
+    pub async fn footer_at(
+        &self,
+        directory: &str,
+        name: ObjectName,
+        position: u64,
+    ) -> Result<Footer, StoreError> {
+        let key = object_key(directory, name);
+        let range = Some(GetRange::Offset(position));
+        let bytes = self.get(&key, range, MAX_FOOTER_BYTES).await?;
+        Footer::from_bytes(name, &bytes).map_err(|error| StoreError::corrupt(self.url(&key), error))
+    }
+
+    /// Like [`Bucket::footer_at`], for an object that no manifest describes.
+    pub async fn footer(&self, directory: &str, name: ObjectName) -> Result<Footer, StoreError> {
+        let key = object_key(directory, name);
+        // Azure cannot return the end of an object without its size.
+        let head = self.store.head(&self.location(&key)).await;
+        let size = head.map_err(self.failure(Operation::Download, &key))?.size;
+        let range = GetRange::Offset(size.saturating_sub(TRAILER_BYTES));
+        let trailer = self.get(&key, Some(range), TRAILER_BYTES).await?;
+        let footer_bytes = Footer::size_from_trailer(&trailer)
+            .map_err(|error| StoreError::corrupt(self.url(&key), error))?;
+        self.footer_at(directory, name, size.saturating_sub(footer_bytes))
+            .await
+    }
+
+    /// Downloads and verifies a block of the object that has `footer`.
+    pub async fn block(
+        &self,
+        directory: &str,
+        footer: &Footer,
+        location: &BlockLocation,
+    ) -> Result<Block, StoreError> {
+        let key = object_key(directory, footer.entry().object);
+        let range = Some(GetRange::Bounded(location.bytes.clone()));
+        let records = self.get(&key, range, MAX_BLOCK_BYTES).await?;
+        let verified = footer.verify(location, records);
+        verified.map_err(|error| StoreError::corrupt(self.url(&key), error))
+    }
+
+    /// Lists the objects in a directory that has no subdirectories.
+    pub fn list(
+        &self,
+        directory: &str,
+    ) -> impl Stream<Item = Result<ListedObject, StoreError>> + use<> {
+        let listed = |object: ObjectMeta| ListedObject {
+            name: object.location.filename().unwrap_or_default().to_owned(),
+            modified_ms: object.last_modified.timestamp_millis(),
+        };
+        let objects = self.store.list(Some(&self.location(directory)));
+        objects
+            .map_ok(listed)
+            .map_err(self.failure(Operation::List, directory))
+    }
+
+    pub async fn list_all(&self, directory: &str) -> Result<Vec<ListedObject>, StoreError> {
+        self.list(directory).try_collect().await
+    }
+
+    /// Lists a partition's objects, and ignores files that Millrace did not write.
+    pub fn list_objects(
+        &self,
+        directory: &str,
+    ) -> impl Stream<Item = Result<ObjectName, StoreError>> + use<> {
+        let parse = |object: ListedObject| std::future::ready(Ok(ObjectName::parse(&object.name)));
+        self.list(directory).try_filter_map(parse)
+    }
+
+    /// Returns the names of the directories at the top of the bucket.
+    pub async fn top_directories(&self) -> Result<Vec<String>, StoreError> {
+        let listed = self
+            .store
+            .list_with_delimiter(Some(&self.location("")))
+            .await;
+        let directories = listed.map_err(self.failure(Operation::List, ""))?;
+        let names = directories.common_prefixes.iter().flat_map(Path::filename);
+        Ok(names.map(str::to_owned).collect())
+    }
+}
+
+fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
+    Arc::new(store)
+}
+
+/// This cluster's own bucket.
+pub(crate) struct WritableBucket(Bucket);
+
+impl Deref for WritableBucket {
+    type Target = Bucket;
+
+    fn deref(&self) -> &Bucket {
+        &self.0
+    }
+}
+
+impl WritableBucket {
+    pub fn open(url: &str, config: &BrokerConfig) -> Result<WritableBucket, String> {
+        if let Some(path) = url.strip_prefix("file:///") {
+            std::fs::create_dir_all(format!("/{path}")).map_err(|error| error.to_string())?;
+        }
+        Bucket::open(url, config).map(WritableBucket)
+    }
+
+    pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
+        let mut sink = self.create(key);
+        sink.write(bytes).await?;
+        sink.finish().await
+    }
+
+    /// Begins an upload. The object appears only when it is finished.
+    pub fn create(&self, key: &str) -> ObjectSink {
+        let writer = BufWriter::with_capacity(self.store.clone(), self.location(key), PART_BYTES);
+        ObjectSink {
+            writer: Some(writer.with_max_concurrency(CONCURRENT_PARTS)),
+            url: self.url(key),
+        }
+    }
+
+    /// Copies an object. Within one bucket, the store does so without sending it to the broker.
+    pub async fn copy(&self, source: &Bucket, from: &str, to: &str) -> Result<(), StoreError> {
+        let location = source.location(from);
+        // On a file system, the store would make a hard link, which is no independent copy.
+        if source.base_url == self.base_url && self.is_sorted() {
+            let copied = self.store.copy(&location, &self.location(to)).await;
+            return copied.map_err(self.failure(Operation::Upload, to));
+        }
+        let failure = source.failure(Operation::Download, from);
+        let response = source.store.get(&location).await.map_err(&failure)?;
+        let (mut chunks, mut sink) = (response.into_stream(), self.create(to));
+        while let Some(chunk) = chunks.next().await {
+            sink.write(chunk.map_err(&failure)?).await?;
+        }
+        sink.finish().await
+    }
+
+    /// Deletes objects of one directory, and returns their number.
+    pub async fn delete(
+        &self,
+        directory: &str,
+        names: impl IntoIterator<Item = impl std::fmt::Display>,
+    ) -> Result<u64, StoreError> {
+        let locations = names
+            .into_iter()
+            .map(|name| Ok(self.location(&format!("{directory}/{name}"))));
+        let locations = stream::iter(Vec::from_iter(locations));
+        self.delete_all(directory, locations.boxed()).await
+    }
+
+    /// Deletes everything below a directory, and returns the number of objects.
+    pub async fn delete_directory(&self, directory: &str) -> Result<u64, StoreError> {
+        let objects = self.store.list(Some(&self.location(directory)));
+        let locations = objects.map_ok(|object| object.location);
+        self.delete_all(directory, locations.boxed()).await
+    }
+
+    async fn delete_all(
+        &self,
+        directory: &str,
+        locations: stream::BoxStream<'static, object_store::Result<Path>>,
+    ) -> Result<u64, StoreError> {
+        let (mut results, mut count) = (self.store.delete_stream(locations), 0);
+        while let Some(result) = results.next().await {
+            match result {
+                Ok(_) => count += 1,
+                // A previous leader has deleted it.
+                Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(self.failure(Operation::Delete, directory)(error)),
+            }
+        }
+        Ok(count)
+    }
+}
+
+/// An upload in progress. Dropping it makes the store discard the parts that it has received.
+pub(crate) struct ObjectSink {
+    writer: Option<BufWriter>,
+    url: String,
+}
+
+impl ObjectSink {
+    pub async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+        let writer = self
+            .writer
+            .as_mut()
+            .expect("only `finish` takes the writer");
+        let written = writer.put(bytes).await;
+        written.map_err(|error| StoreError::new(Operation::Upload, self.url.clone(), &error))
+    }
+
+    pub async fn finish(mut self) -> Result<(), StoreError> {
+        let mut writer = self.writer.take().expect("only `finish` takes the writer");
+        writer.shutdown().await.map_err(|error| {
+            let error = error
+                .downcast()
+                .unwrap_or_else(|error| object_store::Error::Generic {
+                    store: "upload",
+                    source: error.into(),
+                });
+            StoreError::new(Operation::Upload, self.url.clone(), &error)
+        })
+    }
+}
+
+impl Drop for ObjectSink {
+    fn drop(&mut self) {
+        let runtime = tokio::runtime::Handle::try_current();
+        if let (Some(mut writer), Ok(runtime)) = (self.writer.take(), runtime) {
+            // If this fails, the bucket's rule for incomplete uploads removes the parts.
+            runtime.spawn(async move { writer.abort().await });
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! The active controller's work in the bucket: it backs up the metadata, and deletes the objects of
+//! deleted topics. Both act only on committed metadata, so a deposed controller can do no harm.
+
+use crate::bucket::Bucket;
+use crate::error::TaskError;
+use crate::{RemoteStorage, StoreError, blocking, stats};
+use millrace_metadata::MetadataImage;
+use millrace_metadata::backup::{Backup, BackupHeader};
+use millrace_metadata::remote::RemoteChange;
+use millrace_process::clock::now_ms;
+use millrace_raft::RaftRole;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The longest time before a new active controller takes up this work.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Older backups are kept in case the newest is damaged, or is being read by a restore.
+const KEPT_BACKUPS: usize = 3;
+
+fn backups_directory(cluster_directory: &str) -> String {
+    format!("{cluster_directory}/metadata")
+}
+
+fn backup_name(index: u64) -> String {
+    format!("{index:020}")
+}
+
+pub(crate) fn backup_key(cluster_directory: &str, index: u64) -> String {
+    let directory = backups_directory(cluster_directory);
+    format!("{directory}/{}", backup_name(index))
+}
+
+/// Returns the log indexes of a cluster's backups, newest first.
+pub(crate) async fn list_backups(
+    bucket: &Bucket,
+    cluster_directory: &str,
+) -> Result<Vec<u64>, StoreError> {
+    let listed = bucket
+        .list_all(&backups_directory(cluster_directory))
+        .await?;
+    let mut indexes = Vec::from_iter(listed.iter().flat_map(|it| it.name.parse::<u64>()));
+    indexes.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(indexes)
+}
+
+impl RemoteStorage {
+    /// Returns the raft term if this node is the active controller.
+    pub(crate) async fn controller_term(&self) -> Option<u64> {
+        let status = self.metadata.status().await?;
+        (status.role == RaftRole::Leader).then_some(status.term)
+    }
+
+    /// Waits briefly, and returns the term if this node is the active controller and may write.
+    async fn next_turn(&self) -> Option<u64> {
+        tokio::time::sleep(POLL_INTERVAL.min(self.task_interval())).await;
+        let owns_directory = self.access.lock().owns_directory;
+        self.controller_term().await.filter(|_| owns_directory)
+    }
+
+    pub(crate) async fn back_up_metadata(self: Arc<Self>) {
+        // The version of the last backup, and its time.
+        let mut last: Option<(u64, Instant)> = None;
+        loop {
+            let Some(term) = self.next_turn().await else {
+                (last, self.access.lock().backup_problem) = (None, None);
+                continue;
+            };
+            let image = self.metadata.image();
+            if last.is_some_and(|(version, at)| {
+                version == image.version || at.elapsed() < self.task_interval()
+            }) {
+                continue;
+            }
+            let result = self.upload_backup(image.clone(), term).await;
+            if result.is_ok() {
+                last = Some((image.version, Instant::now()));
+            }
+            let failure = result.err();
+            let problem = failure.and_then(|it| self.report("cannot back up the metadata", &it));
+            self.access.lock().backup_problem = problem;
+        }
+    }
+
+    async fn upload_backup(&self, image: Arc<MetadataImage>, term: u64) -> Result<(), TaskError> {
+        let (directory, index) = (image.remote.directory.clone(), image.version);
+        let rewound_at = image.last_rewind.index;
+        let (cluster_id, now_s) = (self.cluster_id.clone(), now_ms().unsigned_abs() / 1_000);
+        let header = BackupHeader::new(cluster_id, self.config.node_id, (term, index), now_s);
+        let encoded = blocking(move || Backup::of(&image, header).encode()).await?;
+        let bytes = encoded.map_err(TaskError::Other)?;
+        let key = backup_key(&directory, index);
+        self.bucket.put(&key, bytes.into()).await?;
+        // The backups from before a rewind may describe topics that this metadata does not know.
+        let mut obsolete = list_backups(&self.bucket, &directory).await?;
+        obsolete.retain(|other| (rewound_at..=index).contains(other));
+        let names = Vec::from_iter(obsolete.into_iter().skip(KEPT_BACKUPS).map(backup_name));
+        self.bucket
+            .delete(&backups_directory(&directory), names)
+            .await?;
+        Ok(())
+    }
+
+    pub(crate) async fn purge_deleted_topics(self: Arc<Self>) {
+        // When this node first saw each deletion. The metadata has no clock, and a node that has
+        // restarted only waits longer.
+        let mut seen_at: HashMap<String, Instant> = HashMap::new();
+        loop {
+            let is_active = self.next_turn().await.is_some();
+            let image = self.metadata.image();
+            let deleted = image.remote.deleted_topics.iter();
+            seen_at = HashMap::from_iter(deleted.map(|topic| {
+                let seen_at = seen_at.get(&topic.directory).copied();
+                (
+                    topic.directory.clone(),
+                    seen_at.unwrap_or_else(Instant::now),
+                )
+            }));
+            let mut problem = None;
+            for (directory, seen_at) in &seen_at {
+                if is_active
+                    && seen_at.elapsed() >= self.delete_delay()
+                    && let Err(error) = self.purge(directory).await
+                {
+                    problem = self.report("cannot delete a deleted topic's objects", &error);
+                }
+            }
+            self.access.lock().purge_problem = problem;
+        }
+    }
+
+    async fn purge(&self, directory: &str) -> Result<(), TaskError> {
+        let image = self.metadata.image();
+        let mut restores = image.topics.values().filter_map(|topic| topic.restore());
+        if restores.any(|restore| restore.source_directory == directory) {
+            return Ok(());
+        }
+        let count = self.bucket.delete_directory(directory).await?;
+        stats::add(&self.stats.deleted_objects, count);
+        let url = self.bucket.url(directory);
+        tracing::info!(
+            url,
+            count,
+            "tiered storage: deleted a deleted topic's objects"
+        );
+        self.change_metadata(RemoteChange::Purged(directory.to_owned()))
+            .await
+    }
+}

@@ -1,0 +1,143 @@
+//! Backs up the compacted topics that a restore needs: the committed offsets, and the topics in
+//! `millrace.remote.storage.backup.topics`.
+//!
+//! A backup is one object with the partition's committed records, numbered from 0 and without
+//! transactions. A restore can therefore append its batches as they are.
+
+use super::Pass;
+use crate::blocking;
+use crate::error::TaskError;
+use crate::upload::Upload;
+use bytes::{Bytes, BytesMut};
+use futures_util::TryStreamExt as _;
+use millrace_common::aborted::AbortedTransaction;
+use millrace_common::ids::Offset;
+use millrace_coordinator::OFFSETS_TOPIC;
+use millrace_process::clock::now_ms;
+use millrace_tiered::ObjectName;
+use millrace_tiered::writer::BLOCK_BYTES;
+use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
+use millrace_wire::group_records::GroupRecord;
+use millrace_wire::{BatchBuilder, BatchSettings};
+use std::time::{Duration, Instant};
+
+/// The previous backup is kept, because a restore may be reading it.
+const KEPT_BACKUPS: usize = 2;
+
+impl Pass {
+    pub(super) async fn back_up(&self) -> Result<(), TaskError> {
+        let (storage, is_offsets) = (&*self.storage, self.topic.topic.name == OFFSETS_TOPIC);
+        // Offsets change all the time. A schema changes rarely, and records are useless without it.
+        let interval_ms = storage.config.remote_storage_backup_interval_ms;
+        let interval = Duration::from_millis(if is_offsets { interval_ms } else { 0 });
+        let end = self.positions()?.last_stable;
+        let last = self.state.lock().backed_up;
+        let is_recent = last.is_some_and(|(offset, at)| offset == end || at.elapsed() < interval);
+        if end == Offset(0) || is_recent || !self.can_upload() {
+            return Ok(());
+        }
+        let directory = self.directory().await?;
+        let sequence = end.0.unsigned_abs();
+        let mut upload = storage.begin_backup(&directory, sequence, self.term).await;
+        if is_offsets {
+            let records = storage.groups.offset_records(self.index as i32).await;
+            push_records(&mut upload, records.map_err(|_| TaskError::Interrupted)?).await?;
+        } else {
+            self.push_log(&mut upload, end).await?;
+        }
+        upload.finish(Vec::new()).await?;
+        self.state.lock().backed_up = Some((end, Instant::now()));
+        let listed = storage.bucket.list_objects(&directory);
+        let mut obsolete: Vec<ObjectName> = listed.try_collect().await?;
+        // The backups from before a recovery may have records that it lost.
+        let terms = self.recovery_term()..=self.term;
+        obsolete.retain(|name| terms.contains(&name.term));
+        obsolete.sort_by_key(ObjectName::recency);
+        obsolete.truncate(obsolete.len().saturating_sub(KEPT_BACKUPS));
+        storage.bucket.delete(&directory, obsolete).await?;
+        Ok(())
+    }
+
+    async fn push_log(&self, upload: &mut Upload<'_>, end: Offset) -> Result<(), TaskError> {
+        let mut from = self.positions()?.local_start;
+        while from < end {
+            self.positions()?;
+            let (handle, base) = (self.handle.clone(), upload.writer.next_offset());
+            let read = blocking(move || {
+                let (records, aborted) = handle.read_stable(from, end, BLOCK_BYTES)?;
+                let next = millrace_replica::next_offset(&records, from);
+                Ok::<_, TaskError>((renumber(records, &aborted, from, base)?, next))
+            });
+            let (records, next) = read.await??;
+            // Compaction has removed the remaining records.
+            if next == from {
+                break;
+            }
+            upload.push(records, &[]).await?;
+            from = next;
+        }
+        Ok(())
+    }
+}
+
+/// Rebuilds the committed records at or above `from` as plain batches that begin at `base`.
+fn renumber(
+    batches: Bytes,
+    aborted: &[AbortedTransaction],
+    from: Offset,
+    mut base: Offset,
+) -> Result<Bytes, TaskError> {
+    let mut renumbered = BytesMut::new();
+    for batch in split(batches).flatten() {
+        let header = batch.header();
+        let is_aborted = aborted.iter().any(|transaction| {
+            let offsets = transaction.first_offset..transaction.last_offset;
+            transaction.producer_id == header.producer_id
+                && offsets.contains(&Offset(header.base_offset))
+        });
+        if is_aborted || header.attributes.is_control() {
+            continue;
+        }
+        let mut builder = BatchBuilder::new(BatchSettings {
+            base_offset: base.0,
+            compression: header.attributes.compression().map_err(TaskError::other)?,
+            ..BatchSettings::default()
+        });
+        let records = batch.records(MAX_DECOMPRESSED_BATCH_BYTES);
+        for record in records.map_err(TaskError::other)? {
+            let mut record = record.map_err(TaskError::other)?;
+            if header.base_offset + i64::from(record.offset_delta) >= from.0 {
+                record.offset_delta = builder.record_count() as i32;
+                builder.push_record(header.timestamp_ms(&record), record);
+            }
+        }
+        if builder.record_count() > 0 {
+            base = base + i64::from(builder.record_count());
+            renumbered.extend_from_slice(&builder.build().map_err(TaskError::other)?);
+        }
+    }
+    Ok(renumbered.freeze())
+}
+
+/// Adds records of the offsets topic to a backup.
+pub(crate) async fn push_records(
+    upload: &mut Upload<'_>,
+    records: Vec<GroupRecord>,
+) -> Result<(), TaskError> {
+    let mut records = records.into_iter().peekable();
+    while records.peek().is_some() {
+        let mut builder = BatchBuilder::new(BatchSettings {
+            base_offset: upload.writer.next_offset().0,
+            ..BatchSettings::default()
+        });
+        while (builder.size_bytes() as u64) < BLOCK_BYTES / 2
+            && let Some(record) = records.next()
+        {
+            let (key, value) = record.encode().map_err(TaskError::other)?;
+            builder.push(now_ms(), Some(&key), value.as_deref());
+        }
+        let batch = builder.build().map_err(TaskError::other)?;
+        upload.push(batch, &[]).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,146 @@
+//! Removes records from the bucket. Retention, DeleteRecords and disabling only change the
+//! partition's replicated state. A *sweep* then lists the partition's directory, and deletes the
+//! objects that this state no longer needs.
+
+use super::Pass;
+use crate::error::TaskError;
+use crate::{blocking, stats};
+use futures_util::TryStreamExt as _;
+use millrace_common::ids::Offset;
+use millrace_partition::TieredCommand;
+use millrace_process::clock::now_ms;
+use millrace_tiered::search::{self, ObjectRetention};
+use millrace_tiered::{Manifest, ObjectName, sweep};
+use std::time::{Duration, Instant};
+
+/// Finds an object that the store accepted later than any timeout would suggest.
+const FULL_SWEEP_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+
+impl Pass {
+    /// Advances the log start past the objects that the topic's total retention has expired.
+    pub(super) async fn enforce_retention(&self) -> Result<(), TaskError> {
+        let (config, positions) = (self.handle.config(), self.positions()?);
+        let interval_ms = self.storage.config.log_retention_check_interval_ms;
+        let interval = Duration::from_millis(interval_ms.unsigned_abs());
+        let checked_at = self.state.lock().retention_checked_at;
+        if positions.log_start >= positions.tiered_end
+            || (config.retention_ms, config.retention_bytes) == (None, None)
+            || !config.cleanup_policy.is_delete()
+            || checked_at.is_some_and(|at| at.elapsed() < interval)
+        {
+            return Ok(());
+        }
+        self.state.lock().retention_checked_at = Some(Instant::now());
+        let _permit = self.storage.leaders.store_tasks.acquire().await;
+        let (manifest, handle) = (self.manifest(), self.handle.clone());
+        let pending = manifest.end_offset()..positions.high_watermark;
+        let retention = ObjectRetention {
+            cutoff_ms: config.retention_ms.map(|ms| now_ms().saturating_sub(ms)),
+            max_bytes: config.retention_bytes,
+            pending_bytes: blocking(move || handle.estimate_bytes(pending)).await??,
+        };
+        let footers = self.storage.footers.of(&manifest.directory);
+        let start = search::retention_start(&footers, &manifest, positions.log_start, retention);
+        // The wait may have been long, and the limits may have been raised since.
+        if let Some(offset) = start.await?.filter(|_| self.handle.config() == config) {
+            self.advance_log_start(offset).await?;
+        }
+        Ok(())
+    }
+
+    async fn advance_log_start(&self, offset: Offset) -> Result<(), TaskError> {
+        self.positions()?;
+        let group = self.handle.group();
+        tracing::info!(%group, %offset, "tiered storage: advancing log start");
+        self.handle.delete_records(Some(offset)).await?;
+        Ok(())
+    }
+
+    /// Gives up the objects of a topic that is no longer tiered, if its settings ask for that.
+    pub(super) async fn handle_disabled(&self) -> Result<(), TaskError> {
+        if self.manifest().has_objects() {
+            if !self.topic.config.tiering.is_disabled_with_deletion() {
+                // This happens after metadata is restored from before tiering was enabled.
+                return Err(TaskError::other(
+                    "it has records in the bucket, where retention has stopped because \
+                     remote.storage.enable is false; set it to true, or set \
+                     remote.log.delete.on.disable=true to delete them",
+                ));
+            }
+            // A broker with outdated metadata must not act on a setting that has been reverted.
+            let metadata = &self.storage.metadata;
+            metadata.linearizable_read_barrier().await?;
+            let hosted = self.storage.replicas.as_of(metadata.image().version).await;
+            let topic = hosted.topic_by_id(&self.topic.topic.id);
+            if !topic.is_some_and(|topic| topic.config.tiering.is_disabled_with_deletion()) {
+                return Ok(());
+            }
+            let cleared = self.manifest().cleared(self.term);
+            self.submit(TieredCommand::SetManifest(cleared.into()))
+                .await?;
+        }
+        self.sweep_if_due().await
+    }
+
+    pub(super) async fn sweep_if_due(&self) -> Result<(), TaskError> {
+        let committed = self.handle.view().manifest();
+        let first_sequence = committed.map_or(0, |manifest| manifest.first_sequence);
+        let (is_full, has_expired) = {
+            let state = self.state.lock();
+            let is_full = state.full_sweep_at.is_none_or(|at| at <= Instant::now());
+            (is_full, first_sequence > state.swept_to)
+        };
+        if !(is_full || has_expired) {
+            return Ok(());
+        }
+        let _permit = self.storage.leaders.store_tasks.acquire().await;
+        self.positions()?;
+        let (bucket, manifest) = (&self.storage.bucket, self.manifest());
+        // A topic without a directory has never uploaded, in any term that the metadata knows of.
+        if manifest.directory.is_empty() || !self.can_upload() {
+            return Ok(());
+        }
+        let is_wanted = |name: &ObjectName| {
+            let is_expired = name.sequence < manifest.first_sequence;
+            std::future::ready(Ok(is_expired || is_full || !bucket.is_sorted()))
+        };
+        let listed = bucket.list_objects(&manifest.directory);
+        let listed: Vec<_> = listed.try_take_while(is_wanted).try_collect().await?;
+        if is_full {
+            self.skip_lost_deletions(&manifest, &listed).await?;
+        }
+        let footers = self.storage.footers.of(&manifest.directory);
+        let deletable = sweep::deletable(&footers, &manifest, self.term, &listed).await;
+        let count = bucket.delete(&manifest.directory, deletable).await?;
+        stats::add(&self.storage.stats.deleted_objects, count);
+        let mut state = self.state.lock();
+        state.swept_to = manifest.first_sequence;
+        if is_full {
+            let delay = if std::mem::take(&mut state.may_have_late_objects) {
+                self.storage.delete_delay().min(FULL_SWEEP_INTERVAL)
+            } else {
+                FULL_SWEEP_INTERVAL
+            };
+            state.full_sweep_at = Some(Instant::now() + delay);
+        }
+        Ok(())
+    }
+
+    /// After a recovery, advances the log start past the objects that the lost leaders had already
+    /// deleted. This is the only case in which a missing object moves the log start.
+    async fn skip_lost_deletions(
+        &self,
+        manifest: &Manifest,
+        listed: &[ObjectName],
+    ) -> Result<(), TaskError> {
+        let witness = sweep::witness_of_lost_deletions(manifest, listed);
+        let Some((witness, recovery)) = witness.zip(manifest.recoveries.last()) else {
+            return Ok(());
+        };
+        let footer = self.storage.bucket.footer(&manifest.directory, witness);
+        let log_start = footer.await?.manifest().log_start;
+        // From there on, the lost leaders' offsets may belong to other records.
+        self.advance_log_start(Offset(log_start.min(recovery.end_offset)))
+            .await
+    }
+}

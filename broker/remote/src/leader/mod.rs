@@ -1,0 +1,299 @@
+//! The work for the partitions that this broker leads.
+//!
+//! Once in each `remote.log.manager.task.interval.ms`, a scan starts a *pass* for every such partition
+//! that uses the bucket. A partition has at most one pass at a time, which belongs to one term. A
+//! pass that fails is repeated by the next scan.
+//!
+//! - `upload` uploads records, and commits each object.
+//! - `deletion` enforces retention on the objects, and deletes those that are no longer needed.
+//! - `backup` copies small compacted topics whole.
+//! - `restore` fills a new partition from the bucket.
+
+mod backup;
+mod deletion;
+mod restore;
+mod upload;
+
+pub(crate) use backup::push_records;
+
+use crate::RemoteStorage;
+use crate::error::TaskError;
+use millrace_cluster::reconcile::HostedTopic;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_coordinator::OFFSETS_TOPIC;
+use millrace_metadata::remote::RemoteChange;
+use millrace_partition::{PartitionRejection, Positions, TieredCommand};
+use millrace_raft::RaftError;
+use millrace_replica::PartitionHandle;
+use millrace_tiered::Manifest;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+/// The interval between scans while a partition waits to be restored.
+const FAST_SCAN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How many passes may read the local log's sizes at once.
+const MAX_CONCURRENT_MEASUREMENTS: usize = 2;
+
+/// How many passes may do other work in the bucket than uploading, which its memory limits.
+const MAX_CONCURRENT_STORE_TASKS: usize = 8;
+
+/// What the passes of one partition remember during one term.
+#[derive(Default)]
+struct PartitionState {
+    is_running: bool,
+    /// When the oldest record that has not been uploaded was first seen, in Unix time.
+    pending_since_ms: Option<i64>,
+    pending_bytes: u64,
+    has_measured: bool,
+    /// Since when an upload has been due without a break.
+    due_since: Option<Instant>,
+    retention_checked_at: Option<Instant>,
+    /// The objects below this sequence number have been deleted.
+    swept_to: u64,
+    /// When the whole directory is listed next. `None` means at once.
+    full_sweep_at: Option<Instant>,
+    /// Whether the next such sweep must be followed by one for delayed PUTs.
+    may_have_late_objects: bool,
+    /// The last stable offset at the last backup, and its time.
+    backed_up: Option<(Offset, Instant)>,
+    problem: Option<String>,
+}
+
+impl PartitionState {
+    /// Records that nothing is waiting to be uploaded.
+    fn clear_lag(&mut self) {
+        (self.pending_since_ms, self.pending_bytes, self.due_since) = (None, 0, None);
+        self.has_measured = true;
+    }
+}
+
+/// Sums over the partitions that this broker leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LeaderTotals {
+    pub pending_bytes: u64,
+    pub stored_bytes: u64,
+    pub restoring_partitions: u64,
+    /// When the most delayed upload became due.
+    pub due_since: Option<Instant>,
+}
+
+pub(crate) struct LeaderStates {
+    /// The totals and the first problem, as of the last scan.
+    summary: Mutex<(LeaderTotals, Option<String>)>,
+    measurements: Semaphore,
+    store_tasks: Semaphore,
+}
+
+impl Default for LeaderStates {
+    fn default() -> LeaderStates {
+        LeaderStates {
+            summary: Mutex::default(),
+            measurements: Semaphore::new(MAX_CONCURRENT_MEASUREMENTS),
+            store_tasks: Semaphore::new(MAX_CONCURRENT_STORE_TASKS),
+        }
+    }
+}
+
+impl LeaderStates {
+    pub fn problem(&self) -> Option<String> {
+        self.summary.lock().1.clone()
+    }
+}
+
+/// One pass for one partition.
+struct Pass {
+    storage: Arc<RemoteStorage>,
+    topic: Arc<HostedTopic>,
+    index: u32,
+    handle: PartitionHandle,
+    term: u64,
+    state: Arc<Mutex<PartitionState>>,
+}
+
+type StatesByTerm = HashMap<(GroupId, u64), Arc<Mutex<PartitionState>>>;
+
+impl RemoteStorage {
+    pub fn leader_totals(&self) -> LeaderTotals {
+        self.leaders.summary.lock().0
+    }
+
+    pub(crate) async fn run_leaders(self: Arc<Self>) {
+        let mut states = StatesByTerm::new();
+        let mut scanned_at: Option<Instant> = None;
+        loop {
+            let is_restoring = || {
+                let image = self.metadata.image();
+                image.topics.values().any(|topic| topic.restore().is_some())
+            };
+            if scanned_at.is_none_or(|at| at.elapsed() >= self.task_interval()) || is_restoring() {
+                states = self.scan(states).await;
+                scanned_at = Some(Instant::now());
+            }
+            tokio::time::sleep(FAST_SCAN_INTERVAL.min(self.task_interval())).await;
+        }
+    }
+
+    /// Starts the passes, and returns the states of the partitions that this broker still leads.
+    async fn scan(self: &Arc<Self>, mut previous: StatesByTerm) -> StatesByTerm {
+        let (mut states, mut totals) = (StatesByTerm::new(), LeaderTotals::default());
+        let mut problems = (None, 0);
+        let hosted = self.replicas.hosted();
+        for topic in hosted.topics.values().filter(|it| self.uses_bucket(it)) {
+            for (index, handle) in (0..).zip(&topic.partitions) {
+                tokio::task::coop::consume_budget().await;
+                let Some(handle) = handle else { continue };
+                let positions = handle.positions();
+                if !positions.is_serving_leader() || handle.is_offline() {
+                    continue;
+                }
+                let key = (handle.group(), positions.term);
+                let state = previous.remove(&key).unwrap_or_else(|| {
+                    Arc::new(Mutex::new(PartitionState {
+                        may_have_late_objects: true,
+                        ..PartitionState::default()
+                    }))
+                });
+                states.insert(key, state.clone());
+                let mut current = state.lock();
+                let manifest = handle.view().manifest();
+                totals.stored_bytes += manifest.map_or(0, |manifest| manifest.stored_bytes());
+                totals.pending_bytes += current.pending_bytes;
+                totals.due_since = totals.due_since.into_iter().chain(current.due_since).min();
+                totals.restoring_partitions += u64::from(topic.topic.is_restoring(index as i32));
+                if let Some(problem) = &current.problem {
+                    problems.0.get_or_insert_with(|| problem.clone());
+                    problems.1 += 1;
+                }
+                if !std::mem::replace(&mut current.is_running, true) {
+                    let pass = Pass {
+                        storage: self.clone(),
+                        topic: topic.clone(),
+                        index,
+                        handle: handle.clone(),
+                        term: positions.term,
+                        state: state.clone(),
+                    };
+                    self.spawner.spawn(pass.run());
+                }
+            }
+        }
+        let problem = problems.0.map(|first| match problems.1 - 1 {
+            0 => first,
+            others => format!("{first} (and {others} more partitions)"),
+        });
+        *self.leaders.summary.lock() = (totals, problem);
+        states
+    }
+
+    fn uses_bucket(&self, topic: &HostedTopic) -> bool {
+        topic.config.tiering.is_enabled || topic.topic.remote.is_some() || self.backs_up(topic)
+    }
+
+    fn backs_up(&self, topic: &HostedTopic) -> bool {
+        let (name, listed) = (&topic.topic.name, &self.config.remote_storage_backup_topics);
+        topic.config.cleanup_policy.compacts && (name == OFFSETS_TOPIC || listed.contains(name))
+    }
+}
+
+impl Pass {
+    async fn run(self) {
+        // A future that is boxed only while it runs keeps the many waiting passes small.
+        let result = if self.topic.topic.is_restoring(self.index as i32) {
+            Box::pin(self.restore()).await
+        } else if self.storage.backs_up(&self.topic) {
+            Box::pin(self.back_up()).await
+        } else {
+            self.tier().await
+        };
+        // Reading from a replica fails in many ways once it has been deleted.
+        let failure = result.err().filter(|_| self.positions().is_ok());
+        let subject = || format!("partition {}-{}", self.topic.topic.name, self.index);
+        let problem = failure.and_then(|error| self.storage.report(&subject(), &error));
+        let mut state = self.state.lock();
+        (state.is_running, state.problem) = (false, problem);
+    }
+
+    /// Runs each step even if an earlier one fails, and continues while full objects are waiting.
+    async fn tier(&self) -> Result<(), TaskError> {
+        if !self.topic.config.tiering.is_enabled {
+            self.state.lock().clear_lag();
+            return Box::pin(self.handle_disabled()).await;
+        }
+        loop {
+            let expired = Box::pin(self.enforce_retention()).await;
+            let uploaded = self.upload_if_due().await;
+            let swept = Box::pin(self.sweep_if_due()).await;
+            let current = self.storage.replicas.hosted();
+            let current = current.topic_by_id(&self.topic.topic.id);
+            let is_unchanged = current.is_some_and(|it| it.config == self.topic.config);
+            if !(uploaded? && is_unchanged) {
+                return expired.and(swept);
+            }
+        }
+    }
+
+    /// Returns the replica's positions if it still leads in this pass's term.
+    fn positions(&self) -> Result<Positions, TaskError> {
+        let positions = self.handle.positions();
+        let is_leader = positions.is_serving_leader() && positions.term == self.term;
+        if is_leader && !self.handle.view().is_closed() {
+            Ok(positions)
+        } else {
+            Err(TaskError::Interrupted)
+        }
+    }
+
+    fn can_upload(&self) -> bool {
+        self.storage.access.lock().can_upload
+    }
+
+    /// Returns the first term after the last unclean election or rewind of the metadata, or 0.
+    /// `millrace recover` records its recoveries in the manifest itself.
+    fn recovery_term(&self) -> u64 {
+        let image = self.storage.metadata.image();
+        let partition = image.partition_of(self.handle.group());
+        let election = partition.and_then(|partition| partition.unclean_election);
+        let election_term = election.map_or(0, |election| election.term);
+        election_term.max(image.last_rewind.term)
+    }
+
+    /// Returns the committed manifest, with the partition's latest recovery.
+    fn manifest(&self) -> Manifest {
+        let mut manifest = Arc::unwrap_or_clone(self.handle.view().manifest().unwrap_or_default());
+        manifest.note_recovery(self.recovery_term());
+        if manifest.directory.is_empty() {
+            manifest.directory = self.recorded_directory().unwrap_or_default();
+        }
+        manifest
+    }
+
+    fn recorded_directory(&self) -> Option<String> {
+        let image = self.storage.metadata.image();
+        let remote = image.topic_by_id(&self.topic.topic.id)?.remote.as_ref()?;
+        Some(format!("{}/{}", remote.directory, self.index))
+    }
+
+    /// Returns the partition's directory, after recording in the metadata that the topic has one.
+    async fn directory(&self) -> Result<String, TaskError> {
+        if self.recorded_directory().is_none() {
+            let id = self.topic.topic.id.as_bytes().to_vec();
+            let change = RemoteChange::TopicDirectory(id);
+            self.storage.change_metadata(change).await?;
+        }
+        self.recorded_directory().ok_or(TaskError::Interrupted)
+    }
+
+    async fn submit(&self, command: TieredCommand) -> Result<(), TaskError> {
+        match self.handle.submit_tiered(command).await {
+            Err(RaftError::Rejected(
+                PartitionRejection::NotLeader { .. } | PartitionRejection::StaleManifest,
+            )) => Err(TaskError::Interrupted),
+            result => Ok(result?),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Uploads a partition's records, one object at a time.
+//!
+//! **Invariant:** the manifest that lists an object is proposed only after the store has confirmed
+//! the object. Replicas drop only records that a committed manifest lists.
+
+use super::Pass;
+use crate::blocking;
+use crate::error::TaskError;
+use millrace_common::ids::Offset;
+use millrace_partition::TieredCommand;
+use millrace_process::clock::now_ms;
+use millrace_tiered::schedule::UploadPolicy;
+use millrace_tiered::writer::BLOCK_BYTES;
+use millrace_tiered::{ObjectWriter, search};
+use std::time::Instant;
+
+/// The records that may be uploaded now.
+#[derive(Default)]
+struct UploadPlan {
+    /// The records end here, at or below the last stable offset.
+    upto: Offset,
+    estimated_bytes: u64,
+    is_due: bool,
+}
+
+impl Pass {
+    fn policy(&self) -> UploadPolicy {
+        let (config, tiering) = (&self.topic.config, &self.topic.config.tiering);
+        UploadPolicy::new(
+            (config.segment_bytes.into(), config.segment_ms),
+            (tiering.local_retention_bytes, tiering.local_retention_ms),
+        )
+    }
+
+    /// Uploads an object if one is due. Returns true if it was full, so that more may be waiting.
+    pub(super) async fn upload_if_due(&self) -> Result<bool, TaskError> {
+        if self.topic.config.cleanup_policy.compacts {
+            return Err(TaskError::other(
+                "uploads have stopped, because the topic's cleanup.policy has become compact",
+            ));
+        }
+        let plan = self.plan_upload().await?;
+        // An object without records tells a restore where the log starts now. Only then can the
+        // objects before that offset be deleted.
+        let log_start = self.positions()?.log_start;
+        let manifest = self.handle.view().manifest();
+        let has_expired = manifest.is_some_and(|it| it.has_outdated_log_start(log_start));
+        if !(plan.is_due || has_expired) || !self.can_upload() {
+            return Ok(false);
+        }
+        let result = Box::pin(self.upload(&plan)).await;
+        let mut state = self.state.lock();
+        match result {
+            // The records after a full object wait their own time, unless they fill another.
+            Ok(true) => state.pending_since_ms = None,
+            Ok(false) if plan.is_due => (state.pending_since_ms, state.due_since) = (None, None),
+            Ok(false) => {}
+            // The store may have the object all the same, or may still receive it.
+            Err(_) => (state.full_sweep_at, state.may_have_late_objects) = (None, true),
+        }
+        result
+    }
+
+    /// Measures the records that are not in the bucket, and updates the partition's lag.
+    async fn plan_upload(&self) -> Result<UploadPlan, TaskError> {
+        let positions = self.positions()?;
+        let (from, now_ms) = (positions.upload_start(), now_ms());
+        if from >= positions.high_watermark || self.topic.config.tiering.is_paused {
+            self.state.lock().clear_lag();
+            return Ok(UploadPlan::default());
+        }
+        let _permit = self.storage.leaders.measurements.acquire().await;
+        let handle = self.handle.clone();
+        let measured = blocking(move || {
+            let eligible_end = handle.end_of_copy_lag(from..positions.high_watermark, now_ms)?;
+            let stable_end = eligible_end.min(positions.last_stable);
+            let [pending, eligible, stable] = [positions.high_watermark, eligible_end, stable_end]
+                .map(|end| handle.estimate_bytes(from..end));
+            Ok::<_, millrace_replica::ReadError>((stable_end, pending?, eligible?, stable?))
+        });
+        let (upto, pending_bytes, eligible_bytes, stable_bytes) = measured.await??;
+        let mut state = self.state.lock();
+        // A new leader does not know how long the records have waited. Counting from the last
+        // upload keeps frequent leader changes from postponing the next one.
+        let manifest = self.handle.view().manifest();
+        let last_upload = manifest.filter(|it| it.has_objects() && !state.has_measured);
+        let first_seen_ms = last_upload.map_or(now_ms, |it| it.uploaded_at_ms.min(now_ms));
+        let waited_ms = now_ms - *state.pending_since_ms.get_or_insert(first_seen_ms);
+        (state.pending_bytes, state.has_measured) = (pending_bytes, true);
+        // An open transaction delays the upload without making it less due, so it shows as lag.
+        let policy = self.policy();
+        let due_since = state.due_since.unwrap_or_else(Instant::now);
+        state.due_since = policy
+            .is_due(eligible_bytes, waited_ms)
+            .then_some(due_since);
+        Ok(UploadPlan {
+            upto,
+            estimated_bytes: stable_bytes,
+            is_due: policy.is_due(stable_bytes, waited_ms),
+        })
+    }
+
+    async fn upload(&self, plan: &UploadPlan) -> Result<bool, TaskError> {
+        let (storage, object_bytes) = (&*self.storage, self.policy().object_bytes);
+        self.directory().await?;
+        // The estimate assumes that the records of a sealed run have the same size.
+        let max_bytes = object_bytes.min(2 * plan.estimated_bytes + BLOCK_BYTES);
+        let memory = storage.reserve_for_upload(max_bytes).await;
+        if !self.can_upload() {
+            return Err(TaskError::Interrupted);
+        }
+        let (log_start, manifest) = (self.positions()?.log_start, self.manifest());
+        let footers = storage.footers.of(&manifest.directory);
+        let first_live = search::first_live(&footers, &manifest, log_start).await;
+        let attempt = (self.term, crate::upload::next_attempt());
+        let writer = ObjectWriter::new(&manifest, log_start, first_live, attempt, now_ms());
+        let mut upload = storage.begin_upload(&manifest.directory, writer, memory);
+        while upload.writer.next_offset() < plan.upto && !upload.writer.is_full(max_bytes) {
+            self.positions()?;
+            let (handle, from, upto) =
+                (self.handle.clone(), upload.writer.next_offset(), plan.upto);
+            let read = blocking(move || handle.read_stable(from, upto, BLOCK_BYTES));
+            let (records, aborted) = read.await??;
+            // Compaction, before the topic was tiered, has removed the remaining records.
+            if records.is_empty() {
+                break;
+            }
+            upload.push(records, &aborted).await?;
+        }
+        let is_full = upload.writer.is_full(max_bytes);
+        let footer = upload.finish(self.handle.view().epoch_records()).await?;
+        self.submit(TieredCommand::SetManifest(footer.manifest().into()))
+            .await?;
+        Ok(is_full)
+    }
+}

@@ -1,0 +1,104 @@
+//! Adjusts the backups of the committed offsets to the restored topics.
+//!
+//! A group may have read records that never reached the bucket. New records take those offsets, and
+//! the group would skip them. Its offset is therefore lowered to the end of the restored partition.
+
+use super::source::Source;
+use super::survey::{RestorePoint, TopicSurvey};
+use super::{RestoreReport, RestoreRequest};
+use crate::RemoteStorage;
+use crate::error::TaskError;
+use crate::leader::push_records;
+use millrace_process::clock::now_ms;
+use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
+use millrace_wire::group_records::GroupRecord;
+use std::collections::{BTreeSet, HashMap};
+
+impl RemoteStorage {
+    /// Writes adjusted copies of the backups to this cluster's directory, and makes `offsets` refer to
+    /// them.
+    pub(super) async fn adjust_offsets(
+        &self,
+        source: &Source,
+        offsets: &mut TopicSurvey,
+        topics: &[TopicSurvey],
+        request: &RestoreRequest,
+        report: &mut RestoreReport,
+    ) -> Result<(), TaskError> {
+        let (image, id) = (self.metadata.image(), self.restored_id(offsets.topic.id));
+        let should_write = !request.is_dry_run && image.topic_by_id(&id).is_none();
+        let by_name: HashMap<&str, &TopicSurvey> =
+            topics.iter().map(|it| (&*it.topic.name, it)).collect();
+        let source_directory = offsets.topic.directory.clone().unwrap_or_default();
+        let (mut groups, mut lowered) = (BTreeSet::new(), 0);
+        for (index, mut point) in std::mem::take(&mut offsets.points) {
+            let directory = format!("{source_directory}/{index}");
+            let mut records = match read_backup(source, &directory, &point).await {
+                Err(TaskError::Store(error)) if error.is_damage() => {
+                    offsets.gaps.push(format!("some groups' offsets: {error}"));
+                    continue;
+                }
+                records => records?,
+            };
+            records.retain_mut(|record| {
+                let GroupRecord::OffsetCommit(key, Some(value)) = record else {
+                    return false;
+                };
+                let is_same = |survey: &&&TopicSurvey| {
+                    value.topic_id.is_nil() || value.topic_id == survey.topic.id
+                };
+                let Some(survey) = by_name.get(&*key.topic).filter(is_same) else {
+                    return false;
+                };
+                let end = survey.continued_at(key.partition.unsigned_abs());
+                if value.offset > end {
+                    (value.offset, value.leader_epoch) = (end, -1);
+                    lowered += 1;
+                }
+                value.topic_id = self.restored_id(survey.topic.id);
+                // The group has no members now, so its offsets would otherwise expire at once.
+                value.commit_timestamp = now_ms();
+                groups.insert(key.group.clone());
+                true
+            });
+            if should_write {
+                let directory = format!("{}/{index}", image.remote.topic_directory(id));
+                let (sequence, term) = (point.object.sequence, point.object.term);
+                let mut upload = self.begin_backup(&directory, sequence, term).await;
+                push_records(&mut upload, records).await?;
+                point.object = upload.finish(Vec::new()).await?.entry().object;
+            }
+            offsets.points.insert(index, point);
+        }
+        report.restored.push(format!(
+            "the offsets of {} consumer groups, of which {lowered} were lowered to the end of the \
+             restored records",
+            groups.len()
+        ));
+        let note = "offsets that were committed after their last backup, so groups may read \
+                    records again, and the newest groups start at their auto.offset.reset";
+        report.notes.push(note.to_owned());
+        Ok(())
+    }
+}
+
+async fn read_backup(
+    source: &Source,
+    directory: &str,
+    point: &RestorePoint,
+) -> Result<Vec<GroupRecord>, TaskError> {
+    let footer = source.bucket.footer(directory, point.object).await?;
+    let mut decoded = Vec::new();
+    for location in Vec::from_iter(footer.blocks()) {
+        let block = source.bucket.block(directory, &footer, &location).await?;
+        for batch in split(block.records).flatten() {
+            let records = batch.records(MAX_DECOMPRESSED_BATCH_BYTES);
+            for record in records.map_err(TaskError::other)? {
+                let record = record.map_err(TaskError::other)?;
+                let record = GroupRecord::decode(record.key.unwrap_or_default(), record.value);
+                decoded.extend(record.map_err(TaskError::other)?);
+            }
+        }
+    }
+    Ok(decoded)
+}

@@ -1,0 +1,197 @@
+//! The cluster that a restore reads from.
+
+use super::survey::SourceTopic;
+use super::{RestoreReport, RestoreRequest};
+use crate::access::{self, MAX_CHECK_INTERVAL};
+use crate::bucket::Bucket;
+use crate::error::TaskError;
+use crate::{RemoteStorage, StoreError, blocking, controller};
+use bytes::Bytes;
+use millrace_metadata::MetadataImage;
+use millrace_metadata::backup::{self, Backup};
+use millrace_process::clock::now_ms;
+use std::sync::Arc;
+
+/// A cluster counts as alive for this many of its access checks after the last one.
+const MISSED_CHECKS_BEFORE_TAKEOVER: u32 = 3;
+
+pub(super) struct Source {
+    pub bucket: Bucket,
+    directory: String,
+    /// The log indexes of the metadata backups, newest first.
+    backups: Vec<u64>,
+}
+
+impl Source {
+    pub async fn open(
+        storage: &RemoteStorage,
+        request: &RestoreRequest,
+    ) -> Result<Source, TaskError> {
+        let bucket = match &request.url {
+            Some(url) => Bucket::open(url, &storage.config)
+                .map_err(|reason| TaskError::Other(format!("the URL to restore: {reason}")))?,
+            None => (*storage.bucket).clone(),
+        };
+        let own = storage.cluster_directory().await?;
+        let mut all = bucket.top_directories().await?;
+        all.retain(|directory| request.topic.is_some() || *directory != own);
+        let is_own_topic = request.topic.is_some() && request.url.is_none();
+        let wanted = request.cluster.as_ref().or(is_own_topic.then_some(&own));
+        let matches = |directory: &&String| {
+            let id = directory.rsplit_once('.').map(|(id, _)| id);
+            wanted.is_some_and(|it| it == *directory || Some(&*access::directory_name(it)) == id)
+        };
+        let mut found = Vec::new();
+        for directory in Vec::from_iter(all.iter().filter(matches)) {
+            let backups = controller::list_backups(&bucket, directory).await?;
+            if !backups.is_empty() {
+                found.push((directory.clone(), backups));
+            }
+        }
+        let url = bucket.url("");
+        let reason = match (&found[..], wanted) {
+            ([(directory, backups)], _) => {
+                return Ok(Source {
+                    bucket,
+                    directory: directory.clone(),
+                    backups: backups.clone(),
+                });
+            }
+            ([], Some(wanted)) => {
+                format!("{url} has no backup of cluster {wanted}; it has {all:?}")
+            }
+            ([], None) => format!("name the cluster to restore; {url} has {all:?}"),
+            (several, _) => {
+                let names = Vec::from_iter(several.iter().map(|(directory, _)| directory));
+                format!("several clusters in {url} had this ID; name one of {names:?} instead")
+            }
+        };
+        Err(TaskError::Other(reason))
+    }
+
+    pub fn report(&self) -> RestoreReport {
+        RestoreReport {
+            source: self.bucket.url(&self.directory),
+            ..RestoreReport::default()
+        }
+    }
+
+    /// Reads a backup. If it is damaged, this adds a gap to the report and returns `None`.
+    async fn backup(
+        &self,
+        index: u64,
+        report: &mut RestoreReport,
+    ) -> Result<Option<Arc<MetadataImage>>, TaskError> {
+        let key = controller::backup_key(&self.directory, index);
+        let decoded = match self.bucket.get(&key, None, backup::MAX_FILE_BYTES).await {
+            Ok(bytes) => blocking(move || Ok(Backup::decode(&bytes)?.state_machine()?.image()))
+                .await?
+                .map_err(|reason: String| StoreError::corrupt(self.bucket.url(&key), reason)),
+            Err(error) => Err(error),
+        };
+        match decoded {
+            Err(error) if error.is_damage() => {
+                report.gaps.push(format!("newer metadata: {error}"));
+                Ok(None)
+            }
+            decoded => Ok(Some(decoded?)),
+        }
+    }
+
+    pub async fn newest_backup(
+        &self,
+        report: &mut RestoreReport,
+    ) -> Result<Arc<MetadataImage>, TaskError> {
+        for index in &self.backups {
+            if let Some(image) = self.backup(*index, report).await? {
+                return Ok(image);
+            }
+        }
+        Err(TaskError::Other(report.gaps.join("; ")))
+    }
+
+    /// Finds the newest topic of this name that has used the bucket, even if it has been deleted or
+    /// was lost in a restore of the metadata.
+    pub async fn find_topic(
+        &self,
+        name: &str,
+        report: &mut RestoreReport,
+    ) -> Result<SourceTopic, TaskError> {
+        for index in &self.backups {
+            let Some(image) = self.backup(*index, report).await? else {
+                continue;
+            };
+            let current = image.topic(name).filter(|topic| topic.remote.is_some());
+            let current = current.map(|topic| SourceTopic::of(&image, topic));
+            let deleted = image
+                .remote
+                .deleted_topics
+                .iter()
+                .rfind(|it| it.name == name);
+            if let Some(topic) = current.or(deleted.map(SourceTopic::deleted)) {
+                return Ok(topic);
+            }
+        }
+        Err(TaskError::Other(format!(
+            "{} has no topic {name}, or the topic never uploaded",
+            report.source
+        )))
+    }
+
+    /// Fails if another cluster has taken over the source's objects, or if this restore would take
+    /// them from a cluster that is alive.
+    pub async fn check_takeover(
+        &self,
+        storage: &RemoteStorage,
+        request: &RestoreRequest,
+        own_directory: &str,
+    ) -> Result<(), TaskError> {
+        let markers = access::takeover_directory(&self.directory);
+        let owners = self.bucket.list_all(&markers).await?;
+        if let Some(owner) = owners.iter().find(|owner| owner.name != own_directory) {
+            return Err(TaskError::Other(format!(
+                "cluster {0} has taken over these objects; restore from it instead, or delete {1}/{0} \
+                 if it never served clients",
+                owner.name,
+                self.bucket.url(&markers)
+            )));
+        }
+        if !request.takes_over || !owners.is_empty() {
+            return Ok(());
+        }
+        if self.bucket.url("") != storage.bucket.url("") {
+            return Err(TaskError::other(
+                "a takeover needs the same millrace.remote.storage.url as the old cluster",
+            ));
+        }
+        let heartbeats = access::heartbeats_directory(&self.directory);
+        let heartbeats = self.bucket.list_all(&heartbeats).await?;
+        let newest_ms = heartbeats.iter().map(|it| it.modified_ms).max();
+        let silent_s = now_ms().saturating_sub(newest_ms.unwrap_or(0)) / 1_000;
+        let required_s = (MAX_CHECK_INTERVAL * MISSED_CHECKS_BEFORE_TAKEOVER).as_secs() as i64;
+        if silent_s < required_s {
+            return Err(TaskError::Other(format!(
+                "the old cluster used the bucket {silent_s} s ago; a takeover needs it to have been \
+                 gone for {required_s} s"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Leaves the marker that stops the old cluster's uploads and deletions, should it come back.
+    pub async fn take_over(
+        &self,
+        storage: &RemoteStorage,
+        own_directory: &str,
+    ) -> Result<(), TaskError> {
+        let markers = access::takeover_directory(&self.directory);
+        let key = format!("{markers}/{own_directory}");
+        storage
+            .bucket
+            .put(&key, Bytes::from_static(b"taken"))
+            .await?;
+        // Of two takeovers at the same time, at least one sees the other's marker.
+        let request = RestoreRequest::default();
+        self.check_takeover(storage, &request, own_directory).await
+    }
+}

@@ -1,0 +1,182 @@
+//! Finds what the bucket has of a topic: the newest object of each partition, and whether all the
+//! objects before it exist.
+
+use super::source::Source;
+use crate::StoreError;
+use crate::bucket::Bucket;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use millrace_metadata::remote::DeletedRemoteTopic;
+use millrace_metadata::{MetadataImage, Topic};
+use millrace_tiered::{Footer, ObjectName};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use uuid::Uuid;
+
+/// How many topics are surveyed at once, and how many partitions of each.
+const CONCURRENT_SURVEYS: usize = 6;
+
+/// A topic as the other cluster's metadata describes it.
+pub(super) struct SourceTopic {
+    pub name: String,
+    /// Nil for a deleted topic.
+    pub id: Uuid,
+    /// `None` if the topic cannot have objects.
+    pub directory: Option<String>,
+    pub partitions: u32,
+    pub replication_factor: usize,
+    pub configs: BTreeMap<String, String>,
+    /// The partitions that the other cluster had not finished restoring itself.
+    unfinished: usize,
+}
+
+impl SourceTopic {
+    pub fn of(image: &MetadataImage, topic: &Topic) -> SourceTopic {
+        let recorded = topic.remote.as_ref().map(|remote| remote.directory.clone());
+        // The first upload may be newer than the backup.
+        let expected = topic.is_tiered() || topic.is_internal() || topic.name.starts_with('_');
+        let first = topic.partitions.first();
+        SourceTopic {
+            name: topic.name.clone(),
+            id: topic.id,
+            directory: recorded.or(expected.then(|| image.remote.topic_directory(topic.id))),
+            partitions: topic.partitions.len() as u32,
+            replication_factor: first.map_or(1, |first| first.replication_factor()),
+            configs: topic.configs.clone(),
+            unfinished: topic.restore().map_or(0, |restore| restore.pending.len()),
+        }
+    }
+
+    pub fn deleted(topic: &DeletedRemoteTopic) -> SourceTopic {
+        SourceTopic {
+            name: topic.name.clone(),
+            id: Uuid::nil(),
+            directory: Some(topic.directory.clone()),
+            partitions: topic.partitions,
+            replication_factor: topic.replication_factor as usize,
+            configs: topic.configs.clone(),
+            unfinished: 0,
+        }
+    }
+}
+
+/// The part of a partition's newest footer that a restore needs.
+#[derive(Clone)]
+pub(super) struct RestorePoint {
+    pub object: ObjectName,
+    pub offsets: Range<i64>,
+    pub bytes: u64,
+    pub uploaded_at_ms: i64,
+    pub is_backup: bool,
+    /// The highest term of any object in the partition's directory.
+    pub term: u64,
+}
+
+pub(super) struct TopicSurvey {
+    pub topic: SourceTopic,
+    /// The partitions that have objects.
+    pub points: BTreeMap<u32, RestorePoint>,
+    pub gaps: Vec<String>,
+}
+
+pub(super) async fn take_all(
+    source: &Source,
+    topics: Vec<SourceTopic>,
+) -> Result<Vec<TopicSurvey>, StoreError> {
+    let surveys = stream::iter(topics).map(|topic| TopicSurvey::take(source, topic));
+    surveys.buffered(CONCURRENT_SURVEYS).try_collect().await
+}
+
+impl TopicSurvey {
+    pub async fn take(source: &Source, topic: SourceTopic) -> Result<TopicSurvey, StoreError> {
+        let (mut points, mut gaps) = (BTreeMap::new(), Vec::new());
+        if let Some(directory) = &topic.directory {
+            let surveys = stream::iter(0..topic.partitions).map(|index| async move {
+                let found =
+                    survey_partition(&source.bucket, format!("{directory}/{index}")).await?;
+                Ok::<_, StoreError>((index, found))
+            });
+            let mut surveys = std::pin::pin!(surveys.buffered(CONCURRENT_SURVEYS));
+            while let Some((index, (point, missing))) = surveys.try_next().await? {
+                points.extend(point.map(|point| (index, point)));
+                let describe = |gap| format!("partition {}-{index}: {gap}", topic.name);
+                gaps.extend(missing.into_iter().map(describe));
+            }
+        }
+        if topic.unfinished > 0 {
+            gaps.push(format!(
+                "topic {}: the old cluster was itself still restoring {} of its partitions",
+                topic.name, topic.unfinished
+            ));
+        }
+        Ok(TopicSurvey {
+            topic,
+            points,
+            gaps,
+        })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.points.is_empty()
+    }
+
+    pub fn is_backup(&self) -> bool {
+        self.points.values().any(|point| point.is_backup)
+    }
+
+    /// Returns the offset at which a restored partition continues the old log. A backup does not
+    /// keep its offsets, so consumers must read it from the start.
+    pub fn continued_at(&self, partition: u32) -> i64 {
+        let point = self.points.get(&partition).filter(|it| !it.is_backup);
+        point.map_or(0, |point| point.offsets.end)
+    }
+}
+
+async fn survey_partition(
+    bucket: &Bucket,
+    directory: String,
+) -> Result<(Option<RestorePoint>, Vec<String>), StoreError> {
+    let names: Vec<_> = bucket.list_objects(&directory).try_collect().await?;
+    let mut gaps = Vec::new();
+    let Some(footer) = newest_footer(bucket, &directory, &names, &mut gaps).await? else {
+        return Ok((None, gaps));
+    };
+    let manifest = footer.manifest();
+    let mut present = BTreeSet::from_iter(names.iter().map(|name| name.sequence));
+    let needed = manifest.first_sequence..manifest.next_sequence;
+    present.retain(|sequence| needed.contains(sequence));
+    if let Some(first) = needed.clone().find(|it| !present.contains(it)) {
+        gaps.push(format!(
+            "{} objects are missing from {}, beginning with number {first}; consumers get an error \
+             there until kafka-delete-records.sh moves the log start past them",
+            needed.end - needed.start - present.len() as u64,
+            bucket.url(&directory)
+        ));
+    }
+    let point = RestorePoint {
+        object: footer.entry().object,
+        offsets: manifest.log_start..manifest.end_offset().0,
+        bytes: manifest.stored_bytes(),
+        uploaded_at_ms: manifest.uploaded_at_ms,
+        is_backup: footer.is_backup,
+        term: names.iter().map(|name| name.term).max().unwrap_or(0),
+    };
+    Ok((Some(point), gaps))
+}
+
+/// Returns the footer of the newest object in `names` that is intact. Adds each newer one to `gaps`.
+pub(crate) async fn newest_footer(
+    bucket: &Bucket,
+    directory: &str,
+    names: &[ObjectName],
+    gaps: &mut Vec<String>,
+) -> Result<Option<Footer>, StoreError> {
+    let mut names = names.to_vec();
+    names.sort_by_key(ObjectName::recency);
+    while let Some(name) = names.pop() {
+        match bucket.footer(directory, name).await {
+            Err(error) if error.is_damage() => gaps.push(error.to_string()),
+            footer => return footer.map(Some),
+        }
+    }
+    Ok(None)
+}

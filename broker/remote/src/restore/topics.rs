@@ -1,0 +1,178 @@
+//! Creates the topics of a restore.
+
+use super::source::Source;
+use super::survey::TopicSurvey;
+use super::{RestoreReport, RestoreRequest};
+use crate::RemoteStorage;
+use crate::bucket::object_key;
+use crate::error::TaskError;
+use millrace_coordinator::OFFSETS_TOPIC;
+use millrace_metadata::remote::{RemoteTopic, TopicRestore};
+use millrace_metadata::{MetadataCommand, MetadataImage, NewTopic, Placement, first_term_after};
+use millrace_process::clock::now_ms;
+use millrace_raft::RaftError;
+use uuid::Uuid;
+
+pub(super) fn broker_count(image: &MetadataImage) -> usize {
+    let nodes = image.brokers.values();
+    nodes.filter(|node| !node.is_dedicated_controller).count()
+}
+
+impl RemoteStorage {
+    /// Returns the ID of a topic in a restored cluster. It is the same when the restore is repeated
+    /// after an interruption.
+    pub(super) fn restored_id(&self, source_id: Uuid) -> Uuid {
+        let directory = self.metadata.image().remote.directory.clone();
+        let hash = blake3::hash(&[directory.as_bytes(), source_id.as_bytes()].concat());
+        let mut bytes: [u8; 16] = std::array::from_fn(|index| hash.as_bytes()[index]);
+        // An ID whose text begins with a dash would look like an option on a command line.
+        bytes[0] &= 0x7f;
+        uuid::Builder::from_random_bytes(bytes).into_uuid()
+    }
+
+    pub(super) async fn create_topics(
+        &self,
+        source: &Source,
+        mut surveys: Vec<TopicSurvey>,
+        request: &RestoreRequest,
+        report: &mut RestoreReport,
+    ) -> Result<(), TaskError> {
+        // The offsets come first. If the restore is interrupted and the old cluster is alive, the
+        // remaining topics then end later than the offsets assume, so no record is skipped.
+        surveys.sort_by_key(|survey| survey.topic.name != OFFSETS_TOPIC);
+        if let Some((offsets, topics)) = surveys.split_first_mut()
+            && offsets.topic.name == OFFSETS_TOPIC
+        {
+            self.adjust_offsets(source, offsets, topics, request, report)
+                .await?;
+        }
+        for survey in &surveys {
+            let id = self.restored_id(survey.topic.id);
+            self.create_topic(source, survey, id, request, report)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Creates one topic. If the controller rejects it, this adds a gap to the report.
+    pub(super) async fn create_topic(
+        &self,
+        source: &Source,
+        survey: &TopicSurvey,
+        id: Uuid,
+        request: &RestoreRequest,
+        report: &mut RestoreReport,
+    ) -> Result<(), TaskError> {
+        let (topic, image) = (&survey.topic, self.metadata.image());
+        let replicas = topic.replication_factor.min(broker_count(&image)).max(1);
+        let mut new = NewTopic {
+            name: topic.name.clone(),
+            id,
+            partitions: topic.partitions,
+            placement: Placement::automatic(replicas as u16, 0),
+            configs: topic.configs.clone(),
+        };
+        new.configs
+            .retain(|name, _| !name.ends_with(".throttled.replicas"));
+        // A backup may be older than the setting. Without it, retention would ignore the objects.
+        if !survey.is_empty() && !survey.is_backup() {
+            let enable = ("remote.storage.enable".to_owned(), "true".to_owned());
+            new.configs.extend([enable]);
+        }
+        report.gaps.extend_from_slice(&survey.gaps);
+        if !request.is_dry_run && image.topic_by_id(&id).is_none() {
+            let command = if survey.is_empty() {
+                MetadataCommand::CreateTopic(new)
+            } else {
+                let remote = self.locate(source, survey, id, request).await?;
+                MetadataCommand::RestoreTopic(new, remote.into())
+            };
+            match self.metadata.submit(command).await {
+                Err(RaftError::Rejected(rejection)) => {
+                    report
+                        .gaps
+                        .push(format!("topic {}: {rejection}", topic.name));
+                    return Ok(());
+                }
+                result => result?,
+            };
+        }
+        if replicas < topic.replication_factor {
+            report.gaps.push(format!(
+                "topic {}: {} of its {} replicas, because the cluster has too few brokers",
+                topic.name,
+                topic.replication_factor - replicas,
+                topic.replication_factor
+            ));
+        }
+        describe(survey, report);
+        Ok(())
+    }
+
+    /// Returns where a restored topic's objects are, and where its leaders get them from.
+    async fn locate(
+        &self,
+        source: &Source,
+        survey: &TopicSurvey,
+        id: Uuid,
+        request: &RestoreRequest,
+    ) -> Result<RemoteTopic, TaskError> {
+        let source_directory = survey.topic.directory.clone().unwrap_or_default();
+        let mut directory = self.metadata.image().remote.topic_directory(id);
+        let points = || survey.points.iter();
+        let term = points().map(|(_, point)| point.term).max().unwrap_or(0);
+        let mut restore = TopicRestore {
+            term: first_term_after(term, now_ms().unsigned_abs()),
+            is_backup: survey.is_backup(),
+            pending: points()
+                .map(|(index, point)| (*index, point.object.to_string()))
+                .collect(),
+            ..TopicRestore::default()
+        };
+        if survey.topic.name == OFFSETS_TOPIC {
+            // `adjust_offsets` has written the objects.
+        } else if restore.is_backup {
+            // A cluster that is alive soon replaces its backups, so they are copied at once.
+            for (index, point) in points() {
+                let [from, to] = [&source_directory, &directory]
+                    .map(|directory| object_key(&format!("{directory}/{index}"), point.object));
+                self.bucket.copy(&source.bucket, &from, &to).await?;
+            }
+        } else if request.takes_over {
+            directory = source_directory;
+        } else {
+            restore.source_url = source.bucket.url("");
+            restore.source_directory = source_directory;
+        }
+        Ok(RemoteTopic {
+            directory,
+            restore: Some(restore),
+        })
+    }
+}
+
+fn describe(survey: &TopicSurvey, report: &mut RestoreReport) {
+    let (name, partitions) = (&survey.topic.name, survey.topic.partitions);
+    report.topics.push(name.clone());
+    if name == OFFSETS_TOPIC {
+        return;
+    }
+    let points = || survey.points.values();
+    let Some(newest_ms) = points().map(|point| point.uploaded_at_ms).max() else {
+        let gap = format!("the records of topic {name}, which has none in the bucket");
+        return report.gaps.push(gap);
+    };
+    let offsets: i64 = points().map(|it| it.offsets.end - it.offsets.start).sum();
+    let bytes: u64 = points().map(|point| point.bytes).sum();
+    let age_s = now_ms().saturating_sub(newest_ms).max(0) / 1_000;
+    report.restored.push(format!(
+        "topic {name}: {offsets} offsets and {bytes} bytes in {partitions} partitions, last \
+         uploaded {age_s} s ago"
+    ));
+    let empty = partitions as usize - survey.points.len();
+    if empty > 0 {
+        report.gaps.push(format!(
+            "any records in {empty} partitions of topic {name}, which have none in the bucket"
+        ));
+    }
+}

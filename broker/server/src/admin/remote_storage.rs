@@ -1,0 +1,57 @@
+//! The metrics of tiered storage. A broker without it has none of their series.
+
+use super::gather::{MetricFamily, MetricValue};
+use millrace_api::Broker;
+use millrace_common::metrics::table::{self, Metric};
+use millrace_remote::{FailureReason, Operation, RemoteStorage};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let storage = broker.remote_storage.as_deref();
+    let single = |metric: &'static Metric, value: fn(&RemoteStorage) -> u64| {
+        MetricFamily::optional(metric, storage.map(value).map(MetricValue::Integer))
+    };
+    let mut errors = Vec::new();
+    if let Some(stats) = storage.map(RemoteStorage::stats) {
+        for operation in Operation::ALL {
+            errors.extend(FailureReason::ALL.map(|reason| {
+                let labels = vec![operation.label().to_owned(), reason.label().to_owned()];
+                let count = load(stats.errors(operation, reason));
+                (labels, MetricValue::Integer(count))
+            }));
+        }
+    }
+    families.extend([
+        single(&table::REMOTE_UP, |it| it.is_up().into()),
+        single(&table::REMOTE_UPLOADED_BYTES, |it| {
+            load(&it.stats().uploaded_bytes)
+        }),
+        single(&table::REMOTE_UPLOADED_OBJECTS, |it| {
+            load(&it.stats().uploaded_objects)
+        }),
+        single(&table::REMOTE_DOWNLOADED_BYTES, |it| {
+            load(&it.stats().downloaded_bytes)
+        }),
+        single(&table::REMOTE_DELETED_OBJECTS, |it| {
+            load(&it.stats().deleted_objects)
+        }),
+        MetricFamily::new(&table::REMOTE_ERRORS, errors),
+        single(&table::REMOTE_UPLOAD_LAG, |it| {
+            it.leader_totals().pending_bytes
+        }),
+        single(&table::REMOTE_UPLOAD_DELAY, |it| {
+            let due_since = it.leader_totals().due_since;
+            due_since.map_or(0, |since| since.elapsed().as_secs())
+        }),
+        single(&table::REMOTE_STORED_BYTES, |it| {
+            it.leader_totals().stored_bytes
+        }),
+        single(&table::REMOTE_RESTORING, |it| {
+            it.leader_totals().restoring_partitions
+        }),
+    ]);
+}
+
+fn load(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}

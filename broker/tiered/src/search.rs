@@ -1,0 +1,160 @@
+//! Searches in a partition's objects. A search starts in the manifest, and reads a footer for each
+//! folded entry that it has to look into.
+
+use crate::{BlockLocation, Footer, Manifest, ManifestEntry};
+use millrace_common::ids::Offset;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Provides the footers of one partition's objects: the bucket, or a fake in tests.
+pub trait FooterSource {
+    type Error;
+
+    /// Returns the footer of the object that `entry` points at.
+    fn footer(
+        &self,
+        entry: &ManifestEntry,
+    ) -> impl Future<Output = Result<Arc<Footer>, Self::Error>> + Send;
+}
+
+/// Returns the oldest object that `matches`. It must also hold for every folded entry that contains
+/// such an object. An error comes with the folded entry whose footer could not be read.
+async fn first_object<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    matches: impl Fn(&ManifestEntry) -> bool,
+) -> Result<Option<ManifestEntry>, (ManifestEntry, S::Error)> {
+    let mut remaining: Vec<ManifestEntry> = manifest.entries.iter().rev().copied().collect();
+    while let Some(entry) = remaining.pop() {
+        if entry.object.sequence < manifest.first_sequence || !matches(&entry) {
+            continue;
+        }
+        if entry.level == 0 {
+            return Ok(Some(entry));
+        }
+        let footer = source.footer(&entry).await;
+        let footer = footer.map_err(|error| (entry, error))?;
+        remaining.extend(footer.unfold(&entry).into_iter().rev());
+    }
+    Ok(None)
+}
+
+/// Returns the oldest object with records at or above `log_start`. If a footer cannot be read, it
+/// returns the folded entry that contains that object, so that a damaged object cannot stop uploads.
+pub async fn first_live<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    log_start: Offset,
+) -> Option<ManifestEntry> {
+    let found = first_object(source, manifest, |entry| entry.next_offset > log_start.0).await;
+    found.unwrap_or_else(|(folded, _)| Some(folded))
+}
+
+/// Returns the object that was committed with `sequence`, unless it has expired.
+pub async fn by_sequence<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    sequence: u64,
+) -> Result<Option<ManifestEntry>, S::Error> {
+    let contains =
+        |entry: &ManifestEntry| (entry.first_sequence..=entry.object.sequence).contains(&sequence);
+    let found = first_object(source, manifest, contains).await;
+    found.map_err(|(_, error)| error)
+}
+
+/// Returns the first block that overlaps `offsets` and whose largest timestamp is at least
+/// `timestamp_ms`, with its object's footer. With `i64::MIN`, any block matches.
+pub async fn first_block<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    offsets: Range<Offset>,
+    timestamp_ms: i64,
+) -> Result<Option<(Arc<Footer>, BlockLocation)>, S::Error> {
+    let mut from = offsets.start;
+    loop {
+        let matches = |range: Range<Offset>, max_timestamp_ms: i64| {
+            range.start.max(from) < range.end.min(offsets.end) && max_timestamp_ms >= timestamp_ms
+        };
+        let found = first_object(source, manifest, |entry| {
+            let range = Offset(entry.base_offset)..Offset(entry.next_offset);
+            matches(range, entry.max_timestamp_ms)
+        });
+        let Some(entry) = found.await.map_err(|(_, error)| error)? else {
+            return Ok(None);
+        };
+        let footer = source.footer(&entry).await?;
+        let block = footer
+            .blocks()
+            .find(|block| matches(block.offsets.clone(), block.max_timestamp_ms));
+        if let Some(block) = block {
+            return Ok(Some((footer, block)));
+        }
+        // Only blocks outside the range had such a timestamp.
+        from = Offset(entry.next_offset);
+    }
+}
+
+/// Returns the largest timestamp of the blocks that begin at or above `from`, or -1.
+pub async fn max_timestamp<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    from: Offset,
+) -> Result<i64, S::Error> {
+    let mut largest = -1;
+    let mut remaining = manifest.entries.clone();
+    while let Some(entry) = remaining.pop() {
+        if entry.next_offset <= from.0 || entry.max_timestamp_ms <= largest {
+            continue;
+        }
+        if entry.base_offset >= from.0 {
+            largest = entry.max_timestamp_ms;
+        } else if entry.level > 0 {
+            remaining.extend(source.footer(&entry).await?.unfold(&entry));
+        } else {
+            let footer = source.footer(&entry).await?;
+            let blocks = footer.blocks().filter(|block| block.offsets.start >= from);
+            largest = blocks.fold(largest, |largest, block| {
+                largest.max(block.max_timestamp_ms)
+            });
+        }
+    }
+    Ok(largest)
+}
+
+/// The limits of a topic's total retention, as they apply to its objects.
+#[derive(Clone, Copy, Debug)]
+pub struct ObjectRetention {
+    /// An object expires if all its records are older than this.
+    pub cutoff_ms: Option<i64>,
+    /// An object expires if the records after it have at least this size.
+    pub max_bytes: Option<u64>,
+    /// The size of the records that have not been uploaded yet.
+    pub pending_bytes: u64,
+}
+
+/// Returns the log start offset that retention calls for, or `None` if it need not advance. Like
+/// Kafka's segments, objects expire whole.
+pub async fn retention_start<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    log_start: Offset,
+    retention: ObjectRetention,
+) -> Result<Option<Offset>, S::Error> {
+    let total_bytes = manifest.uploaded_bytes() + retention.pending_bytes;
+    let is_kept = |entry: &ManifestEntry| {
+        let newer_bytes = total_bytes.saturating_sub(entry.bytes_after);
+        entry.next_offset > log_start.0
+            && retention.max_bytes.is_none_or(|limit| newer_bytes < limit)
+            && retention
+                .cutoff_ms
+                .is_none_or(|cutoff_ms| entry.retention_time_ms >= cutoff_ms)
+    };
+    let first_kept = first_object(source, manifest, is_kept).await;
+    let start = match first_kept {
+        Ok(found) => found.map_or(manifest.end_offset(), |entry| Offset(entry.base_offset)),
+        // The objects before an unreadable footer can expire without it.
+        Err((folded, _)) if folded.base_offset > log_start.0 => Offset(folded.base_offset),
+        Err((_, error)) => return Err(error),
+    };
+    Ok((start > log_start).then_some(start))
+}

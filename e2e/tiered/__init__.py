@@ -1,0 +1,1 @@
+"""Tiered storage: reads across the boundary, deletion, faults, restores, and the stores."""

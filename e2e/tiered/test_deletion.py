@@ -1,0 +1,147 @@
+"""Objects leave the bucket when someone has asked for that, and only then."""
+
+import shutil
+import time
+
+import pytest
+from harness import assert_stays, wait_until
+from harness.admin import Admin
+from harness.faults import BROKER_DOWN, DISK_REPLACED
+
+from .commands import millrace
+from .support import (
+    EARLIEST,
+    LATEST_TIERED,
+    PENDING_UPLOAD,
+    Partition,
+    alter_topic,
+    problems,
+    values,
+)
+
+pytestmark = pytest.mark.millrace_only("the tests look into Millrace's bucket")
+# Many passes of the leader run in this time.
+OBSERVATION_S = 2
+
+
+def sequences(bucket, directory):
+    return [int(key.removeprefix(directory).split("-")[0]) for key in bucket.keys(directory)]
+
+
+def test_delete_records_deletes_the_objects_below_the_log_start(start_tiered, bucket):
+    partition = Partition.create(start_tiered())
+    written = partition.write_objects(5)
+    directory = partition.directory(bucket)
+    partition.delete_records(7)
+    # The newest object has no records. It tells a restore where the log starts.
+    wait_until("two objects are deleted", lambda: sequences(bucket, directory) == [2, 3, 4, 5])
+    assert partition.read_values() == written[7:]
+    assert partition.fetch(6)["ErrorCode"] == 1
+
+
+def test_retention_by_size_counts_local_and_remote_records_once(start_tiered, bucket):
+    config = {"retention.bytes": 5 << 20, "local.retention.bytes": 2 << 20}
+    partition = Partition.create(start_tiered(), config=config)
+    written = values(12_000)
+    partition.write(written)
+    wait_until("the old records expire", lambda: partition.offset(EARLIEST) > 4500)
+    directory = partition.directory(bucket)
+    wait_until("their objects are deleted", lambda: sequences(bucket, directory)[0] >= 2)
+    assert_stays("5 MiB remain", lambda: partition.offset(EARLIEST) < 6900, OBSERVATION_S)
+    assert partition.read_values() == written[partition.offset(EARLIEST) :]
+
+
+def test_retention_by_time_expires_whole_objects(start_tiered, bucket):
+    partition = Partition.create(start_tiered())
+    now_ms = int(time.time() * 1000)
+    for end, age_ms in enumerate([9_000_000, 8_000_000, 1000], start=1):
+        partition.write([{"value": b"x", "timestamp": now_ms - age_ms}])
+        partition.wait_for(PENDING_UPLOAD, end)
+    partition.wait_until_remote()
+    directory = partition.directory(bucket)
+    alter_topic(partition.cluster, "events", "retention.ms=3600000")
+    partition.wait_for(EARLIEST, 2)
+    wait_until("the objects are deleted", lambda: sequences(bucket, directory)[0] == 2)
+
+
+def test_pausing_keeps_the_objects_and_disabling_deletes_them(start_tiered, bucket):
+    cluster = start_tiered()
+    partition = Partition.create(cluster)
+    written = partition.write_objects(2)
+    directory = partition.directory(bucket)
+    alter_topic(cluster, "events", "remote.log.copy.disable=true,local.retention.bytes=-2")
+    local = values(3000)
+    partition.write(local)
+    assert_stays("nothing is uploaded", lambda: partition.offset(LATEST_TIERED) == 5, OBSERVATION_S)
+    assert partition.read_values() == written + local
+
+    alter_topic(cluster, "events", "remote.storage.enable=false,remote.log.delete.on.disable=true")
+    partition.wait_for(EARLIEST, 6)
+    wait_until("the objects are deleted", lambda: not bucket.keys(directory))
+    assert partition.read_values() == local
+
+    enable = "remote.storage.enable=true,remote.log.copy.disable=false,local.retention.bytes=0"
+    alter_topic(cluster, "events", enable)
+    partition.wait_until_remote()
+    assert partition.read_values() == local
+
+
+def test_deleted_topic_leaves_no_objects_and_its_successor_keeps_its_own(start_tiered, bucket):
+    cluster = start_tiered()
+    partition = Partition.create(cluster)
+    partition.write_objects(2)
+    directory = partition.directory(bucket)
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
+    written = Partition.create(cluster).write_objects(2, seed=1)
+    wait_until("the objects are deleted", lambda: not bucket.keys(directory))
+    assert partition.read_values() == written
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_new_leader_deletes_the_orphans_of_its_predecessor_and_no_other_file(start_tiered, bucket):
+    cluster = start_tiered()
+    partition = Partition.create(cluster)
+    written = partition.write_objects(2)
+    directory = partition.directory(bucket)
+    committed = bucket.keys(directory)
+    term = committed[0].split("-")[-2]
+    kept = [f"{directory}{name}" for name in ("000000000002-999-0", "notes.txt")]
+    for key in [*kept, *(f"{directory}{sequence:012}-{term}-77" for sequence in (1, 2))]:
+        (bucket.directory / key).write_text("never committed")
+    cluster.nodes[1].kill()
+    cluster.nodes[1].start()
+    wait_until("the orphans are deleted", lambda: bucket.keys(directory) == committed + kept)
+    assert partition.read_values() == written
+
+
+@pytest.mark.expect_warnings(
+    *DISK_REPLACED, "remote.storage.enable is false", "keeping replicas that the metadata"
+)
+def test_restored_metadata_deletes_no_object_that_it_does_not_know(start_tiered, bucket):
+    def two_directories(node):
+        return f"{node.directory / 'data'},{node.directory / 'second'}"
+
+    cluster = start_tiered()
+    node = cluster.nodes[1]
+    node.stop()
+    node.settings |= {"log.dirs": two_directories(node)}
+    node.settings |= {"cordoned.log.dirs": node.directory / "data"}
+    node.format(cluster.id, "--ignore-formatted")
+    node.start()
+    disabled = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+    enabled_later = Partition.create(cluster, "enabled-later", disabled)
+    millrace(node, "metadata backup server.properties cluster.backup")
+    alter_topic(cluster, "enabled-later", "remote.storage.enable=true")
+    written = enabled_later.write_objects(2)
+    created_later = Partition.create(cluster, "created-later")
+    created_later.write_objects(2)
+    objects = [key for key in bucket.keys() if "/topics/" in key]  # noqa: SIM118
+
+    node.stop()
+    shutil.rmtree(node.directory / "data")
+    node.format(cluster.id, "--ignore-formatted")
+    millrace(node, "metadata restore server.properties cluster.backup")
+    node.start()
+    wait_until("the problem is reported", lambda: "enabled-later-0" in problems(node))
+    assert_stays("all objects stay", lambda: {*objects} <= {*bucket.keys()}, OBSERVATION_S)
+    assert enabled_later.read_values() == written

@@ -1,0 +1,131 @@
+"""A bucket that is damaged, slow, absent or forbidden."""
+
+import pytest
+from harness import assert_stays, wait_until
+from harness.clients import create_topic
+from harness.faults import BROKER_DOWN, BUCKET_UNAVAILABLE
+from harness.metrics import metric
+from harness.s3 import S3Server
+
+from .support import (
+    EARLIEST,
+    EARLIEST_LOCAL,
+    KAFKA_STORAGE_ERROR,
+    Partition,
+    cluster_options,
+    health,
+    problems,
+    values,
+)
+
+pytestmark = pytest.mark.millrace_only("the tests depend on Millrace's objects and status")
+REQUEST_TIMED_OUT = 7
+
+
+@pytest.fixture
+def s3(tmp_path):
+    with S3Server(tmp_path / "s3", "records") as server:
+        yield server
+
+
+def flip_a_bit(path, position):
+    data = bytearray(path.read_bytes())
+    data[position] ^= 1
+    path.write_bytes(data)
+
+
+DAMAGE = {
+    "missing": lambda path: path.unlink(),
+    "block": lambda path: flip_a_bit(path, 70),
+    "footer": lambda path: flip_a_bit(path, -20),
+    "truncated": lambda path: path.write_bytes(path.read_bytes()[:30]),
+}
+
+
+@pytest.mark.expect_warnings("tiered storage: cannot read offsets")
+@pytest.mark.parametrize("damage", DAMAGE)
+def test_damaged_object_is_an_error_that_names_it(start_tiered, bucket, damage):
+    cluster = start_tiered()
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    written = partition.write_objects(3)
+    key = bucket.keys(partition.directory(bucket))[1]
+    original = (bucket.directory / key).read_bytes()
+    DAMAGE[damage](bucket.directory / key)
+
+    assert partition.fetch(3)["ErrorCode"] == KAFKA_STORAGE_ERROR
+    assert key in node.log()
+    wait_until("the status names the object", lambda: key in problems(node))
+    reason = "missing" if damage == "missing" else "corrupt"
+    assert metric(node, f'millrace_remote_errors_total{{operation="download",reason="{reason}"}}')
+    assert partition.offset(EARLIEST) == 0
+    assert partition.read_values(start=6) == written[6:]
+
+    (bucket.directory / key).write_bytes(original)
+    assert partition.read_values() == written
+
+
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE, *BROKER_DOWN)
+def test_hanging_store_delays_only_uploads_and_remote_reads(start_cluster, s3):
+    cluster = start_cluster(**cluster_options(s3))
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    written = partition.write_objects(2)
+    create_topic(cluster, "local")
+    Partition(cluster, "local").write([b"local"])
+
+    with s3.hanging():
+        node.kill()
+        node.start()
+        recent = values(3000)
+        partition.write(recent)
+        assert partition.read_values(start=6) == recent
+        # A minute is longer than the client's timeout, so a response that waited would fail.
+        remote, local = partition.fetch(0, max_wait_ms=60_000, others=[("local", 0)])
+        assert (remote["ErrorCode"], local["ErrorCode"]) == (0, 0)
+        assert not remote["Records"] and local["Records"]
+        assert partition.lookup(0, timeout_ms=300)["ErrorCode"] == REQUEST_TIMED_OUT
+        wait_until("the outage is reported", lambda: "not usable" in problems(node))
+        assert metric(node, "millrace_remote_storage_up") == 0
+        assert metric(node, "millrace_remote_upload_delay_seconds") > 0
+        assert metric(node, "millrace_remote_upload_lag_bytes") > 3_000_000
+        assert_stays("no record is dropped", lambda: partition.offset(EARLIEST_LOCAL) == 6, 1)
+
+    partition.wait_until_remote()
+    assert partition.read_values() == written + recent
+    wait_until("the lag is gone", lambda: metric(node, "millrace_remote_upload_delay_seconds") == 0)
+
+
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE)
+def test_wrong_credentials_are_reported_without_any_tiered_topic(start_cluster, s3):
+    secret = "wrong-secret-key"
+    defaults = {"remote.log.manager.task.interval.ms": None}
+    cluster = start_cluster(**cluster_options(s3, defaults, {"AWS_SECRET_ACCESS_KEY": secret}))
+    node = cluster.nodes[1]
+    # This is shorter than the interval of the checks.
+    wait_until("the status has the reason", lambda: "(denied)" in problems(node), timeout_s=20)
+    assert health(node)["healthy"] == []
+    assert "(denied)" in node.log() and secret not in node.log()
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_broker_that_cannot_see_the_controllers_backups_uploads_nothing(start_cluster):
+    def own_directory(node):
+        return {"millrace.remote.storage.url": f"file://{node.directory / 'bucket'}"}
+
+    settings = {"remote.log.storage.system.enable": "true"}
+    settings |= {"remote.log.manager.task.interval.ms": 100, "log.retention.check.interval.ms": 100}
+    cluster = start_cluster(controllers=1, settings=settings, node_settings=own_directory)
+    partition = Partition.create(cluster)
+    partition.write(values(3000))
+    assert_stays("no record is dropped", lambda: partition.offset(EARLIEST_LOCAL) == 0, 3)
+    assert 1 not in health(cluster.nodes[1])["healthy"]
+
+
+def test_broker_without_tiered_storage_refuses_to_start_with_a_tiered_topic(start_tiered, bucket):
+    cluster = start_tiered()
+    Partition.create(cluster).write_objects(1)
+    node = cluster.nodes[1]
+    node.stop()
+    node.settings |= dict.fromkeys(bucket.broker_settings)
+    node.checked_log.expected.append("topic events has remote.storage.enable=true")
+    with pytest.raises(RuntimeError, match=r"topic events has remote\.storage\.enable=true"):
+        node.start()

@@ -1,0 +1,220 @@
+"""Runs the restores of docs/tiered-storage.md."""
+
+import os
+import time
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+from harness import assert_stays, wait_until
+from harness.admin import Admin
+from harness.clients import TIMEOUT_S, create_topic
+from harness.faults import BROKER_DOWN
+from harness.topic_data import commit, committed, messages, open_consumer
+
+from .commands import follow, millrace
+from .support import (
+    EARLIEST,
+    KAFKA_STORAGE_ERROR,
+    LATEST,
+    DirectoryBucket,
+    Partition,
+    alter_topic,
+    cluster_options,
+    health,
+    problems,
+    values,
+)
+
+pytestmark = pytest.mark.millrace_only("Apache Kafka cannot restore from tiered storage")
+RESTORE_CLUSTER = "millrace restore server.properties --cluster <cluster id>"
+RESTORE_TOPIC = "millrace restore server.properties --topic orders --as orders-restored"
+ACLS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
+
+
+def contents(bucket, cluster):
+    """Returns the objects of a cluster that has stopped."""
+    keys = [key for key in bucket.keys() if key.startswith(cluster.id)]  # noqa: SIM118
+    return {key: (bucket.directory / key).read_bytes() for key in keys}
+
+
+def wait_for_backup(bucket, text, directory):
+    def has_text(key):
+        path = bucket.directory / key
+        try:
+            return directory in key and text in path.read_bytes()
+        except FileNotFoundError:
+            return False
+
+    wait_until(f"the bucket has {text}", lambda: any(map(has_text, bucket.keys())))
+
+
+def fill(cluster, bucket):
+    """Gives a cluster one of everything. Returns the values of `orders-0` that are in the bucket."""
+    admin, orders = Admin(cluster), Partition.create(cluster, "orders", partitions=2)
+    written = values(3000)
+    orders.write(written)
+    written += orders.write_objects(2)
+    orders.delete_records(10)
+    create_topic(cluster, "untiered")
+    create_topic(cluster, "_schemas", config={"cleanup.policy": "compact"})
+    producer = Producer(cluster.client_config() | {"transactional.id": "registry"})
+    producer.init_transactions(TIMEOUT_S)
+    for name in ("first", "aborted", "second"):
+        producer.begin_transaction()
+        producer.produce("_schemas", f"{name}-schema", name, headers={"owner": "alice"})
+        producer.flush(TIMEOUT_S)
+        (producer.abort_transaction if name == "aborted" else producer.commit_transaction)(TIMEOUT_S)
+    wait_for_backup(bucket, b"second-schema", "/topics/")
+
+    # These records never reach the bucket, although one group has read them.
+    alter_topic(cluster, "orders", "remote.log.copy.disable=true,local.retention.bytes=-2")
+    orders.write(values(5))
+    for group, offset in {"behind-group": 100, "ahead-group": len(written) + 5}.items():
+        commit(cluster, group, "orders", offset)
+        wait_for_backup(bucket, group.encode(), "/topics/")
+    admin.run("kafka-acls.sh", "--add", "--deny-principal", "User:mallory", "--topic", "orders")
+    user = "--alter", "--entity-type", "users", "--add-config"
+    admin.run("kafka-configs.sh", *user, "producer_byte_rate=12345", "--entity-name", "bob")
+    admin.run("kafka-configs.sh", *user, "SCRAM-SHA-512=[password=p]", "--entity-name", "last-user")
+    wait_for_backup(bucket, b"last-user", "/metadata/")
+    return written
+
+
+def check_restored(cluster, written):
+    admin, orders = Admin(cluster), Partition(cluster, "orders")
+    assert orders.read() == list(enumerate(written))[10:]
+    assert committed(cluster, "behind-group", "orders") == 100
+    assert committed(cluster, "ahead-group", "orders") == len(written)
+    schemas = [(each.value(), each.headers()) for each in messages(cluster, "_schemas")]
+    assert schemas == [(f"{n}-schema".encode(), [("owner", b"alice")]) for n in ("first", "second")]
+    assert "User:mallory" in admin.run("kafka-acls.sh", "--list")
+    users = admin.run("kafka-configs.sh", "--describe", "--entity-type", "users")
+    assert "producer_byte_rate=12345" in users and "SCRAM-SHA-512" in users
+    assert "copy.disable=true" in admin.run("kafka-configs.sh", "--describe", "--topic", "orders")
+    assert Partition(cluster, "untiered").offset(LATEST) == 0
+
+    # The group that was ahead skips none of the records that now take its old offsets.
+    orders.write([b"new"])
+    with open_consumer(cluster, "ahead-group", {"auto.offset.reset": "error"}) as consumer:
+        consumer.assign([TopicPartition("orders", 0)])
+        assert consumer.poll(TIMEOUT_S).value() == b"new"
+    assert orders.lookup(LATEST)["LeaderEpoch"] > orders.lookup(EARLIEST)["LeaderEpoch"]
+    alter_topic(cluster, "orders", "remote.log.copy.disable=false,local.retention.bytes=0")
+    orders.wait_until_remote()
+    assert orders.read_values() == [*written[10:], b"new"]
+
+
+@pytest.mark.quick
+def test_rehearsal_restores_a_cluster_and_never_changes_the_original(start_tiered, bucket):
+    original = start_tiered(ACLS)
+    written = fill(original, bucket)
+    original.close()
+    before = contents(bucket, original)
+
+    cluster = start_tiered(ACLS)
+    node = cluster.nodes[1]
+    assert "dry run" in follow(node, RESTORE_CLUSTER + " --dry-run", original.id)
+    assert not Admin(cluster).run("kafka-topics.sh", "--list").strip()
+    restored, missing = follow(node, RESTORE_CLUSTER, original.id).split("Not restored:")
+    assert f"topic orders: {len(written) - 10} offsets" in restored
+    assert "2 consumer groups, of which 1 were lowered" in restored
+    assert "topic untiered" in missing and "1 partitions of topic orders" in missing
+    check_restored(cluster, written)
+    assert "is a restore of" in follow(node, RESTORE_CLUSTER, original.id, succeeds=False)
+
+    orders = Partition(cluster, "orders")
+    directory = orders.directory(bucket)
+    orders.delete_records(len(written))
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
+    wait_until("the copy is deleted", lambda: not bucket.keys(directory))
+    assert contents(bucket, original) == before
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_new_cluster_restores_from_another_bucket_before_it_serves(
+    start_tiered, start_cluster, bucket, tmp_path
+):
+    original = start_tiered(ACLS, nodes=3)
+    written = fill(original, bucket)
+    original.close()
+    settings = ACLS | {
+        "millrace.remote.storage.restore.cluster": original.id,
+        "millrace.remote.storage.restore.url": f"file://{bucket.directory}",
+    }
+    own_bucket = DirectoryBucket(tmp_path / "own")
+    cluster = start_cluster(**cluster_options(own_bucket, settings), nodes=3)
+    check_restored(cluster, written)
+    assert health(cluster.nodes[1])["restore"]["isComplete"]
+    assert all(len(replicas) == 3 for replicas in Admin(cluster).assignment("orders"))
+
+    # The restored state survives a restart, and needs neither the setting nor the old bucket.
+    bucket.directory.rename(tmp_path / "gone")
+    for node in cluster.nodes.values():
+        node.kill()
+    for node in cluster.nodes.values():
+        node.start(wait=False)
+    Partition(cluster, "orders").wait_for(EARLIEST, 10)
+    assert Partition(cluster, "orders").read_values() == [*written[10:], b"new"]
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN, "has taken over the objects")
+def test_takeover_waits_for_the_old_cluster_to_be_gone_and_then_fences_it(start_tiered, bucket):
+    original = start_tiered()
+    orders = Partition.create(original, "orders")
+    written = orders.write_objects(3)
+    directory = orders.directory(bucket)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    cluster = start_tiered()
+    command = RESTORE_CLUSTER + " --take-over"
+    assert "used the bucket" in follow(cluster.nodes[1], command, original.id, succeeds=False)
+
+    original.nodes[1].kill()
+    (heartbeat,) = bucket.directory.glob(f"{original.id}*/brokers/1")
+    os.utime(heartbeat, (time.time() - 100,) * 2)
+    follow(cluster.nodes[1], command, original.id)
+    restored = Partition(cluster, "orders")
+    written += restored.write_objects(1, seed=1)
+    assert len(bucket.keys(directory)) == 4
+
+    original.nodes[1].start()
+    wait_until("the old cluster stops", lambda: "taken over" in problems(original.nodes[1]))
+    Admin(original).run("kafka-topics.sh", "--delete", "--topic", "orders")
+    assert_stays("the objects stay", lambda: len(bucket.keys(directory)) == 4, 2)
+    assert restored.read_values() == written
+
+
+def test_deleted_topic_is_restored_until_its_objects_are_deleted(start_tiered, bucket):
+    cluster = start_tiered({"millrace.remote.storage.delete.delay.ms": 3_600_000})
+    node = cluster.nodes[1]
+    written = Partition.create(cluster, "orders").write_objects(3)
+    admin = Admin(cluster)
+    admin.run("kafka-topics.sh", "--delete", "--topic", "orders")
+    # The backups that still list the topic are replaced by newer ones.
+    for number in range(4):
+        create_topic(cluster, f"later-{number}")
+        wait_for_backup(bucket, f"later-{number}".encode(), "/metadata/")
+    follow(node, RESTORE_TOPIC)
+    assert Partition(cluster, "orders-restored").read_values() == written
+    assert "exists" in follow(node, RESTORE_TOPIC, succeeds=False)
+    unknown = millrace(node, "restore server.properties --topic unknown", succeeds=False)
+    assert "has no topic unknown" in unknown
+
+
+@pytest.mark.expect_warnings("tiered storage: cannot read offsets")
+def test_restore_reports_damaged_objects_and_skips_no_offset(start_tiered, bucket):
+    cluster = start_tiered()
+    orders = Partition.create(cluster, "orders")
+    written = orders.write_objects(4)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    keys = bucket.keys(orders.directory(bucket))
+    (bucket.directory / keys[1]).unlink()
+    (bucket.directory / keys[3]).write_text("damaged")
+    _, missing = follow(cluster.nodes[1], RESTORE_TOPIC).split("Not restored:")
+    assert keys[3] in missing and "1 objects are missing" in missing
+    restored = Partition(cluster, "orders-restored")
+    assert (restored.offset(EARLIEST), restored.offset(LATEST)) == (0, 9)
+    assert restored.fetch(3)["ErrorCode"] == KAFKA_STORAGE_ERROR
+    assert restored.read_values(start=6) == written[6:9]
