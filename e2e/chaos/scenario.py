@@ -87,7 +87,9 @@ class Scenario:
             ExitStack() as expected_warnings,
             Namespaces(range(1, self.nodes + 1)) as network,
             self._store(network) as store,
-            closing(start_cluster(ChaosCluster, network=network, store=store, **options)) as cluster,
+            closing(
+                start_cluster(ChaosCluster, network=network, store=store, **options)
+            ) as cluster,
             ClientPool(cluster.directory / "clients") as pool,
         ):
             workload = self.workload(pool, cluster.bootstrap, java_command, self.seed, self.rate)

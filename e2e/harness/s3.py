@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import socket
+import subprocess
 import urllib.error
 from contextlib import contextmanager
 from urllib.parse import quote
@@ -40,7 +41,11 @@ class S3Server(Server):
         self.command = [
             install_seaweedfs(),
             *("server", "-s3", f"-dir={directory}", f"-ip={host}", f"-ip.bind={host}"),
-            *("-master.volumeSizeLimitMB=64", f"-volume.max={max_gb * 17}", "-master.telemetry=false"),
+            *(
+                "-master.volumeSizeLimitMB=64",
+                f"-volume.max={max_gb * 17}",
+                "-master.telemetry=false",
+            ),
             "-s3.port.iceberg=0",
             *(f"-{name}={port}" for name, port in ports.items()),
         ]
@@ -51,6 +56,14 @@ class S3Server(Server):
         url = f"{self._filer}/buckets/{self.bucket}/probe"
         http(url, "PUT", bytes(4096), timeout_s=5)
         http(url, "DELETE")
+        # A write through S3 needs another volume, which the master adds only after 15 seconds.
+        url = f"{self.endpoint}/{self.bucket}/probe"
+        signed = ["curl", "--disable", "--fail", "--silent", "--noproxy", "*", "--max-time", "30"]
+        signed += ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", ":".join(CREDENTIALS.values())]
+        signed += ["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+        for options in (["--request", "PUT", "--data", "x" * 4096], ["--request", "DELETE"]):
+            if subprocess.run([*signed, *options, url], capture_output=True).returncode:
+                raise OSError("the S3 API does not accept writes yet")
 
     @contextmanager
     def hanging(self):

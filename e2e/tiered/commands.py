@@ -21,8 +21,8 @@ def millrace(node, arguments, succeeds=True):
     return result.stdout if succeeds else result.stderr
 
 
-def follow(node, command, cluster_id="", **options):
-    """Runs a command of the guide."""
+def follow(node, command, cluster_id="", flag="", **options):
+    """Runs a command of the guide, optionally with one more flag."""
     assert command in GUIDE, f"the guide does not contain `{command}`"
     arguments = command.removeprefix("millrace ").replace("<cluster id>", cluster_id)
-    return millrace(node, arguments, **options)
+    return millrace(node, f"{arguments} {flag}", **options)

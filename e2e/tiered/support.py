@@ -18,6 +18,7 @@ LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, PENDING_UPLOAD =
 KAFKA_STORAGE_ERROR = 56
 FAST_TASKS = {
     "remote.log.manager.task.interval.ms": 100,
+    "log.initial.task.delay.ms": 0,
     "log.retention.check.interval.ms": 100,
     "millrace.remote.storage.backup.interval.ms": 100,
     "millrace.remote.storage.delete.delay.ms": 500,
@@ -79,6 +80,10 @@ def alter_topic(cluster, topic, configs):
     Admin(cluster).run("kafka-configs.sh", *arguments)
 
 
+def topic_keys(bucket):
+    return {key for key in bucket.keys() if "/topics/" in key}  # noqa: SIM118
+
+
 class Record(NamedTuple):
     offset: int
     value: bytes
@@ -107,10 +112,14 @@ class Partition:
         return wait_until(f"the leader of {self.topic} responds", attempt)
 
     def lookup(self, timestamp, timeout_ms=0):
-        partitions = [{"PartitionIndex": self.number, "Timestamp": timestamp}]
+        return self.lookup_many([(self.number, timestamp)], timeout_ms)[0]
+
+    def lookup_many(self, timestamps, timeout_ms=0):
+        """Sends one ListOffsets request with these (partition, timestamp) pairs."""
+        partitions = [{"PartitionIndex": index, "Timestamp": at} for index, at in timestamps]
         topics = [{"Name": self.topic, "Partitions": partitions}]
         body = {"ReplicaId": -1, "Topics": topics, "TimeoutMs": timeout_ms}
-        return self.send("ListOffsets", 11, body)["Topics"][0]["Partitions"][0]
+        return self.send("ListOffsets", 11, body)["Topics"][0]["Partitions"]
 
     def offset(self, timestamp):
         """Returns the result of ListOffsets, or None if it fails."""

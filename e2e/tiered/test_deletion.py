@@ -1,21 +1,18 @@
 """Objects leave the bucket when someone has asked for that, and only then."""
 
-import shutil
 import time
 
 import pytest
 from harness import assert_stays, wait_until
 from harness.admin import Admin
-from harness.faults import BROKER_DOWN, DISK_REPLACED
+from harness.faults import BROKER_DOWN
 
-from .commands import millrace
 from .support import (
     EARLIEST,
     LATEST_TIERED,
     PENDING_UPLOAD,
     Partition,
     alter_topic,
-    problems,
     values,
 )
 
@@ -112,36 +109,3 @@ def test_new_leader_deletes_the_orphans_of_its_predecessor_and_no_other_file(sta
     cluster.nodes[1].start()
     wait_until("the orphans are deleted", lambda: bucket.keys(directory) == committed + kept)
     assert partition.read_values() == written
-
-
-@pytest.mark.expect_warnings(
-    *DISK_REPLACED, "remote.storage.enable is false", "keeping replicas that the metadata"
-)
-def test_restored_metadata_deletes_no_object_that_it_does_not_know(start_tiered, bucket):
-    def two_directories(node):
-        return f"{node.directory / 'data'},{node.directory / 'second'}"
-
-    cluster = start_tiered()
-    node = cluster.nodes[1]
-    node.stop()
-    node.settings |= {"log.dirs": two_directories(node)}
-    node.settings |= {"cordoned.log.dirs": node.directory / "data"}
-    node.format(cluster.id, "--ignore-formatted")
-    node.start()
-    disabled = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
-    enabled_later = Partition.create(cluster, "enabled-later", disabled)
-    millrace(node, "metadata backup server.properties cluster.backup")
-    alter_topic(cluster, "enabled-later", "remote.storage.enable=true")
-    written = enabled_later.write_objects(2)
-    created_later = Partition.create(cluster, "created-later")
-    created_later.write_objects(2)
-    objects = [key for key in bucket.keys() if "/topics/" in key]  # noqa: SIM118
-
-    node.stop()
-    shutil.rmtree(node.directory / "data")
-    node.format(cluster.id, "--ignore-formatted")
-    millrace(node, "metadata restore server.properties cluster.backup")
-    node.start()
-    wait_until("the problem is reported", lambda: "enabled-later-0" in problems(node))
-    assert_stays("all objects stay", lambda: {*objects} <= {*bucket.keys()}, OBSERVATION_S)
-    assert enabled_later.read_values() == written

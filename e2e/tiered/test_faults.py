@@ -1,5 +1,7 @@
 """A bucket that is damaged, slow, absent or forbidden."""
 
+import json
+
 import pytest
 from harness import assert_stays, wait_until
 from harness.clients import create_topic
@@ -104,6 +106,47 @@ def test_wrong_credentials_are_reported_without_any_tiered_topic(start_cluster, 
     wait_until("the status has the reason", lambda: "(denied)" in problems(node), timeout_s=20)
     assert health(node)["healthy"] == []
     assert "(denied)" in node.log() and secret not in node.log()
+
+
+def test_newline_after_a_key_is_ignored(start_cluster, s3):
+    environment = {name: f"{value}\n" for name, value in s3.environment.items()}
+    cluster = start_cluster(**cluster_options(s3, environment=environment))
+    wait_until("the bucket works", lambda: health(cluster.nodes[1])["healthy"] == [1])
+    cluster.close()
+
+
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE)
+@pytest.mark.parametrize(
+    ("scheme", "name", "value"),
+    [
+        ("s3", "AWS_SESSION_TOKEN", "top\nSECRET"),
+        ("s3", "AWS_ENDPOINT", "http://SECRET host"),
+        ("az", "AZURE_STORAGE_ACCOUNT_KEY", "SECRET-is-not-base64"),
+        ("gs", "GOOGLE_SERVICE_ACCOUNT_KEY", json.dumps(json.dumps({"private_key": "SECRET"}))),
+    ],
+)
+def test_malformed_credentials_are_reported_and_other_topics_work(
+    start_tiered, scheme, name, value
+):
+    environment = {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"}
+    environment |= {"AZURE_STORAGE_ACCOUNT_NAME": "account", name: value}
+    cluster = start_tiered({"millrace.remote.storage.url": f"{scheme}://records"}, environment)
+    node = cluster.nodes[1]
+    wait_until("the status has the reason", lambda: "(denied)" in problems(node))
+    assert name.split("_")[0] in problems(node) and "SECRET" not in node.log()
+    create_topic(cluster, "local")
+    Partition(cluster, "local").write([b"local"])
+
+
+def test_lag_grows_during_a_slow_upload(start_tiered):
+    cluster = start_tiered({"remote.log.manager.copy.max.bytes.per.second": 1000})
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    for total in (3_000_000, 6_000_000):
+        partition.write(values(3000))
+        wait_until(
+            f"the lag exceeds {total}",
+            lambda total=total: metric(node, "millrace_remote_upload_lag_bytes") > total,
+        )
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)

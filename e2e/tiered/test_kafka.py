@@ -150,14 +150,14 @@ def observe_offsets(cluster):
         # Two such batches do not fit in a segment.
         data = [{"Index": 0, "Records": batch([bytes(600_000)], timestamp_ms)}]
         topics = [{"Name": "offsets", "PartitionData": data}]
-        response = partition.send("Produce", 9, {"Acks": -1, "TimeoutMs": 9000, "TopicData": topics})
+        response = partition.send(
+            "Produce", 9, {"Acks": -1, "TimeoutMs": 9000, "TopicData": topics}
+        )
         assert response["Responses"][0]["PartitionResponses"][0]["ErrorCode"] == 0
 
-    assert create(cluster, "offsets", {"segment.bytes": 1 << 20, "retention.ms": -1}) == 0
+    assert create(cluster, "offsets", ENABLED | {"segment.bytes": 1 << 20, "retention.ms": -1}) == 0
     partition.wait_for(LATEST, 0)
-    observe("not tiered")
-    assert alter(cluster, "offsets", ENABLED) == 0
-    partition.wait_for(PENDING_UPLOAD, 0)
+    wait_until("the bucket can be searched", lambda: partition.offset(0) == -1)
     observe("empty")
     if cluster.system.name == "millrace":
         # Kafka never uploads its active segment. This holds back the last batch in the same way.
@@ -181,5 +181,8 @@ def observe_offsets(cluster):
 
 def test_offsets_are_alike(clusters):
     kafka, millrace = map(observe_offsets, clusters)
+    # Before the first upload, Kafka does not know which offset it will upload next.
+    pending = [observed.pop(("empty", PENDING_UPLOAD))["Offset"] for observed in (kafka, millrace)]
+    assert pending == [-1, 0]
     differences = {key: (kafka[key], millrace[key]) for key in kafka if kafka[key] != millrace[key]}
     assert not differences, "\n".join(map(str, differences.items()))

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Producer
-from harness import wait_until
+from harness import assert_stays, wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, partition_leader
 from harness.faults import BROKER_DOWN
@@ -21,6 +21,7 @@ from .support import (
     PENDING_UPLOAD,
     Partition,
     alter_topic,
+    problems,
     values,
 )
 
@@ -148,3 +149,21 @@ def test_copy_lag_holds_back_the_newest_records(start_tiered):
     partition.write(values(6000))
     wait_until("the old records are uploaded", lambda: partition.offset(PENDING_UPLOAD) > 900)
     assert partition.offset(LATEST) - partition.offset(PENDING_UPLOAD) > 3000
+
+
+@pytest.mark.expect_warnings("is not compacted as the cluster's log.cleanup.policy asks")
+def test_default_of_compaction_brings_back_no_deleted_key(start_tiered):
+    cluster = start_tiered({"log.cleaner.backoff.ms": 100})
+    config = {"max.compaction.lag.ms": 100, "delete.retention.ms": 0, "segment.ms": 100}
+    partition = Partition.create(cluster, config=config)
+    partition.write([{"key": "key", "value": b"old"}])
+    partition.wait_until_remote()
+    alter_topic(cluster, "events", "local.retention.bytes=-2")
+    default = "--entity-type", "brokers", "--entity-default", "--add-config"
+    Admin(cluster).run("kafka-configs.sh", "--alter", *default, "log.cleanup.policy=compact")
+    partition.write([{"key": "key", "value": None}])
+    for _ in range(5):
+        partition.write([{"key": "other", "value": b"later"}])
+        assert_stays("the tombstone stays", lambda: partition.read_values()[1] is None, 0.5)
+    partition.wait_for(PENDING_UPLOAD, 7)
+    assert "log.cleanup.policy" in problems(cluster.nodes[1])

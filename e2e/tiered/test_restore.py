@@ -1,7 +1,9 @@
 """Runs the restores of docs/tiered-storage.md."""
 
 import os
+import re
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -22,6 +24,7 @@ from .support import (
     cluster_options,
     health,
     problems,
+    topic_keys,
     values,
 )
 
@@ -51,6 +54,12 @@ def wait_for_backup(bucket, text, directory):
     wait_until(f"the bucket has {text}", lambda: any(map(has_text, bucket.keys())))
 
 
+def backdate_heartbeats(bucket, cluster):
+    """Makes a cluster look as if it had been gone for long enough to be taken over."""
+    for heartbeat in bucket.directory.glob(f"{cluster.id}*/brokers/*"):
+        os.utime(heartbeat, (time.time() - 100,) * 2)
+
+
 def fill(cluster, bucket):
     """Gives a cluster one of everything. Returns the values of `orders-0` that are in the bucket."""
     admin, orders = Admin(cluster), Partition.create(cluster, "orders", partitions=2)
@@ -66,7 +75,9 @@ def fill(cluster, bucket):
         producer.begin_transaction()
         producer.produce("_schemas", f"{name}-schema", name, headers={"owner": "alice"})
         producer.flush(TIMEOUT_S)
-        (producer.abort_transaction if name == "aborted" else producer.commit_transaction)(TIMEOUT_S)
+        (producer.abort_transaction if name == "aborted" else producer.commit_transaction)(
+            TIMEOUT_S
+        )
     wait_for_backup(bucket, b"second-schema", "/topics/")
 
     # These records never reach the bucket, although one group has read them.
@@ -133,7 +144,7 @@ def test_rehearsal_restores_a_cluster_and_never_changes_the_original(start_tiere
     assert contents(bucket, original) == before
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.expect_warnings(*BROKER_DOWN, "millrace.peer.secret.files is not set")
 def test_new_cluster_restores_from_another_bucket_before_it_serves(
     start_tiered, start_cluster, bucket, tmp_path
 ):
@@ -168,13 +179,12 @@ def test_takeover_waits_for_the_old_cluster_to_be_gone_and_then_fences_it(start_
     directory = orders.directory(bucket)
     wait_for_backup(bucket, b"orders", "/metadata/")
     cluster = start_tiered()
-    command = RESTORE_CLUSTER + " --take-over"
-    assert "used the bucket" in follow(cluster.nodes[1], command, original.id, succeeds=False)
+    command = cluster.nodes[1], RESTORE_CLUSTER, original.id, "--take-over"
+    assert "used the bucket" in follow(*command, succeeds=False)
 
     original.nodes[1].kill()
-    (heartbeat,) = bucket.directory.glob(f"{original.id}*/brokers/1")
-    os.utime(heartbeat, (time.time() - 100,) * 2)
-    follow(cluster.nodes[1], command, original.id)
+    backdate_heartbeats(bucket, original)
+    follow(*command)
     restored = Partition(cluster, "orders")
     written += restored.write_objects(1, seed=1)
     assert len(bucket.keys(directory)) == 4
@@ -218,3 +228,76 @@ def test_restore_reports_damaged_objects_and_skips_no_offset(start_tiered, bucke
     assert (restored.offset(EARLIEST), restored.offset(LATEST)) == (0, 9)
     assert restored.fetch(3)["ErrorCode"] == KAFKA_STORAGE_ERROR
     assert restored.read_values(start=6) == written[6:9]
+
+
+def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket):
+    original = start_tiered()
+    orders = Partition.create(original, "orders")
+    written = orders.write_objects(3)
+    damaged = bucket.directory / bucket.keys(orders.directory(bucket))[-1]
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    original.close()
+    damaged.write_bytes(damaged.read_bytes()[:-1])
+    backdate_heartbeats(bucket, original)
+    cluster = start_tiered()
+    assert damaged.name in follow(cluster.nodes[1], RESTORE_CLUSTER, original.id, "--take-over")
+    restored = Partition(cluster, "orders")
+    later = restored.write_objects(1, seed=1)
+    assert_stays("the object stays", damaged.exists, 2)
+    assert restored.read_values() == written[:6] + later
+
+
+def test_deleted_topic_is_restored_after_its_name_was_reused(start_tiered, bucket):
+    cluster = start_tiered({"millrace.remote.storage.delete.delay.ms": 3_600_000})
+    deleted = Partition.create(cluster, "orders").write_objects(2)
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
+    current = Partition.create(cluster, "orders").write_objects(1, seed=1)
+    create_topic(cluster, "last-change")
+    wait_for_backup(bucket, b"last-change", "/metadata/")
+    report = follow(cluster.nodes[1], RESTORE_TOPIC)
+    assert Partition(cluster, "orders-restored").read_values() == current
+    (option,) = re.findall(r"--topic-id=\S+", report)
+    millrace(cluster.nodes[1], f"restore server.properties --topic orders --as older {option}")
+    assert Partition(cluster, "older").read_values() == deleted
+
+
+def test_restore_fails_and_can_be_repeated_if_a_topic_is_rejected(start_tiered, bucket):
+    original = start_tiered()
+    written = Partition.create(original, "orders").write_objects(1)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    original.close()
+    cluster = start_tiered({"cordoned.log.dirs": "*"})
+    node = cluster.nodes[1]
+    assert "cannot create topic" in follow(node, RESTORE_CLUSTER, original.id, succeeds=False)
+    node.stop()
+    node.settings["cordoned.log.dirs"] = None
+    node.start()
+    follow(node, RESTORE_CLUSTER, original.id)
+    assert Partition(cluster, "orders").read_values() == written
+
+
+@pytest.mark.expect_warnings("tiered storage: partition orders-0")
+def test_rehearsal_continues_if_the_original_expires_its_objects_first(
+    start_tiered, start_cluster, bucket, tmp_path
+):
+    original = start_tiered()
+    orders = Partition.create(original, "orders")
+    orders.write_objects(2)
+    surveyed = topic_keys(bucket)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    own_bucket = DirectoryBucket(tmp_path / "own")
+    cluster = start_cluster(**cluster_options(own_bucket))
+    node = cluster.nodes[1]
+    # A file in the place of the topics' directory makes the copying fail for now.
+    obstacle = own_bucket.directory / wait_until("it has begun", own_bucket.keys)[0].split("/")[0]
+    (obstacle / "topics").touch()
+    with ThreadPoolExecutor() as pool:
+        url = f"--url file://{bucket.directory}"
+        restore = pool.submit(follow, node, RESTORE_CLUSTER, original.id, url)
+        wait_until("the copying has failed", lambda: "orders-0" in problems(node))
+        later = orders.write_objects(2, seed=1)
+        orders.delete_records(9)
+        wait_until("the objects have expired", lambda: not surveyed & topic_keys(bucket))
+        (obstacle / "topics").unlink()
+        restore.result()
+    assert Partition(cluster, "orders").read_values() == later[3:]

@@ -87,9 +87,10 @@ impl From<ReadError> for ApiError {
 }
 
 impl From<millrace_remote::StoreError> for ApiError {
-    /// OFFSET_OUT_OF_RANGE for a missing object would make consumers skip its records.
-    fn from(error: millrace_remote::StoreError) -> ApiError {
-        ApiError::new(ErrorCode::KafkaStorageError, error.to_string())
+    /// OFFSET_OUT_OF_RANGE for a missing object would make consumers skip its records. The error has
+    /// no message, because the remote reader has already logged it.
+    fn from(_: millrace_remote::StoreError) -> ApiError {
+        ApiError::new(ErrorCode::KafkaStorageError, "")
     }
 }
 

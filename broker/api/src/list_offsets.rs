@@ -16,7 +16,7 @@ use millrace_wire::messages::list_offsets_request::ListOffsetsPartition;
 use millrace_wire::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
-use millrace_wire::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
+use millrace_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -86,6 +86,7 @@ pub async fn handle(
     let mut response = ListOffsetsResponse::default();
     for topic in request.topics {
         let found = ctx.find_topic(Operation::Describe, &hosting, &topic.name);
+        let is_duplicate = |index| duplicated.contains(&(topic.name.clone(), index));
         let mut topic_response = ListOffsetsTopicResponse::default();
         for (position, partition) in topic.partitions.iter().enumerate() {
             if let Ok(hosted) = found
@@ -93,7 +94,9 @@ pub async fn handle(
                 && position.is_multiple_of(CONCURRENT_PREFETCHES)
             {
                 let end = topic.partitions.len().min(position + CONCURRENT_PREFETCHES);
-                prefetch(ctx, hosted, &topic.partitions[position..end], deadline).await;
+                let next = topic.partitions[position..end].iter();
+                let valid = next.filter(|partition| !is_duplicate(partition.partition_index));
+                prefetch(ctx, hosted, Vec::from_iter(valid), deadline).await;
             }
             let (index, epoch) = (partition.partition_index, partition.current_leader_epoch);
             let replica = found.and_then(|topic| match request.replica_id.0 {
@@ -105,15 +108,25 @@ pub async fn handle(
             });
             let result = match replica {
                 Err(error @ ErrorCode::TopicAuthorizationFailed) => Err(error.into()),
-                _ if duplicated.contains(&(topic.name.clone(), index)) => {
-                    Err(ErrorCode::InvalidRequest.into())
-                }
+                _ if is_duplicate(index) => Err(ErrorCode::InvalidRequest.into()),
                 Ok(replica) => find(ctx, replica, partition.timestamp, mark, deadline).await,
                 Err(error) => Err(error.into()),
             };
-            topic_response
-                .partitions
-                .push(entry(&topic.name, partition, result, ctx.version));
+            if let Err(api_error) = &result
+                && api_error.code == ErrorCode::KafkaStorageError
+                && !api_error.message.is_empty()
+                && let Some(suppressed) = ctx.broker.log_limiter.try_acquire()
+            {
+                tracing::error!(
+                    topic = &**topic.name,
+                    partition = index,
+                    reason = api_error.message,
+                    suppressed,
+                    "failed to look up offset"
+                );
+            }
+            let entry = entry(partition, result, ctx.version);
+            topic_response.partitions.push(entry);
         }
         topic_response.name = topic.name;
         response.topics.push(topic_response);
@@ -122,7 +135,6 @@ pub async fn handle(
 }
 
 fn entry(
-    topic: &TopicName,
     partition: &ListOffsetsPartition,
     result: Result<OffsetLookup, ApiError>,
     version: i16,
@@ -130,14 +142,6 @@ fn entry(
     let mut entry = ListOffsetsPartitionResponse::default();
     entry.partition_index = partition.partition_index;
     let found = result.unwrap_or_else(|api_error| {
-        if api_error.code == ErrorCode::KafkaStorageError {
-            tracing::error!(
-                topic = &***topic,
-                partition = partition.partition_index,
-                reason = api_error.message,
-                "failed to look up offset"
-            );
-        }
         entry.error_code = code(api_error.code);
         NOT_FOUND
     });
@@ -212,10 +216,10 @@ async fn find(
 async fn prefetch(
     ctx: &RequestContext,
     topic: &Arc<HostedTopic>,
-    partitions: &[ListOffsetsPartition],
+    partitions: Vec<&ListOffsetsPartition>,
     deadline: Instant,
 ) {
-    let prefetches = partitions.iter().map(|partition| async move {
+    let prefetches = partitions.into_iter().map(|partition| async move {
         let replica = topics::leader_replica(topic, partition.partition_index, -1);
         if let (Ok(replica), 0..) = (replica, partition.timestamp) {
             let search = TimestampSearch {
@@ -232,19 +236,12 @@ async fn prefetch(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text;
 
     #[test]
     fn error_entry_has_minus_one_in_all_fields() {
         let partition = ListOffsetsPartition::default();
-        let topic = TopicName(text("t"));
         let api_error = Err(ErrorCode::FencedLeaderEpoch.into());
-        let entry = entry(
-            &topic,
-            &partition,
-            api_error,
-            FIRST_VERSION_WITH_LEADER_EPOCH,
-        );
+        let entry = entry(&partition, api_error, FIRST_VERSION_WITH_LEADER_EPOCH);
         assert_eq!(entry.error_code, code(ErrorCode::FencedLeaderEpoch));
         assert_eq!(
             (entry.offset, entry.timestamp, entry.leader_epoch),

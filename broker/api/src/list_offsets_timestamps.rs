@@ -125,14 +125,18 @@ impl TimestampSearch<'_> {
         // The local records come first, because records move from there to the bucket.
         let local = || self.handle.max_timestamp();
         let mut largest = self.ctx.run_in(Executor::LookupPool, local).await?;
-        let first = self.first_block(i64::MIN, self.remote_offsets(Offset(0)));
-        if let Some((cached, from)) = first.await? {
+        let remote = self.remote_offsets(Offset(0));
+        let manifest = self.handle.view().manifest().unwrap_or_default();
+        if manifest.timestamp_bound(&remote) > largest
+            && let Some((cached, from)) = self.first_block(i64::MIN, remote).await?
+        {
             // The index of the first block may count records that have been deleted.
             let in_block = || max_timestamp_from(cached.block.records.clone(), from);
             let in_block = self.ctx.run_in(Executor::LookupPool, in_block).await;
             let (base_offset, next) = (from.0, cached.block.offsets.end);
-            drop(cached);
             let reader = self.ctx.broker.remote_reader()?;
+            reader.release(&cached);
+            drop(cached);
             let later = reader.max_timestamp(self.handle, next, &self.ctx.memory_holder);
             largest = largest
                 .max(in_block.map_err(|error| ReadError::Records { base_offset, error })?)

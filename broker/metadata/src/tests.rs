@@ -16,6 +16,8 @@ mod feature_levels;
 mod journal;
 #[path = "tests/moves.rs"]
 mod moves;
+#[path = "tests/remote.rs"]
+mod remote;
 #[path = "tests/rewinds.rs"]
 mod rewinds;
 #[path = "tests/unclean.rs"]
@@ -142,6 +144,14 @@ fn upgraded_broker(id: BrokerId) -> Broker {
         metadata_replica: id as PeerId + 1,
         ..broker(id)
     }
+}
+
+fn by(principal: &str, command: MetadataCommand) -> MetadataCommand {
+    command.requested_by(Requester {
+        principal: principal.to_owned(),
+        is_administrator: principal == "admin",
+        ..Requester::default()
+    })
 }
 
 fn create(name: &str, partitions: u32) -> MetadataCommand {

@@ -99,8 +99,11 @@ impl TopicConfig {
     /// Extracts the partition's settings from the topic's. Settings for record validation and
     /// recompression are left out, because those steps happen before the append.
     pub fn from_topic(topic: &config::TopicConfig, producer_id_expiration_ms: i64) -> TopicConfig {
+        // A tiered topic can get the policy from the cluster's default. Compacting only its local
+        // records would remove tombstones, and so bring back their keys' values from the bucket.
+        let compacts = topic.cleanup_policy.compacts && !topic.tiering.is_enabled;
         // With an empty policy nothing is removed, which equals `delete` with unlimited retention.
-        let keeps_all = !topic.cleanup_policy.deletes && !topic.cleanup_policy.compacts;
+        let keeps_all = !topic.cleanup_policy.deletes && !compacts;
         TopicConfig {
             max_message_bytes: topic.max_message_bytes,
             message_timestamp_type: match topic.message_timestamp_type {
@@ -109,7 +112,7 @@ impl TopicConfig {
             },
             retention_ms: topic.retention_ms.filter(|_| !keeps_all),
             retention_bytes: topic.retention_bytes.filter(|_| !keeps_all),
-            cleanup_policy: match (topic.cleanup_policy.deletes, topic.cleanup_policy.compacts) {
+            cleanup_policy: match (topic.cleanup_policy.deletes, compacts) {
                 (true, true) => CleanupPolicy::CompactAndDelete,
                 (false, true) => CleanupPolicy::Compact,
                 (true, false) | (false, false) => CleanupPolicy::Delete,

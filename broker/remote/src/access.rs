@@ -9,7 +9,7 @@ use crate::{RemoteStorage, controller};
 use bytes::Bytes;
 use millrace_metadata::remote::RemoteChange;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The bounds of the delay after a failed check, and the lower bound of the interval otherwise.
 const MIN_CHECK_DELAY: Duration = Duration::from_millis(100);
@@ -61,10 +61,10 @@ impl RemoteStorage {
     }
 
     pub(crate) async fn check_access(self: Arc<Self>) {
-        let (started_at, mut retry_delay) = (Instant::now(), MIN_CHECK_DELAY);
+        let mut retry_delay = MIN_CHECK_DELAY;
         loop {
             let mut progress = CheckProgress::default();
-            let check = tokio::time::timeout(CHECK_TIMEOUT, self.check(&mut progress, started_at));
+            let check = tokio::time::timeout(CHECK_TIMEOUT, self.check(&mut progress));
             let checked = check.await.unwrap_or_else(|_| {
                 let url = self.bucket.url("");
                 Err(TaskError::Other(format!(
@@ -98,11 +98,7 @@ impl RemoteStorage {
         }
     }
 
-    async fn check(
-        &self,
-        progress: &mut CheckProgress,
-        started_at: Instant,
-    ) -> Result<(), TaskError> {
+    async fn check(&self, progress: &mut CheckProgress) -> Result<(), TaskError> {
         let (bucket, directory) = (&self.bucket, self.cluster_directory().await?);
         let takeovers = bucket.list_all(&takeover_directory(&directory)).await?;
         if let Some(other) = takeovers.first() {
@@ -121,7 +117,7 @@ impl RemoteStorage {
             .await?
             .is_empty()
         {
-            if started_at.elapsed() < FIRST_BACKUP_TIMEOUT {
+            if self.started_at.elapsed() < FIRST_BACKUP_TIMEOUT {
                 return Err(TaskError::Interrupted);
             }
             return Err(TaskError::Other(format!(

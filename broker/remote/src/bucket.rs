@@ -3,24 +3,17 @@
 //! [`Bucket`] can only read. A restore opens another cluster's bucket as that type, so it cannot
 //! change the objects there.
 
-use crate::{Operation, StoreError};
+use crate::{Operation, StoreError, store};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use millrace_config::BrokerConfig;
-use millrace_tiered::footer::{MAX_FOOTER_BYTES, TRAILER_BYTES};
+use millrace_tiered::footer::{MAX_BLOCK_BYTES, MAX_FOOTER_BYTES, TRAILER_BYTES};
 use millrace_tiered::{Block, BlockLocation, Footer, ObjectName};
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
 use object_store::buffered::BufWriter;
-use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{
-    GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt as _, RetryConfig,
-};
+use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt as _};
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 
 /// The size of one request of a large upload, and how many such requests run at once.
@@ -29,9 +22,6 @@ const CONCURRENT_PARTS: usize = 2;
 
 /// The most memory that an [`ObjectSink`] holds.
 pub(crate) const MAX_SINK_BYTES: usize = PART_BYTES * CONCURRENT_PARTS;
-
-/// A block is larger than 1 MiB only if one batch is, and no log entry is larger than this.
-const MAX_BLOCK_BYTES: u64 = 256 << 20;
 
 #[derive(Clone)]
 pub(crate) struct Bucket {
@@ -67,48 +57,9 @@ impl Bucket {
         if name.is_empty() != (scheme == "file") {
             return Err(expected.to_owned());
         }
-        let endpoint = config.remote_storage_endpoint.as_deref();
-        let endpoint = endpoint.map(|endpoint| endpoint.trim_end_matches('/'));
-        let region = config.remote_storage_region.as_deref();
-        if endpoint.is_some() && !matches!(scheme, "s3" | "az") {
-            return Err("millrace.remote.storage.endpoint applies only to s3:// and az://".into());
-        }
-        if region.is_some() && scheme != "s3" {
-            return Err("millrace.remote.storage.region applies only to s3://".into());
-        }
-        // This fails if the process has already chosen its provider.
-        #[expect(deprecated, reason = "the workspace uses `ring`; see millrace-tls")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        // The tasks retry by themselves, and should report a failure soon.
-        let retry = RetryConfig {
-            max_retries: 3,
-            retry_timeout: Duration::from_secs(10),
-            ..RetryConfig::default()
-        };
         let store = match scheme {
-            "s3" => {
-                let mut builder = AmazonS3Builder::from_env().with_bucket_name(name);
-                if let Some(region) = region {
-                    builder = builder.with_region(region);
-                }
-                if let Some(endpoint) = endpoint {
-                    builder = builder.with_endpoint(endpoint).with_allow_http(true);
-                }
-                builder.with_retry(retry).build().map(shared)
-            }
-            "az" => {
-                let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(name);
-                if let Some(endpoint) = endpoint {
-                    builder = builder.with_endpoint(endpoint.into()).with_allow_http(true);
-                }
-                builder.with_retry(retry).build().map(shared)
-            }
-            "gs" => {
-                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(name);
-                builder.with_retry(retry).build().map(shared)
-            }
-            "file" => LocalFileSystem::new_with_prefix(format!("/{path}"))
-                .map(|store| shared(store.with_fsync(true))),
+            "s3" | "gs" | "az" => store::open_cloud(scheme, name, config)?,
+            "file" => store::open_directory(&format!("/{path}"), config)?,
             _ => return Err(expected.to_owned()),
         };
         let (base_url, path) = match scheme {
@@ -116,7 +67,7 @@ impl Bucket {
             _ => (format!("{scheme}://{name}"), path),
         };
         Ok(Bucket {
-            store: store.map_err(|error| error.to_string())?,
+            store,
             base_url,
             path: path.to_owned(),
         })
@@ -202,7 +153,7 @@ impl Bucket {
     ) -> Result<Block, StoreError> {
         let key = object_key(directory, footer.entry().object);
         let range = Some(GetRange::Bounded(location.bytes.clone()));
-        let records = self.get(&key, range, MAX_BLOCK_BYTES).await?;
+        let records = self.get(&key, range, MAX_BLOCK_BYTES.into()).await?;
         let verified = footer.verify(location, records);
         verified.map_err(|error| StoreError::corrupt(self.url(&key), error))
     }
@@ -245,10 +196,6 @@ impl Bucket {
         let names = directories.common_prefixes.iter().flat_map(Path::filename);
         Ok(names.map(str::to_owned).collect())
     }
-}
-
-fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
-    Arc::new(store)
 }
 
 /// This cluster's own bucket.
@@ -343,7 +290,7 @@ impl WritableBucket {
 /// An upload in progress. Dropping it makes the store discard the parts that it has received.
 pub(crate) struct ObjectSink {
     writer: Option<BufWriter>,
-    url: String,
+    pub url: String,
 }
 
 impl ObjectSink {

@@ -100,6 +100,15 @@ impl StoreError {
         }
     }
 
+    pub(crate) fn shutting_down(url: String) -> StoreError {
+        StoreError {
+            operation: Operation::Download,
+            reason: FailureReason::Unavailable,
+            url,
+            message: "the broker is shutting down".to_owned(),
+        }
+    }
+
     /// Returns true if the object itself is the problem, so that a retry cannot help.
     pub(crate) fn is_damage(&self) -> bool {
         matches!(self.reason, FailureReason::Missing | FailureReason::Corrupt)

@@ -12,7 +12,7 @@
 //!     taken-over-by/<cluster directory>                           see `restore`
 //! ```
 //!
-//! - `bucket` talks to the store, and `access` checks regularly that it works.
+//! - `store` creates the store's client, `bucket` uses it, and `access` checks that it works.
 //! - `leader` does the work for the partitions that this broker leads: uploads, retention, deletion,
 //!   backups of compacted topics, and their part of a restore.
 //! - `controller` backs up the metadata, and deletes the objects of deleted topics.
@@ -32,6 +32,7 @@ mod rate_limit;
 mod reader;
 pub mod restore;
 mod stats;
+mod store;
 mod upload;
 
 pub use error::{FailureReason, Operation, StoreError};
@@ -55,7 +56,7 @@ use millrace_metadata::{MetadataCommand, MetadataHandle};
 use parking_lot::Mutex;
 use rate_limit::RateLimit;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, Runtime};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -85,6 +86,7 @@ pub struct RemoteStorage {
     config: Arc<BrokerConfig>,
     effective: Mutex<EffectiveConfig>,
     cluster_id: String,
+    started_at: Instant,
     metadata: MetadataHandle,
     replicas: Replicas,
     groups: Arc<GroupCoordinators>,
@@ -170,6 +172,7 @@ impl RemoteStorage {
             effective: Mutex::new(EffectiveConfig::new(config.clone())),
             config,
             cluster_id: parts.cluster_id,
+            started_at: Instant::now(),
             metadata: parts.metadata,
             replicas: parts.replicas,
             groups: parts.groups,

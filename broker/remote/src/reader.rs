@@ -216,6 +216,10 @@ impl RemoteReader {
     ) -> Result<Option<Offset>, StoreError> {
         let (footers, from) = (self.footers.clone(), offsets.start);
         let manifest = partition.view().manifest().unwrap_or_default();
+        // A lookup that needs no object must not wait behind the caller's downloads.
+        if manifest.timestamp_bound(&offsets) < Some(timestamp_ms) {
+            return Ok(None);
+        }
         let search = async move {
             let source = footers.of(&manifest.directory);
             let found = search::first_block(&source, &manifest, offsets, timestamp_ms).await?;
@@ -249,15 +253,22 @@ impl RemoteReader {
     ) -> Result<T, StoreError> {
         let _task = self.tasks.reserve(holder, 1).await;
         let Ok(Some(result)) = AbortOnDropHandle::new(self.spawner.spawn(search)).await else {
-            // The broker is shutting down, which also ends the request.
-            return std::future::pending().await;
+            return Err(self.shutdown_error());
         };
         result.inspect_err(|error| {
             self.report(partition, from..from + 1, error);
         })
     }
 
+    fn shutdown_error(&self) -> StoreError {
+        StoreError::shutting_down(self.footers.bucket.url(""))
+    }
+
     fn find_or_start(self: &Arc<Self>, download: Download) -> RemoteRead {
+        // The shutdown cancels the downloads, which leaves their slots behind.
+        if self.spawner.stop.is_cancelled() {
+            return RemoteRead::Failed(self.shutdown_error());
+        }
         let key = download.key(download.offset);
         let mut slots = self.slots.lock();
         let earlier = slots.range(download.key(Offset(0))..=key).rev();

@@ -85,7 +85,12 @@ impl Upload<'_> {
     /// Completes the object. It is durable when this returns.
     pub async fn finish(mut self, epochs: Vec<EpochRecord>) -> Result<Footer, StoreError> {
         let footer = self.writer.finish(epochs);
-        self.sink.write(footer.to_bytes()).await?;
+        // An object that no reader accepts must not be committed, or its records would be lost.
+        let bytes = footer.to_bytes();
+        if let Err(error) = Footer::from_bytes(footer.entry().object, &bytes) {
+            return Err(StoreError::corrupt(self.sink.url.clone(), error));
+        }
+        self.sink.write(bytes).await?;
         self.sink.finish().await?;
         let counters = &self.storage.stats;
         stats::add(&counters.uploaded_objects, 1);

@@ -22,7 +22,10 @@ const VERSION: u8 = 1;
 pub const TRAILER_BYTES: u64 = 12;
 
 /// A footer usually takes a few KiB. A larger one than this is rejected before it is downloaded.
-pub const MAX_FOOTER_BYTES: u64 = 8 << 20;
+pub const MAX_FOOTER_BYTES: u64 = 2 << 20;
+
+/// A block is larger than 1 MiB only if one batch is, and no log entry is larger than this.
+pub const MAX_BLOCK_BYTES: u32 = 256 << 20;
 
 /// Bytes that are not a valid object.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,6 +36,8 @@ pub enum FormatError {
     Version(u8),
     #[error("its footer has a wrong length or checksum")]
     FooterChecksum,
+    #[error("its footer has more than {MAX_FOOTER_BYTES} bytes")]
+    FooterTooLarge,
     #[error("the block at byte {0} has a wrong length or checksum")]
     BlockChecksum(u64),
     #[error("its footer belongs to the object {0}")]
@@ -155,7 +160,8 @@ impl Footer {
         if records.len() as u64 != bytes.end - bytes.start || crc32c(&records) != location.crc32c {
             return Err(FormatError::BlockChecksum(bytes.start));
         }
-        if headers(&records).last().map(|last| last.next_offset()) != Some(offsets.end.0) {
+        let ends = Vec::from_iter(headers(&records).map(|batch| batch.next_offset()));
+        if !ends.is_sorted() || ends.last() != Some(&offsets.end.0) {
             return Err(FormatError::Inconsistent("record batches"));
         }
         let aborted = AbortedTransaction::decode_all(&self.aborted).unwrap_or_default();
@@ -186,6 +192,9 @@ impl Footer {
     /// Decodes the output of [`Footer::to_bytes`], which was read from the object `name`.
     pub fn from_bytes(name: ObjectName, bytes: &[u8]) -> Result<Footer, FormatError> {
         let (body, length, checksum) = split_trailer(bytes)?;
+        if bytes.len() as u64 > MAX_FOOTER_BYTES {
+            return Err(FormatError::FooterTooLarge);
+        }
         if body.len() != length as usize || crc32c(body) != checksum {
             return Err(FormatError::FooterChecksum);
         }
@@ -207,6 +216,10 @@ impl Footer {
             && entry.level == 0
             && end == (entry.next_offset, entry.footer_position)
             && self.blocks().all(|block| !block.offsets.is_empty())
+            && self
+                .blocks
+                .iter()
+                .all(|block| block.bytes <= MAX_BLOCK_BYTES)
             && self.aborted.len().is_multiple_of(AbortedTransaction::LEN);
         if is_valid {
             Ok(())

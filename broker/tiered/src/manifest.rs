@@ -13,9 +13,13 @@ use crate::{FormatError, ObjectName};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use prost::Message as _;
+use std::ops::Range;
 
 /// The number of entries that are folded into one.
 const FOLD_FACTOR: u64 = 32;
+
+/// Folding leaves fewer entries than this for any sequence number.
+const MAX_ENTRIES: usize = 512;
 
 /// Older recoveries are merged beyond this number.
 const MAX_RECOVERIES: usize = 16;
@@ -125,6 +129,15 @@ impl Manifest {
         found.map_or(offset + 1, |entry| Offset(entry.next_offset))
     }
 
+    /// Returns an upper bound for the timestamps in `offsets`, if any of them is in an object.
+    pub fn timestamp_bound(&self, offsets: &Range<Offset>) -> Option<i64> {
+        let overlaps = |entry: &&ManifestEntry| {
+            entry.base_offset.max(offsets.start.0) < entry.next_offset.min(offsets.end.0)
+        };
+        let entries = self.entries.iter().filter(overlaps);
+        entries.map(|entry| entry.max_timestamp_ms).max()
+    }
+
     /// Returns the record bytes that the partition has ever uploaded.
     pub fn uploaded_bytes(&self) -> u64 {
         let last = self.entries.last();
@@ -220,7 +233,9 @@ impl Manifest {
         Ok(manifest)
     }
 
-    pub(crate) fn validate(&self) -> Result<(), FormatError> {
+    /// Checks what the other methods rely on. A valid manifest stays valid when it is folded, and when
+    /// an object is added to it.
+    pub fn validate(&self) -> Result<(), FormatError> {
         let is_valid = |entry: &ManifestEntry| {
             (0..=entry.next_offset).contains(&entry.base_offset)
                 && entry.next_offset.unsigned_abs() < MAX_COUNTER
@@ -229,15 +244,23 @@ impl Manifest {
         };
         let are_consecutive = |pair: &[ManifestEntry]| {
             pair[0].next_offset == pair[1].base_offset
+                && pair[0].bytes_after == pair[1].bytes_before
                 && pair[0].object.sequence + 1 == pair[1].first_sequence
         };
-        let covers_log_start = |first: &ManifestEntry| {
-            (first.base_offset..=self.end_offset().0).contains(&self.log_start)
+        let matches_bounds = |(first, last): (&ManifestEntry, &ManifestEntry)| {
+            (first.base_offset..=last.next_offset).contains(&self.log_start)
+                && self.first_sequence <= first.object.sequence
+                && self.next_sequence == last.object.sequence + 1
         };
+        let (entries, ends) = (&self.entries, self.entries.first().zip(self.entries.last()));
         if (self.first_sequence..MAX_COUNTER).contains(&self.next_sequence)
-            && self.entries.iter().all(is_valid)
-            && self.entries.windows(2).all(are_consecutive)
-            && self.entries.first().is_none_or(covers_log_start)
+            && self.expired_bytes < MAX_COUNTER
+            && self.uploaded_at_ms >= 0
+            && self.recoveries.len() <= MAX_RECOVERIES
+            && entries.len() <= MAX_ENTRIES
+            && entries.iter().all(is_valid)
+            && entries.windows(2).all(are_consecutive)
+            && ends.is_none_or(matches_bounds)
         {
             Ok(())
         } else {

@@ -110,7 +110,10 @@ impl ObjectWriter {
         let entry = &mut self.entry;
         for batch in headers(records) {
             block.next_offset = batch.next_offset();
-            block.max_timestamp_ms = block.max_timestamp_ms.max(batch.max_timestamp_ms);
+            // A batch that compaction has emptied keeps a timestamp that no record has.
+            if batch.record_count > 0 {
+                block.max_timestamp_ms = block.max_timestamp_ms.max(batch.max_timestamp_ms);
+            }
             let time_ms = match batch.max_timestamp_ms {
                 ..0 => self.manifest.uploaded_at_ms,
                 timestamp_ms => timestamp_ms,

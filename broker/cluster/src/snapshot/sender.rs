@@ -170,6 +170,7 @@ impl TransferError {
             TransferError::Stopped
                 | TransferError::NotLeader
                 | TransferError::Purged
+                | TransferError::LogStartAdvanced(_)
                 | TransferError::Request(NotConnected | ConnectionLost)
         )
     }

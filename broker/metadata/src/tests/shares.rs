@@ -3,14 +3,6 @@
 use super::*;
 use crate::acls::{Acl, Operation, PatternType, Permission, ResourceType};
 
-fn by(principal: &str, command: MetadataCommand) -> MetadataCommand {
-    command.requested_by(Requester {
-        principal: principal.to_owned(),
-        is_administrator: principal == "admin",
-        ..Requester::default()
-    })
-}
-
 fn group_config(group: &str, value: Option<&str>) -> MetadataCommand {
     config(ConfigResource::Group(group.to_owned()), "k", value)
 }

@@ -32,7 +32,8 @@ impl Partition {
                     let term = manifest.term;
                     return Err(PartitionRejection::NotLeader { term });
                 }
-                if !committed.accepts(&manifest) {
+                // Every replica would go offline when it applied an invalid manifest.
+                if manifest.validate().is_err() || !committed.accepts(&manifest) {
                     return Err(PartitionRejection::StaleManifest);
                 }
                 let end = manifest.end_offset();

@@ -10,6 +10,7 @@ mod rejections;
 mod replicas;
 mod scripts;
 mod signals;
+mod tiered;
 use super::view::RETRY_WINDOW;
 use super::*;
 use bytes::Bytes;

@@ -20,12 +20,15 @@ impl Pass {
     /// Advances the log start past the objects that the topic's total retention has expired.
     pub(super) async fn enforce_retention(&self) -> Result<(), TaskError> {
         let (config, positions) = (self.handle.config(), self.positions()?);
-        let interval_ms = self.storage.config.log_retention_check_interval_ms;
-        let interval = Duration::from_millis(interval_ms.unsigned_abs());
+        let ms = |ms: i64| Duration::from_millis(ms.unsigned_abs());
+        let interval = ms(self.storage.config.log_retention_check_interval_ms);
+        // After a restore of the metadata, this is the time to correct an outdated retention.
+        let initial_delay = ms(self.storage.config.log_initial_task_delay_ms);
         let checked_at = self.state.lock().retention_checked_at;
         if positions.log_start >= positions.tiered_end
             || (config.retention_ms, config.retention_bytes) == (None, None)
             || !config.cleanup_policy.is_delete()
+            || self.storage.started_at.elapsed() < initial_delay
             || checked_at.is_some_and(|at| at.elapsed() < interval)
         {
             return Ok(());

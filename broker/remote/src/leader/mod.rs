@@ -143,12 +143,15 @@ impl RemoteStorage {
         let (mut states, mut totals) = (StatesByTerm::new(), LeaderTotals::default());
         let mut problems = (None, 0);
         let hosted = self.replicas.hosted();
-        for topic in hosted.topics.values().filter(|it| self.uses_bucket(it)) {
+        for topic in hosted.topics.values() {
+            let uses_bucket = self.uses_bucket(topic);
             for (index, handle) in (0..).zip(&topic.partitions) {
                 tokio::task::coop::consume_budget().await;
                 let Some(handle) = handle else { continue };
                 let positions = handle.positions();
-                if !positions.is_serving_leader() || handle.is_offline() {
+                // Metadata that was restored may not know that a partition has objects.
+                let has_work = uses_bucket || positions.tiered_end > Offset(0);
+                if !has_work || !positions.is_serving_leader() || handle.is_offline() {
                     continue;
                 }
                 let key = (handle.group(), positions.term);
@@ -196,7 +199,8 @@ impl RemoteStorage {
 
     fn backs_up(&self, topic: &HostedTopic) -> bool {
         let (name, listed) = (&topic.topic.name, &self.config.remote_storage_backup_topics);
-        topic.config.cleanup_policy.compacts && (name == OFFSETS_TOPIC || listed.contains(name))
+        let is_compacted = topic.config.cleanup_policy.compacts && !topic.config.tiering.is_enabled;
+        is_compacted && (name == OFFSETS_TOPIC || listed.contains(name))
     }
 }
 
@@ -210,16 +214,22 @@ impl Pass {
         } else {
             self.tier().await
         };
+        self.report(result);
+        self.state.lock().is_running = false;
+    }
+
+    /// Logs a failure, and updates the partition's problem in the cluster's status.
+    fn report(&self, result: Result<(), TaskError>) {
         // Reading from a replica fails in many ways once it has been deleted.
         let failure = result.err().filter(|_| self.positions().is_ok());
         let subject = || format!("partition {}-{}", self.topic.topic.name, self.index);
         let problem = failure.and_then(|error| self.storage.report(&subject(), &error));
-        let mut state = self.state.lock();
-        (state.is_running, state.problem) = (false, problem);
+        self.state.lock().problem = problem;
     }
 
     /// Runs each step even if an earlier one fails, and continues while full objects are waiting.
     async fn tier(&self) -> Result<(), TaskError> {
+        Box::pin(self.move_into_own_directory()).await?;
         if !self.topic.config.tiering.is_enabled {
             self.state.lock().clear_lag();
             return Box::pin(self.handle_disabled()).await;
@@ -231,10 +241,22 @@ impl Pass {
             let current = self.storage.replicas.hosted();
             let current = current.topic_by_id(&self.topic.topic.id);
             let is_unchanged = current.is_some_and(|it| it.config == self.topic.config);
+            let result = expired.and(swept).and(self.check_cleanup_policy());
             if !(uploaded? && is_unchanged) {
-                return expired.and(swept);
+                return result;
             }
+            self.report(result);
         }
+    }
+
+    fn check_cleanup_policy(&self) -> Result<(), TaskError> {
+        if self.topic.config.cleanup_policy.compacts {
+            return Err(TaskError::other(
+                "it is tiered, and so is not compacted as the cluster's log.cleanup.policy asks; \
+                 set the topic's cleanup.policy to delete",
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the replica's positions if it still leads in this pass's term.
@@ -262,13 +284,11 @@ impl Pass {
         election_term.max(image.last_rewind.term)
     }
 
-    /// Returns the committed manifest, with the partition's latest recovery.
+    /// Returns the committed manifest, with the partition's latest recovery and its own directory.
     fn manifest(&self) -> Manifest {
         let mut manifest = Arc::unwrap_or_clone(self.handle.view().manifest().unwrap_or_default());
         manifest.note_recovery(self.recovery_term());
-        if manifest.directory.is_empty() {
-            manifest.directory = self.recorded_directory().unwrap_or_default();
-        }
+        manifest.directory = self.recorded_directory().unwrap_or_default();
         manifest
     }
 

@@ -3,10 +3,10 @@
 //! leader simply starts again.
 
 use super::Pass;
+use crate::FailureReason;
 use crate::bucket::{Bucket, object_key};
 use crate::error::TaskError;
 use crate::restore::newest_footer;
-use crate::{FailureReason, StoreError};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millrace_common::ids::Offset;
 use millrace_common::ports::Ack;
@@ -14,7 +14,7 @@ use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_metadata::remote::{PartitionsRestored, RemoteChange, TopicRestore};
 use millrace_partition::{AppendOrigin, RestoredLog, TieredCommand, TransactionGuard};
 use millrace_process::clock::now_ms;
-use millrace_tiered::ObjectName;
+use millrace_tiered::{Footer, Manifest, ObjectName};
 use millrace_wire::batch::split;
 use std::collections::HashSet;
 use tokio::sync::oneshot;
@@ -41,12 +41,12 @@ impl Pass {
         if restore.is_backup {
             self.append_backup(&directory, name).await?;
         } else if is_empty {
-            let mut log_start = Offset(0);
-            if !restore.source_url.is_empty() {
-                log_start = self.copy_objects(restore, name, &directory).await?;
-            }
-            let footer = storage.bucket.footer(&directory, name).await?;
-            let restored = RestoredLog::new(&footer, directory, log_start);
+            let (footer, log_start) = if restore.source_url.is_empty() {
+                (storage.bucket.footer(&directory, name).await?, Offset(0))
+            } else {
+                self.copy_log(restore, name, &directory).await?
+            };
+            let restored = RestoredLog::new(&footer, directory, log_start, restore.term);
             let command = TieredCommand::Restore(restored.into());
             self.handle.submit_tiered(command).await?;
         }
@@ -60,61 +60,84 @@ impl Pass {
             .await
     }
 
-    /// Copies the objects of the log that ends with `newest`. Returns the offset below which the
-    /// source cluster, if it is alive, may have deleted objects before they could be copied.
-    async fn copy_objects(
+    /// Copies the log that ends with the object `newest` from the source cluster. Returns its footer,
+    /// and the offset below which that cluster, if it is alive, has deleted objects meanwhile.
+    async fn copy_log(
         &self,
         restore: &TopicRestore,
         newest: ObjectName,
         directory: &str,
-    ) -> Result<Offset, TaskError> {
-        let storage = &*self.storage;
+    ) -> Result<(Footer, Offset), TaskError> {
+        let bucket = &self.storage.bucket;
         let source =
-            Bucket::open(&restore.source_url, &storage.config).map_err(TaskError::Other)?;
-        let source_directory = format!("{}/{}", restore.source_directory, self.index);
-        let copied: HashSet<_> = storage.bucket.list_objects(directory).try_collect().await?;
+            Bucket::open(&restore.source_url, &self.storage.config).map_err(TaskError::Other)?;
+        let from = format!("{}/{}", restore.source_directory, self.index);
+        let current_footer = async || {
+            let names: Vec<_> = source.list_objects(&from).try_collect().await?;
+            let footer = newest_footer(&source, &from, &names, &mut Vec::new()).await?;
+            footer.ok_or_else(|| {
+                TaskError::Other(format!(
+                    "the objects in {} were deleted before they could be copied; delete the topic",
+                    source.url(&from)
+                ))
+            })
+        };
+        let footer = match bucket.footer(directory, newest).await {
+            Err(error) if error.is_damage() => source.footer(&from, newest).await,
+            copied => copied,
+        };
+        let footer = match footer {
+            // The object has expired, so the restore ends with a later one.
+            Err(error) if error.is_damage() => current_footer().await?,
+            footer => footer?,
+        };
+        let manifest = footer.manifest();
+        let mut log_start = Offset(0);
+        if !self.copy_objects(&source, &from, &manifest).await? {
+            log_start = Offset(current_footer().await?.manifest().log_start);
+            // If even the newest object has expired by now, the next pass chooses a later one.
+            let copied = bucket.footer(directory, footer.entry().object).await;
+            copied.map_err(|_| TaskError::Interrupted)?;
+        }
+        Ok((footer, log_start))
+    }
+
+    /// Copies the objects of `manifest` from the directory `from` to the partition's own, except
+    /// those that are already there. Returns false if some of them do not exist.
+    pub(super) async fn copy_objects(
+        &self,
+        source: &Bucket,
+        from: &str,
+        manifest: &Manifest,
+    ) -> Result<bool, TaskError> {
+        let (storage, directory) = (&*self.storage, self.directory().await?);
+        let copied = || storage.bucket.list_objects(&directory);
         let copy = async |name: ObjectName| {
-            let (from, to) = (
-                object_key(&source_directory, name),
-                object_key(directory, name),
-            );
+            let (from, to) = (object_key(from, name), object_key(&directory, name));
             let _memory = storage.reserve_for_upload(u64::MAX).await;
             self.positions()?;
-            match storage.bucket.copy(&source, &from, &to).await {
-                // The object has expired, or the restore has reported it as missing.
-                Err(StoreError {
-                    reason: FailureReason::Missing,
-                    ..
-                }) if name != newest => Ok(()),
+            match storage.bucket.copy(source, &from, &to).await {
+                Err(error) if error.reason == FailureReason::Missing => Ok(()),
                 result => result.map_err(TaskError::from),
             }
         };
-        if !copied.contains(&newest) {
-            copy(newest).await?;
-        }
-        let manifest = storage.bucket.footer(directory, newest).await?.manifest();
-        let mut names: Vec<_> = source.list_objects(&source_directory).try_collect().await?;
+        let mut needed = manifest.first_sequence..manifest.next_sequence;
+        let existing: HashSet<_> = copied().try_collect().await?;
+        let mut names: Vec<_> = source.list_objects(from).try_collect().await?;
         // This may include orphans, which the first sweep deletes.
         names.retain(|name| {
-            (manifest.first_sequence..newest.sequence).contains(&name.sequence)
-                && name.term <= newest.term
-                && !copied.contains(name)
+            needed.contains(&name.sequence)
+                && name.term <= manifest.term
+                && !existing.contains(name)
         });
-        // The oldest objects expire first, so they are copied first.
-        names.sort_by_key(|name| name.sequence);
+        // The newest object comes first, because its footer describes the log. The oldest follow,
+        // because they expire first.
+        names.sort_by_key(|name| (name.sequence + 1 < needed.end, name.sequence));
         let copies = Vec::from_iter(names.into_iter().map(|name| Box::pin(copy(name))));
         let mut copies = stream::iter(copies).buffer_unordered(CONCURRENT_COPIES);
         while copies.try_next().await?.is_some() {}
-        let listed = storage.bucket.list_objects(directory);
-        let sequences: HashSet<_> = listed.map_ok(|name| name.sequence).try_collect().await?;
-        if (manifest.first_sequence..newest.sequence).all(|it| sequences.contains(&it)) {
-            return Ok(Offset(0));
-        }
-        let names: Vec<_> = source.list_objects(&source_directory).try_collect().await?;
-        let latest = newest_footer(&source, &source_directory, &names, &mut Vec::new()).await?;
-        Ok(Offset(
-            latest.map_or(0, |footer| footer.manifest().log_start),
-        ))
+        let sequences: HashSet<_> = copied().map_ok(|name| name.sequence).try_collect().await?;
+        Ok(needed.all(|sequence| sequences.contains(&sequence)))
     }
 
     /// Appends those batches of a backup that the log does not have yet.

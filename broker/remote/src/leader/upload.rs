@@ -34,11 +34,6 @@ impl Pass {
 
     /// Uploads an object if one is due. Returns true if it was full, so that more may be waiting.
     pub(super) async fn upload_if_due(&self) -> Result<bool, TaskError> {
-        if self.topic.config.cleanup_policy.compacts {
-            return Err(TaskError::other(
-                "uploads have stopped, because the topic's cleanup.policy has become compact",
-            ));
-        }
         let plan = self.plan_upload().await?;
         // An object without records tells a restore where the log starts now. Only then can the
         // objects before that offset be deleted.
@@ -48,7 +43,10 @@ impl Pass {
         if !(plan.is_due || has_expired) || !self.can_upload() {
             return Ok(false);
         }
-        let result = Box::pin(self.upload(&plan)).await;
+        let result = tokio::select! {
+            result = Box::pin(self.upload(&plan)) => result,
+            error = Box::pin(self.keep_measuring()) => Err(error),
+        };
         let mut state = self.state.lock();
         match result {
             // The records after a full object wait their own time, unless they fill another.
@@ -59,6 +57,37 @@ impl Pass {
             Err(_) => (state.full_sweep_at, state.may_have_late_objects) = (None, true),
         }
         result
+    }
+
+    /// Keeps the partition's lag current during a slow upload. Returns only if it fails.
+    async fn keep_measuring(&self) -> TaskError {
+        loop {
+            tokio::time::sleep(self.storage.task_interval()).await;
+            if let Err(error) = self.plan_upload().await {
+                return error;
+            }
+        }
+    }
+
+    /// Gives the partition its own copy of objects that are in another topic's directory. That is
+    /// the case if a stray was adopted as a separate topic. Two logs cannot share a directory,
+    /// because each would delete the other's objects as orphans.
+    pub(super) async fn move_into_own_directory(&self) -> Result<(), TaskError> {
+        let manifest = self.handle.view().manifest();
+        let Some(manifest) = manifest.filter(|manifest| manifest.has_objects()) else {
+            return Ok(());
+        };
+        if self.directory().await? == manifest.directory {
+            return Ok(());
+        }
+        let _permit = self.storage.leaders.store_tasks.acquire().await;
+        if !self.can_upload() {
+            return Err(TaskError::Interrupted);
+        }
+        self.copy_objects(&self.storage.bucket, &manifest.directory, &manifest)
+            .await?;
+        // An object without records commits a manifest that has the new directory.
+        self.upload(&UploadPlan::default()).await.map(drop)
     }
 
     /// Measures the records that are not in the bucket, and updates the partition's lag.

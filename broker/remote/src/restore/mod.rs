@@ -49,6 +49,8 @@ pub struct RestoreRequest {
     pub cluster: Option<String>,
     /// The topic to restore. Without it, the whole cluster is restored.
     pub topic: Option<String>,
+    /// Chooses among several topics that had this name. The default is the newest.
+    pub topic_id: Option<String>,
     pub new_name: Option<String>,
     pub takes_over: bool,
     pub is_dry_run: bool,
@@ -115,6 +117,7 @@ impl RemoteStorage {
             return;
         }
         let wait_until = Instant::now() + BROKER_WAIT_TIMEOUT;
+        let mut has_logged_wait = false;
         loop {
             let image = self.metadata.image();
             match &image.remote.restore {
@@ -139,6 +142,11 @@ impl RemoteStorage {
                     on_failure(&problem);
                     tokio::time::sleep(STARTUP_RETRY_DELAY).await;
                 }
+            } else if !std::mem::replace(&mut has_logged_wait, true) {
+                tracing::info!(
+                    "tiered storage: waiting for the active controller to restore the cluster; it \
+                     needs millrace.remote.storage.restore.cluster too"
+                );
             }
             tokio::time::sleep(STARTUP_POLL_INTERVAL).await;
         }
@@ -163,7 +171,9 @@ impl RemoteStorage {
         }
         let source = Source::open(self, request).await?;
         let mut report = source.report();
-        let topic = source.find_topic(name, &mut report).await?;
+        let topic = source
+            .find_topic(name, request.topic_id.as_deref(), &mut report)
+            .await?;
         let mut survey = TopicSurvey::take(&source, topic).await?;
         if survey.is_empty() {
             let url = &report.source;

@@ -110,30 +110,37 @@ impl Source {
         Err(TaskError::Other(report.gaps.join("; ")))
     }
 
-    /// Finds the newest topic of this name that has used the bucket, even if it has been deleted or
-    /// was lost in a restore of the metadata.
+    /// Finds a topic of this name that has used the bucket, even if it has been deleted or was lost
+    /// in a restore of the metadata. Without an ID, it finds the newest, and reports the others.
     pub async fn find_topic(
         &self,
         name: &str,
+        id: Option<&str>,
         report: &mut RestoreReport,
     ) -> Result<SourceTopic, TaskError> {
         for index in &self.backups {
             let Some(image) = self.backup(*index, report).await? else {
                 continue;
             };
+            let deleted = image.remote.deleted_topics.iter();
+            let deleted = deleted
+                .filter(|it| it.name == name)
+                .map(SourceTopic::deleted);
             let current = image.topic(name).filter(|topic| topic.remote.is_some());
             let current = current.map(|topic| SourceTopic::of(&image, topic));
-            let deleted = image
-                .remote
-                .deleted_topics
-                .iter()
-                .rfind(|it| it.name == name);
-            if let Some(topic) = current.or(deleted.map(SourceTopic::deleted)) {
-                return Ok(topic);
+            let mut topics = Vec::from_iter(deleted.chain(current));
+            topics.retain(|topic| id.is_none_or(|id| topic.id_in_bucket() == id));
+            if let Some(newest) = topics.pop() {
+                report.notes.extend(topics.iter().map(|older| {
+                    let id = older.id_in_bucket();
+                    format!("an older, deleted topic {name}; restore it with --topic-id={id}")
+                }));
+                return Ok(newest);
             }
         }
+        let with_id = id.map(|id| format!(" with ID {id}")).unwrap_or_default();
         Err(TaskError::Other(format!(
-            "{} has no topic {name}, or the topic never uploaded",
+            "{} has no topic {name}{with_id}, or the topic never uploaded",
             report.source
         )))
     }

@@ -46,6 +46,12 @@ impl SourceTopic {
         }
     }
 
+    /// Returns the topic ID after which the directory is named. A takeover keeps that name.
+    pub fn id_in_bucket(&self) -> &str {
+        let directory = self.directory.as_deref().unwrap_or_default();
+        directory.rsplit_once('/').map_or("", |(_, id)| id)
+    }
+
     pub fn deleted(topic: &DeletedRemoteTopic) -> SourceTopic {
         SourceTopic {
             name: topic.name.clone(),

@@ -13,9 +13,13 @@ use millrace_process::clock::now_ms;
 use millrace_raft::RaftError;
 use uuid::Uuid;
 
+/// The metadata change that creates a topic names an object for each partition, and has a size limit.
+const MAX_RESTORED_PARTITIONS: usize = 50_000;
+
+/// Returns the number of brokers that accept new replicas.
 pub(super) fn broker_count(image: &MetadataImage) -> usize {
     let nodes = image.brokers.values();
-    nodes.filter(|node| !node.is_dedicated_controller).count()
+    nodes.filter(|node| image.accepts_replicas(node.id)).count()
 }
 
 impl RemoteStorage {
@@ -54,7 +58,7 @@ impl RemoteStorage {
         Ok(())
     }
 
-    /// Creates one topic. If the controller rejects it, this adds a gap to the report.
+    /// Creates one topic. If no restore could ever create it, this adds a gap to the report.
     pub(super) async fn create_topic(
         &self,
         source: &Source,
@@ -64,6 +68,13 @@ impl RemoteStorage {
         report: &mut RestoreReport,
     ) -> Result<(), TaskError> {
         let (topic, image) = (&survey.topic, self.metadata.image());
+        if survey.points.len() > MAX_RESTORED_PARTITIONS {
+            report.gaps.push(format!(
+                "topic {}, which has more than {MAX_RESTORED_PARTITIONS} partitions in the bucket",
+                topic.name
+            ));
+            return Ok(());
+        }
         let replicas = topic.replication_factor.min(broker_count(&image)).max(1);
         let mut new = NewTopic {
             name: topic.name.clone(),
@@ -89,10 +100,10 @@ impl RemoteStorage {
             };
             match self.metadata.submit(command).await {
                 Err(RaftError::Rejected(rejection)) => {
-                    report
-                        .gaps
-                        .push(format!("topic {}: {rejection}", topic.name));
-                    return Ok(());
+                    return Err(TaskError::Other(format!(
+                        "cannot create topic {}: {rejection}. Correct that, and repeat the restore",
+                        topic.name
+                    )));
                 }
                 result => result?,
             };

@@ -3,7 +3,7 @@
 
 use super::harness::{Harness, batch, group};
 use crate::import::{self, ImportBatch};
-use crate::{compact, export, retention, seal};
+use crate::{Error, compact, export, read, retention, seal};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -488,6 +488,25 @@ fn compaction_of_a_deleted_group_keeps_the_records_of_its_successor() {
     let stale = compact::replace_runs_of_groups(&harness.log_dir, vec![replacement]);
     assert_eq!(stale.expect("compact"), [group(1)]);
     harness.check_contiguous(1, Offset(0), 300);
+}
+
+/// A replica that skips the records that are in the bucket keeps its older ones until the snapshot
+/// is applied.
+#[test]
+fn records_before_skipped_ones_are_not_served() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    for import in [import(0, 2), import(5, 8)] {
+        import::import_run(&harness.log_dir, group(1), import, None).expect("import");
+    }
+    let check = |from| read::check_no_hole(&harness.log_dir, group(1), Offset(from));
+    for from in [0, 3] {
+        assert!(matches!(
+            check(from),
+            Err(Error::Hole { end: Offset(5), .. })
+        ));
+    }
+    check(5).expect("the records from here on are complete");
 }
 
 #[test]

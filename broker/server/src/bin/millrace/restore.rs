@@ -25,6 +25,9 @@ pub struct RestoreOptions {
     /// Restore only this topic. Otherwise the whole cluster is restored, and this one must be new
     #[arg(long)]
     topic: Option<String>,
+    /// Chooses among several topics that had this name. The default is the newest
+    #[arg(long, value_name = "ID", requires = "topic")]
+    topic_id: Option<String>,
     /// A new name for the topic
     #[arg(long = "as", value_name = "TOPIC", requires = "topic")]
     new_name: Option<String>,
@@ -42,6 +45,7 @@ pub fn run(options: &RestoreOptions) -> Result<(), String> {
         url: options.url.clone(),
         cluster: options.cluster.clone(),
         topic: options.topic.clone(),
+        topic_id: options.topic_id.clone(),
         new_name: options.new_name.clone(),
         takes_over: options.take_over,
         is_dry_run: options.dry_run,

@@ -1,0 +1,111 @@
+"""Metadata that was restored from a backup knows less than the partitions and the bucket do."""
+
+import shutil
+import time
+
+import pytest
+from harness import assert_stays, wait_until
+from harness.admin import Admin
+from harness.faults import DISK_REPLACED
+
+from .commands import millrace
+from .support import EARLIEST, Partition, alter_topic, problems, topic_keys
+
+pytestmark = [
+    pytest.mark.millrace_only("the tests restore Millrace's metadata"),
+    pytest.mark.expect_warnings(
+        *DISK_REPLACED, "remote.storage.enable is false", "keeping replicas that the metadata"
+    ),
+]
+# Many passes of the leader run in this time.
+OBSERVATION_S = 2
+
+
+@pytest.fixture
+def cluster(start_tiered):
+    """A broker that keeps its metadata and its replicas in different directories."""
+    cluster = start_tiered()
+    node = cluster.nodes[1]
+    node.stop()
+    node.settings |= {"log.dirs": f"{node.directory / 'data'},{node.directory / 'second'}"}
+    node.settings |= {"cordoned.log.dirs": node.directory / "data"}
+    node.format(cluster.id, "--ignore-formatted")
+    node.start()
+    return cluster
+
+
+def back_up(cluster):
+    millrace(cluster.nodes[1], "metadata backup server.properties cluster.backup")
+
+
+def restore(cluster, settings=None):
+    node = cluster.nodes[1]
+    node.stop()
+    shutil.rmtree(node.directory / "data")
+    node.settings |= settings or {}
+    node.format(cluster.id, "--ignore-formatted")
+    millrace(node, "metadata restore server.properties cluster.backup")
+    node.start()
+
+
+def test_no_object_is_deleted_that_the_metadata_does_not_know(cluster, bucket):
+    disabled = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+    enabled_later = Partition.create(cluster, "enabled-later", disabled)
+    back_up(cluster)
+    alter_topic(cluster, "enabled-later", "remote.storage.enable=true")
+    written = enabled_later.write_objects(2)
+    Partition.create(cluster, "created-later").write_objects(2)
+    objects = topic_keys(bucket)
+
+    restore(cluster)
+    wait_until("the problem is reported", lambda: "enabled-later-0" in problems(cluster.nodes[1]))
+    assert_stays("all objects stay", lambda: objects <= topic_keys(bucket), OBSERVATION_S)
+    assert enabled_later.read_values() == written
+
+
+def test_deleting_a_topic_deletes_the_objects_from_after_the_backup(cluster, bucket):
+    partition = Partition.create(cluster)
+    back_up(cluster)
+    written = partition.write_objects(2)
+    restore(cluster)
+    assert partition.read_values() == written
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
+    wait_until("the objects are deleted", lambda: not topic_keys(bucket))
+
+
+def test_outdated_retention_waits_for_the_initial_delay(cluster):
+    partition = Partition.create(cluster, config={"retention.ms": 3_600_000})
+    back_up(cluster)
+    alter_topic(cluster, "events", "retention.ms=-1")
+    partition.write([{"value": b"old", "timestamp": int(time.time() - 9000) * 1000}])
+    partition.wait_until_remote()
+    restore(cluster, {"log.initial.task.delay.ms": 3_600_000})
+    assert partition.read_values() == [b"old"]
+    assert_stays("the record stays", lambda: partition.offset(EARLIEST) == 0, OBSERVATION_S)
+
+
+@pytest.mark.expect_warnings("adopting a stray replica")
+def test_stray_that_becomes_a_separate_topic_gets_its_own_objects(cluster, bucket):
+    admin, node = Admin(cluster), cluster.nodes[1]
+
+    def add_partition(seed):
+        admin.run("kafka-topics.sh", "--alter", "--topic", "events", "--partitions", "2")
+        return Partition(cluster, "events", 1).write_objects(2, seed=seed)
+
+    Partition.create(cluster).write_objects(1)
+    back_up(cluster)
+    lost = add_partition(seed=1)
+    restore(cluster)
+    current = add_partition(seed=2)
+    objects = topic_keys(bucket)
+
+    millrace(node, "strays adopt server.properties --topic events --as recovered")
+    alter_topic(cluster, "recovered", "remote.storage.enable=true,local.retention.bytes=0")
+    recovered = Partition(cluster, "recovered")
+    lost += recovered.write_objects(1, seed=3)
+    assert_stays("all objects stay", lambda: objects <= topic_keys(bucket), OBSERVATION_S)
+    assert Partition(cluster, "events", 1).read_values() == current
+
+    admin.run("kafka-topics.sh", "--delete", "--topic", "events")
+    wait_until("its objects are deleted", lambda: not objects & topic_keys(bucket))
+    assert recovered.read_values() == lost
