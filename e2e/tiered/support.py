@@ -80,6 +80,14 @@ def alter_topic(cluster, topic, configs):
     Admin(cluster).run("kafka-configs.sh", *arguments)
 
 
+def end_delete_delay(cluster):
+    """Restarts a single broker, so that it purges the objects of deleted topics at once."""
+    node = cluster.nodes[1]
+    node.stop()
+    node.settings["millrace.remote.storage.delete.delay.ms"] = 0
+    node.start()
+
+
 def topic_keys(bucket):
     return {key for key in bucket.keys() if "/topics/" in key}  # noqa: SIM118
 

@@ -9,7 +9,7 @@ from harness.admin import Admin
 from harness.faults import DISK_REPLACED
 
 from .commands import millrace
-from .support import EARLIEST, Partition, alter_topic, problems, topic_keys
+from .support import EARLIEST, Partition, alter_topic, end_delete_delay, problems, topic_keys
 
 pytestmark = [
     pytest.mark.millrace_only("the tests restore Millrace's metadata"),
@@ -19,6 +19,7 @@ pytestmark = [
 ]
 # Many passes of the leader run in this time.
 OBSERVATION_S = 2
+ADOPTION = "adopting a stray replica", "continuing as the only voter after an unclean election"
 
 
 @pytest.fixture
@@ -46,6 +47,17 @@ def restore(cluster, settings=None):
     node.format(cluster.id, "--ignore-formatted")
     millrace(node, "metadata restore server.properties cluster.backup")
     node.start()
+
+
+def add_partition(cluster, seed):
+    """Adds partition 1 to `events`, and returns the values that it writes there."""
+    Admin(cluster).run("kafka-topics.sh", "--alter", "--topic", "events", "--partitions", "2")
+    return Partition(cluster, "events", 1).write_objects(2, seed=seed)
+
+
+def adopt(cluster):
+    millrace(cluster.nodes[1], "strays adopt server.properties --topic events --as recovered")
+    alter_topic(cluster, "recovered", "remote.storage.enable=true,local.retention.bytes=0")
 
 
 def test_no_object_is_deleted_that_the_metadata_does_not_know(cluster, bucket):
@@ -84,28 +96,37 @@ def test_outdated_retention_waits_for_the_initial_delay(cluster):
     assert_stays("the record stays", lambda: partition.offset(EARLIEST) == 0, OBSERVATION_S)
 
 
-@pytest.mark.expect_warnings("adopting a stray replica")
+@pytest.mark.expect_warnings(*ADOPTION)
 def test_stray_that_becomes_a_separate_topic_gets_its_own_objects(cluster, bucket):
-    admin, node = Admin(cluster), cluster.nodes[1]
-
-    def add_partition(seed):
-        admin.run("kafka-topics.sh", "--alter", "--topic", "events", "--partitions", "2")
-        return Partition(cluster, "events", 1).write_objects(2, seed=seed)
-
     Partition.create(cluster).write_objects(1)
     back_up(cluster)
-    lost = add_partition(seed=1)
+    lost = add_partition(cluster, seed=1)
     restore(cluster)
-    current = add_partition(seed=2)
+    current = add_partition(cluster, seed=2)
     objects = topic_keys(bucket)
 
-    millrace(node, "strays adopt server.properties --topic events --as recovered")
-    alter_topic(cluster, "recovered", "remote.storage.enable=true,local.retention.bytes=0")
+    adopt(cluster)
     recovered = Partition(cluster, "recovered")
     lost += recovered.write_objects(1, seed=3)
     assert_stays("all objects stay", lambda: objects <= topic_keys(bucket), OBSERVATION_S)
     assert Partition(cluster, "events", 1).read_values() == current
 
-    admin.run("kafka-topics.sh", "--delete", "--topic", "events")
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
     wait_until("its objects are deleted", lambda: not objects & topic_keys(bucket))
     assert recovered.read_values() == lost
+
+
+@pytest.mark.expect_warnings(*ADOPTION)
+def test_adopting_the_stray_of_a_deleted_topic_saves_its_objects(cluster, bucket):
+    Partition.create(cluster).write_objects(1)
+    back_up(cluster)
+    written = add_partition(cluster, seed=1)
+    restore(cluster, {"millrace.remote.storage.delete.delay.ms": 3_600_000})
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
+    adopt(cluster)
+    recovered = Partition(cluster, "recovered", 1)
+    written += recovered.write_objects(1, seed=2)
+    objects = topic_keys(bucket)
+    end_delete_delay(cluster)
+    assert_stays("all objects stay", lambda: objects <= topic_keys(bucket), OBSERVATION_S)
+    assert recovered.read_values() == written

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -22,6 +23,7 @@ from .support import (
     Partition,
     alter_topic,
     cluster_options,
+    end_delete_delay,
     health,
     problems,
     topic_keys,
@@ -230,10 +232,12 @@ def test_restore_reports_damaged_objects_and_skips_no_offset(start_tiered, bucke
     assert restored.read_values(start=6) == written[6:9]
 
 
-def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket):
+@pytest.mark.parametrize("intact", [0, 2])
+def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket, intact):
     original = start_tiered()
-    orders = Partition.create(original, "orders")
-    written = orders.write_objects(3)
+    orders = Partition.create(original, "orders", partitions=2)
+    Partition(original, "orders", 1).write_objects(1)
+    written = orders.write_objects(intact + 1)
     damaged = bucket.directory / bucket.keys(orders.directory(bucket))[-1]
     wait_for_backup(bucket, b"orders", "/metadata/")
     original.close()
@@ -244,7 +248,7 @@ def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket):
     restored = Partition(cluster, "orders")
     later = restored.write_objects(1, seed=1)
     assert_stays("the object stays", damaged.exists, 2)
-    assert restored.read_values() == written[:6] + later
+    assert restored.read_values() == written[:-3] + later
 
 
 def test_deleted_topic_is_restored_after_its_name_was_reused(start_tiered, bucket):
@@ -301,3 +305,56 @@ def test_rehearsal_continues_if_the_original_expires_its_objects_first(
         (obstacle / "topics").unlink()
         restore.result()
     assert Partition(cluster, "orders").read_values() == later[3:]
+
+
+@pytest.mark.parametrize("flag", ["", "--take-over"])
+def test_topic_that_is_deleted_and_restored_again_keeps_its_objects(start_tiered, bucket, flag):
+    original = start_tiered()
+    written = Partition.create(original, "orders").write_objects(2)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    original.close()
+    backdate_heartbeats(bucket, original)
+    before = set(bucket.directory.iterdir())
+    cluster = start_tiered({"millrace.remote.storage.delete.delay.ms": 3_600_000})
+    (own,) = wait_until("it has a directory", lambda: set(bucket.directory.iterdir()) - before)
+    command = cluster.nodes[1], RESTORE_CLUSTER, original.id, flag
+    # This makes the last step of the restore fail.
+    (own / "restore-report.txt" / "obstacle").mkdir(parents=True)
+    follow(*command, succeeds=False)
+    shutil.rmtree(own / "restore-report.txt")
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
+    follow(*command)
+    objects = topic_keys(bucket)
+    end_delete_delay(cluster)
+    assert_stays("all objects stay", lambda: objects <= topic_keys(bucket), 2)
+    assert Partition(cluster, "orders").read_values() == written
+
+
+def test_group_whose_backup_is_older_than_the_log_start_continues_there(start_tiered, bucket):
+    original = start_tiered()
+    orders = Partition.create(original, "orders")
+    orders.write_objects(3)
+    commit(original, "slow-group", "orders", 2)
+    wait_for_backup(bucket, b"slow-group", "/topics/")
+    oldest = bucket.keys(orders.directory(bucket))[0]
+    orders.delete_records(4)
+    wait_until("the bucket has the log start", lambda: oldest not in topic_keys(bucket))
+    original.close()
+    cluster = start_tiered()
+    follow(cluster.nodes[1], RESTORE_CLUSTER, original.id)
+    assert committed(cluster, "slow-group", "orders") == 4
+
+
+def test_corrupt_backup_of_the_schemas_is_replaced_by_the_previous_one(start_tiered, bucket):
+    original = start_tiered()
+    create_topic(original, "_schemas", config={"cleanup.policy": "compact"})
+    for value in (b"first-schema", b"second-schema"):
+        Partition(original, "_schemas").write([{"key": value[:1], "value": value}])
+        wait_for_backup(bucket, value, "/topics/")
+    wait_for_backup(bucket, b"_schemas", "/metadata/")
+    original.close()
+    newest = bucket.directory / max(topic_keys(bucket))
+    newest.write_bytes(newest.read_bytes().replace(b"second", b"SECOND"))
+    cluster = start_tiered()
+    assert newest.name in follow(cluster.nodes[1], RESTORE_CLUSTER, original.id)
+    assert Partition(cluster, "_schemas").read_values() == [b"first-schema"]

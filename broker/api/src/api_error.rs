@@ -87,8 +87,8 @@ impl From<ReadError> for ApiError {
 }
 
 impl From<millrace_remote::StoreError> for ApiError {
-    /// OFFSET_OUT_OF_RANGE for a missing object would make consumers skip its records. The error has
-    /// no message, because the remote reader has already logged it.
+    /// OFFSET_OUT_OF_RANGE for a missing object would make consumers skip its records. The error
+    /// has no message, because the remote reader has already logged it.
     fn from(_: millrace_remote::StoreError) -> ApiError {
         ApiError::new(ErrorCode::KafkaStorageError, "")
     }

@@ -53,8 +53,8 @@ impl TimestampSearch<'_> {
         Ok(None)
     }
 
-    /// Downloads the block that [`Self::find`] needs first, if any. Unlike that method, this one can
-    /// run for several partitions of a request at once.
+    /// Downloads the block that [`Self::find`] needs first, if any. Unlike that method, this one
+    /// can run for several partitions of a request at once.
     pub async fn prefetch(&self, timestamp_ms: i64) {
         // The search runs into any error again, and reports it.
         let _ = self
@@ -96,8 +96,8 @@ impl TimestampSearch<'_> {
         Ok(None)
     }
 
-    /// Returns the first block in `offsets` that has a timestamp of at least `timestamp_ms`, and its
-    /// first offset that has not been deleted.
+    /// Returns the first block in `offsets` that has a timestamp of at least `timestamp_ms`, and
+    /// its first offset that has not been deleted.
     async fn first_block(
         &self,
         timestamp_ms: i64,

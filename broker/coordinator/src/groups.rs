@@ -89,7 +89,8 @@ impl GroupCoordinators {
         self.coordinator_at(partition).await
     }
 
-    /// Returns the records that recreate the committed offsets in one partition of the offsets topic.
+    /// Returns the records that recreate the committed offsets in one partition of the offsets
+    /// topic.
     pub async fn offset_records(&self, partition: i32) -> Result<Vec<GroupRecord>, ErrorCode> {
         let coordinator = self.coordinator_at(partition).await?;
         let records = coordinator.read(|state_machine| state_machine.offsets().records());

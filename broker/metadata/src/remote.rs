@@ -66,12 +66,17 @@ pub struct ClusterRestore {
 /// A topic's place in the bucket.
 #[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
 pub struct RemoteTopic {
-    /// The topic's directory, relative to the bucket's URL. It has one directory for each partition.
+    /// The topic's directory, relative to the bucket's URL. It has one directory for each
+    /// partition.
     #[prost(string, tag = "1")]
     pub directory: String,
     /// Present until all partitions have been restored.
     #[prost(message, optional, tag = "2")]
     pub restore: Option<TopicRestore>,
+    /// The lowest raft term for the partitions of a restored topic, or else 0. Their leader epochs
+    /// keep increasing, and an object with a lower term is from before the restore.
+    #[prost(uint64, tag = "3")]
+    pub first_term: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
@@ -81,14 +86,11 @@ pub struct TopicRestore {
     pub source_url: String,
     #[prost(string, tag = "2")]
     pub source_directory: String,
-    /// The lowest raft term for the partitions, so that their leader epochs keep increasing.
-    #[prost(uint64, tag = "3")]
-    pub term: u64,
     /// Whether the objects are backups of a compacted topic, whose records are appended again.
-    #[prost(bool, tag = "4")]
+    #[prost(bool, tag = "3")]
     pub is_backup: bool,
     /// The name of the object from which each remaining partition is restored.
-    #[prost(btree_map = "uint32, string", tag = "5")]
+    #[prost(btree_map = "uint32, string", tag = "4")]
     pub pending: BTreeMap<u32, String>,
 }
 
@@ -126,6 +128,12 @@ pub struct PartitionsRestored {
 }
 
 impl RemoteStorageState {
+    /// Returns true if `directory` belongs to a deleted topic, so that its objects may be deleted.
+    pub fn is_deleted(&self, directory: &str) -> bool {
+        let mut deleted = self.deleted_topics.iter();
+        deleted.any(|topic| topic.directory == directory)
+    }
+
     /// Returns the directory that a topic of this cluster gets.
     pub fn topic_directory(&self, id: Uuid) -> String {
         let id = millrace_wire::uuid::to_text(id);
@@ -136,6 +144,11 @@ impl RemoteStorageState {
 impl Topic {
     pub fn is_tiered(&self) -> bool {
         is_enabled_in(&self.configs)
+    }
+
+    /// See [`RemoteTopic::first_term`].
+    pub fn first_term(&self) -> u64 {
+        self.remote.as_ref().map_or(0, |remote| remote.first_term)
     }
 
     pub fn restore(&self) -> Option<&TopicRestore> {
@@ -172,10 +185,7 @@ pub(crate) fn decide(
         RemoteChange::TopicDirectory(id) => {
             topic(id)?.remote.is_none() && !state.directory.is_empty()
         }
-        RemoteChange::Purged(directory) => {
-            let mut deleted = state.deleted_topics.iter();
-            deleted.any(|topic| topic.directory == *directory)
-        }
+        RemoteChange::Purged(directory) => state.is_deleted(directory),
         RemoteChange::PartitionsRestored(restored) => topic(&restored.id)?.restore().is_some(),
         RemoteChange::ClusterRestore(restore) => state
             .restore
@@ -186,8 +196,8 @@ pub(crate) fn decide(
     Ok(is_change.then_some(ChangeKind::RemoteChanged(RemoteChanged { change })))
 }
 
-/// Rejects a change by `tenant` that enables tiered storage, if too many of its deleted topics still
-/// have objects.
+/// Rejects a change by `tenant` that enables tiered storage, if too many of its deleted topics
+/// still have objects.
 pub(crate) fn check_tenant(
     image: &MetadataImage,
     change: &ChangeKind,
@@ -219,14 +229,12 @@ impl MetadataImage {
                 let id = decode_uuid(id)?;
                 let remote = RemoteTopic {
                     directory: self.remote.topic_directory(id),
-                    restore: None,
+                    ..RemoteTopic::default()
                 };
+                self.forget_remote_deletion(&remote.directory);
                 self.change_topic(index, &id, |topic| topic.remote = Some(remote.into()));
             }
-            RemoteChange::Purged(directory) => {
-                let deleted = &mut Arc::make_mut(&mut self.remote).deleted_topics;
-                deleted.retain(|topic| topic.directory != *directory);
-            }
+            RemoteChange::Purged(directory) => self.forget_remote_deletion(directory),
             RemoteChange::PartitionsRestored(restored) => {
                 self.change_topic(index, &decode_uuid(&restored.id)?, |topic| {
                     let Some(remote) = topic.remote.as_mut().map(Arc::make_mut) else {
@@ -245,6 +253,15 @@ impl MetadataImage {
             }
         }
         Ok(())
+    }
+
+    /// Ends the deletion of a directory, because it is empty or a topic uses it again. A repeated
+    /// restore and the adoption of a stray can both give a topic the directory of a deleted one.
+    pub(crate) fn forget_remote_deletion(&mut self, directory: &str) {
+        if self.remote.is_deleted(directory) {
+            let deleted = &mut Arc::make_mut(&mut self.remote).deleted_topics;
+            deleted.retain(|topic| topic.directory != directory);
+        }
     }
 
     /// Records that the objects of a topic that is being deleted may be deleted too.

@@ -67,8 +67,8 @@ pub struct TopicConfig {
     pub millrace_version: i16,
     /// `None` unless `remote.storage.enable` is set.
     pub tiering: Option<config::Tiering>,
-    /// `follower.fetch.last.tiered.offset.enable`: whether a new replica copies only the records that
-    /// are not in the bucket.
+    /// `follower.fetch.last.tiered.offset.enable`: whether a new replica copies only the records
+    /// that are not in the bucket.
     pub fills_replicas_from_tiered_end: bool,
 }
 

@@ -15,15 +15,12 @@ pub struct RestoredLog {
 
 impl RestoredLog {
     /// Describes the log that ends with the object of `footer`, and whose objects are now in
-    /// `directory`. It starts at `log_start` if that is later than the footer says, and
-    /// continues in `term` or later.
-    pub fn new(footer: &Footer, directory: String, log_start: Offset, term: u64) -> RestoredLog {
-        let mut manifest = Manifest {
+    /// `directory`. It starts at `log_start` if that is later than the footer says.
+    pub fn new(footer: &Footer, directory: String, log_start: Offset) -> RestoredLog {
+        let manifest = Manifest {
             directory,
             ..footer.manifest()
         };
-        // Newer objects with damaged footers may hold acknowledged records, and are no orphans.
-        manifest.note_recovery(term);
         let mut epochs = LeaderEpochs::default();
         for epoch in &footer.epochs {
             epochs.assign(epoch.epoch.max(0), Offset(epoch.start_offset.max(0)));

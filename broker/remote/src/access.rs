@@ -1,4 +1,5 @@
-//! Checks that this broker can use the bucket, and reports the state of tiered storage to the cluster.
+//! Checks that this broker can use the bucket, and reports the state of tiered storage to the
+//! cluster.
 //!
 //! The check also protects the records. A broker uploads only if it sees the active controller's
 //! backups, because otherwise the brokers may not share one bucket. It stops uploading and deleting

@@ -5,6 +5,7 @@
 
 use crate::{Operation, StoreError, store};
 use bytes::Bytes;
+use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use millrace_config::BrokerConfig;
 use millrace_tiered::footer::{MAX_BLOCK_BYTES, MAX_FOOTER_BYTES, TRAILER_BYTES};
@@ -19,6 +20,8 @@ use tokio::io::AsyncWriteExt as _;
 /// The size of one request of a large upload, and how many such requests run at once.
 const PART_BYTES: usize = 8 << 20;
 const CONCURRENT_PARTS: usize = 2;
+
+const PAGE_OBJECTS: usize = 10_000;
 
 /// The most memory that an [`ObjectSink`] holds.
 pub(crate) const MAX_SINK_BYTES: usize = PART_BYTES * CONCURRENT_PARTS;
@@ -255,25 +258,21 @@ impl WritableBucket {
         directory: &str,
         names: impl IntoIterator<Item = impl std::fmt::Display>,
     ) -> Result<u64, StoreError> {
-        let locations = names
-            .into_iter()
-            .map(|name| Ok(self.location(&format!("{directory}/{name}"))));
-        let locations = stream::iter(Vec::from_iter(locations));
-        self.delete_all(directory, locations.boxed()).await
+        let keys = names.into_iter().map(|name| format!("{directory}/{name}"));
+        let page = Vec::from_iter(keys.map(|key| self.location(&key)));
+        self.delete_page(directory, page).await
     }
 
-    /// Deletes everything below a directory, and returns the number of objects.
-    pub async fn delete_directory(&self, directory: &str) -> Result<u64, StoreError> {
+    /// Lists everything below a directory, in pages for [`Self::delete_page`].
+    pub fn list_tree(&self, directory: &str) -> BoxStream<'static, Result<Vec<Path>, StoreError>> {
+        let failure = self.failure(Operation::List, directory);
         let objects = self.store.list(Some(&self.location(directory)));
-        let locations = objects.map_ok(|object| object.location);
-        self.delete_all(directory, locations.boxed()).await
+        let pages = objects.map_ok(|it| it.location).try_chunks(PAGE_OBJECTS);
+        pages.map_err(move |error| failure(error.1)).boxed()
     }
 
-    async fn delete_all(
-        &self,
-        directory: &str,
-        locations: stream::BoxStream<'static, object_store::Result<Path>>,
-    ) -> Result<u64, StoreError> {
+    pub async fn delete_page(&self, directory: &str, page: Vec<Path>) -> Result<u64, StoreError> {
+        let locations = stream::iter(page).map(Ok).boxed();
         let (mut results, mut count) = (self.store.delete_stream(locations), 0);
         while let Some(result) = results.next().await {
             match result {

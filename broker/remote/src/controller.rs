@@ -4,6 +4,7 @@
 use crate::bucket::Bucket;
 use crate::error::TaskError;
 use crate::{RemoteStorage, StoreError, blocking, stats};
+use futures_util::TryStreamExt as _;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::remote::RemoteChange;
@@ -136,8 +137,17 @@ impl RemoteStorage {
         if restores.any(|restore| restore.source_directory == directory) {
             return Ok(());
         }
-        let count = self.bucket.delete_directory(directory).await?;
-        stats::add(&self.stats.deleted_objects, count);
+        let (mut pages, mut count) = (self.bucket.list_tree(directory), 0);
+        while let Some(page) = pages.try_next().await? {
+            // A topic that uses the directory again must not lose what it has uploaded since.
+            self.metadata.linearizable_read_barrier().await?;
+            if !self.metadata.image().remote.is_deleted(directory) {
+                return Ok(());
+            }
+            let deleted = self.bucket.delete_page(directory, page).await?;
+            stats::add(&self.stats.deleted_objects, deleted);
+            count += deleted;
+        }
         let url = self.bucket.url(directory);
         tracing::info!(
             url,

@@ -1,5 +1,5 @@
-//! The I/O of tiered storage: it moves records between the replicas and a bucket in an object store.
-//! `millrace-tiered` defines the objects and makes the decisions. See
+//! The I/O of tiered storage: it moves records between the replicas and a bucket in an object
+//! store. `millrace-tiered` defines the objects and makes the decisions. See
 //! `docs/design/tiered-storage.md`.
 //!
 //! The bucket has this layout below `millrace.remote.storage.url`:
@@ -13,8 +13,8 @@
 //! ```
 //!
 //! - `store` creates the store's client, `bucket` uses it, and `access` checks that it works.
-//! - `leader` does the work for the partitions that this broker leads: uploads, retention, deletion,
-//!   backups of compacted topics, and their part of a restore.
+//! - `leader` does the work for the partitions that this broker leads: uploads, retention,
+//!   deletion, backups of compacted topics, and their part of a restore.
 //! - `controller` backs up the metadata, and deletes the objects of deleted topics.
 //! - `reader` downloads blocks for consumers, and `footers` caches the objects' indexes.
 //! - [`restore`] creates topics, or a whole cluster, from a bucket.
@@ -124,8 +124,8 @@ impl Spawner {
 }
 
 impl RemoteStorage {
-    /// Starts tiered storage if the settings enable it. Fails if they are invalid, or if topics need
-    /// tiered storage and it is not enabled. It does not wait for the store.
+    /// Starts tiered storage if the settings enable it. Fails if they are invalid, or if topics
+    /// need tiered storage and it is not enabled. It does not wait for the store.
     pub fn start(parts: RemoteStorageParts) -> Result<Option<Arc<RemoteStorage>>, String> {
         let config = parts.config;
         let Some(url) = &config.remote_storage_url else {

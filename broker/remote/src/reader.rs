@@ -1,4 +1,5 @@
-//! Reads the records that are only in the bucket, through a cache of blocks that all consumers share.
+//! Reads the records that are only in the bucket, through a cache of blocks that all consumers
+//! share.
 //!
 //! A fetch never waits here. It looks into the cache, which starts a download on a miss, and then
 //! waits as a long poll does. The download outlives the fetch, so a consumer makes progress even if
@@ -59,6 +60,8 @@ enum Slot {
 pub struct CachedBlock {
     pub block: Block,
     key: SlotKey,
+    /// The sequence number of the block's object.
+    sequence: u64,
     downloaded_at: Instant,
     is_read: AtomicBool,
     /// The offsets of the blocks to download when this one is first used.
@@ -206,7 +209,8 @@ impl RemoteReader {
         Ok(None)
     }
 
-    /// Returns the first offset in `offsets` whose block has a timestamp of at least `timestamp_ms`.
+    /// Returns the first offset in `offsets` whose block has a timestamp of at least
+    /// `timestamp_ms`.
     pub async fn find_timestamp(
         self: &Arc<Self>,
         partition: &PartitionHandle,
@@ -270,10 +274,13 @@ impl RemoteReader {
             return RemoteRead::Failed(self.shutdown_error());
         }
         let key = download.key(download.offset);
+        // If tiering was disabled and enabled again, the new objects have other block boundaries.
+        let manifest = download.partition.view().manifest();
+        let first_sequence = manifest.map_or(0, |manifest| manifest.first_sequence);
         let mut slots = self.slots.lock();
         let earlier = slots.range(download.key(Offset(0))..=key).rev();
         let mut blocks = earlier.filter_map(|(_, slot)| match slot {
-            Slot::Ready(cached) => Some(cached),
+            Slot::Ready(cached) if cached.sequence >= first_sequence => Some(cached),
             _ => None,
         });
         if let Some(cached) = blocks
@@ -309,7 +316,8 @@ impl RemoteReader {
         RemoteRead::Pending(Some(ended))
     }
 
-    /// Returns `None` if the block is no longer needed, or is speculative and does not fit in memory.
+    /// Returns `None` if the block is no longer needed, or is speculative and does not fit in
+    /// memory.
     async fn download(&self, download: &Download) -> Option<(SlotKey, Slot)> {
         let (partition, offset) = (&download.partition, download.offset);
         let failed = |offsets, error: StoreError| {
@@ -342,6 +350,7 @@ impl RemoteReader {
         let following = ends.filter(|end| (location.offsets.end..local_start).contains(end));
         let cached = CachedBlock {
             key: download.key(block.offsets.start),
+            sequence: footer.entry().object.sequence,
             block,
             downloaded_at: Instant::now(),
             is_read: AtomicBool::new(false),
@@ -371,8 +380,8 @@ impl RemoteReader {
         }
     }
 
-    /// Counts and logs a failure to read `offsets`. Returns false, and does neither, if retention has
-    /// deleted them in the meantime.
+    /// Counts and logs a failure to read `offsets`. Returns false, and does neither, if retention
+    /// has deleted them in the meantime.
     fn report(
         &self,
         partition: &PartitionHandle,

@@ -48,8 +48,8 @@ impl RemoteStorage {
         }
     }
 
-    /// Begins the backup of a compacted partition. It is an object with a manifest of its own, whose
-    /// records are numbered from 0.
+    /// Begins the backup of a compacted partition. It is an object with a manifest of its own,
+    /// whose records are numbered from 0.
     pub(crate) async fn begin_backup(
         &self,
         directory: &str,

@@ -569,7 +569,10 @@ fn due_for_compaction<'a>(
 ) -> Vec<&'a Arc<SharedPartition>> {
     let mut states = host.cleanup_states(partitions);
     let due = partitions.iter().filter(|shared| {
-        states.remove(&shared.group).is_some_and(|state| {
+        // Removing a local tombstone would bring back its key's value from the bucket.
+        let is_local = |(at, _): &(Positions, AppendTimes)| at.tiered_end <= at.log_start;
+        let state = states.remove(&shared.group).filter(is_local);
+        state.is_some_and(|state| {
             let config = shared.config.read().clone();
             let params = compaction_params(shared, state, options);
             cleanup_plan::is_compaction_due(&host.log_dir, shared.group, &config, &params)

@@ -20,8 +20,8 @@ impl PartitionHandle {
         self.submit(Command::Tiered(command)).await.map(drop)
     }
 
-    /// Reads whole batches below `upto`, which must not exceed the last stable offset, together with
-    /// the aborted transactions that have records in them. Blocks on disk I/O.
+    /// Reads whole batches below `upto`, which must not exceed the last stable offset, together
+    /// with the aborted transactions that have records in them. Blocks on disk I/O.
     pub fn read_stable(
         &self,
         from: Offset,

@@ -28,8 +28,8 @@ pub enum Error {
     GroupExists(GroupId),
     #[error("group {0} is being moved to another log directory")]
     Moving(GroupId),
-    /// A snapshot transfer has skipped records that are in the bucket or deleted. The replica learns
-    /// that when it installs the snapshot, or catches up from the log.
+    /// A snapshot transfer has skipped records that are in the bucket or deleted. The replica
+    /// learns that when it installs the snapshot, or catches up from the log.
     #[error("group {group} is catching up, and has no complete log below offset {end}")]
     Hole { group: GroupId, end: Offset },
 }

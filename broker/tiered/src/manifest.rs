@@ -55,7 +55,8 @@ pub struct ManifestEntry {
     /// The largest record timestamp, or -1.
     #[prost(sint64, tag = "9")]
     pub max_timestamp_ms: i64,
-    /// The time from which `retention.ms` counts. A batch without a timestamp counts from its upload.
+    /// The time from which `retention.ms` counts. A batch without a timestamp counts from its
+    /// upload.
     #[prost(sint64, tag = "10")]
     pub retention_time_ms: i64,
 }
@@ -164,7 +165,7 @@ impl Manifest {
             && self.entries.first().is_none_or(is_complete)
     }
 
-    /// Returns the successor that gives up all objects, for a topic that is no longer tiered. It
+    /// Returns the successor without any objects, for a topic that is no longer tiered. It
     /// takes a sequence number, so that an upload that is still running cannot be committed.
     pub fn cleared(&self, term: u64) -> Manifest {
         Manifest {
@@ -233,8 +234,8 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// Checks what the other methods rely on. A valid manifest stays valid when it is folded, and when
-    /// an object is added to it.
+    /// Checks what the other methods rely on. A valid manifest stays valid when it is folded, and
+    /// when an object is added to it.
     pub fn validate(&self) -> Result<(), FormatError> {
         let is_valid = |entry: &ManifestEntry| {
             (0..=entry.next_offset).contains(&entry.base_offset)

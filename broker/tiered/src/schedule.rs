@@ -17,8 +17,8 @@ pub struct UploadPolicy {
 }
 
 impl UploadPolicy {
-    /// Derives the policy from `segment.bytes`, `segment.ms` and the local retention. Records must be
-    /// uploaded before local retention can drop them.
+    /// Derives the policy from `segment.bytes`, `segment.ms` and the local retention. Records must
+    /// be uploaded before local retention can drop them.
     pub fn new(
         (segment_bytes, segment_ms): (u64, i64),
         (local_retention_bytes, local_retention_ms): (Option<u64>, Option<i64>),

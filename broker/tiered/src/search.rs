@@ -40,7 +40,8 @@ async fn first_object<S: FooterSource>(
 }
 
 /// Returns the oldest object with records at or above `log_start`. If a footer cannot be read, it
-/// returns the folded entry that contains that object, so that a damaged object cannot stop uploads.
+/// returns the folded entry that contains that object, so that a damaged object cannot stop
+/// uploads.
 pub async fn first_live<S: FooterSource>(
     source: &S,
     manifest: &Manifest,

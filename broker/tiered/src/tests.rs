@@ -240,7 +240,9 @@ fn lost_leaders_footer_explains_the_objects_that_they_deleted() {
     let mut partition = FakePartition::default();
     partition.upload(2, &[1]);
     let mut survivor = partition.manifest.clone();
+    // `millrace recover` records one recovery, and the rewind of the metadata another.
     survivor.note_recovery(9);
+    survivor.note_recovery(99);
     partition.log_start = Offset(1);
     let newest = partition.upload(2, &[2]);
     let witness = |partition: &FakePartition| {

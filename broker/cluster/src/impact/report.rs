@@ -13,7 +13,8 @@ pub struct BrokerReport {
     /// The broker is neither starting nor shutting down.
     pub(super) is_serving: bool,
     pub(super) has_strays: bool,
-    /// The broker's access to the bucket, or the reason why it fails. `None` without tiered storage.
+    /// The broker's access to the bucket, or the reason why it fails. `None` without tiered
+    /// storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) remote_storage: Option<Result<(), String>>,
     /// The version of the broker's metadata image.

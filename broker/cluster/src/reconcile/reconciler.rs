@@ -457,7 +457,7 @@ impl Reconciler {
         let mut leaderless = Vec::new();
         let mut is_complete = true;
         for updated @ UpdatedTopic { config, topic, .. } in changed {
-            let min_term = min_term.max(topic.restore().map_or(0, |restore| restore.term));
+            let min_term = min_term.max(topic.first_term());
             for (_, partition) in updated.partitions() {
                 let group = partition.group;
                 let Some(peer) = partition.peer_of(self.broker) else {

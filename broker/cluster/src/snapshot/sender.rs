@@ -418,8 +418,8 @@ impl OutgoingTransfer<'_> {
     }
 
     /// Implements `follower.fetch.last.tiered.offset.enable` for a follower that needs the whole
-    /// local log. All replicas share one local start, so this advances it and ends the transfer. The
-    /// snapshot that raft sends next covers only the records that are not in the bucket.
+    /// local log. All replicas share one local start, so this advances it and ends the transfer.
+    /// The snapshot that raft sends next covers only the records that are not in the bucket.
     async fn skip_uploaded_records(&self, requested: Offset) -> Result<(), TransferError> {
         let handle = self.inner.leader_handle(self.group, self.from)?;
         let (config, tiered_end) = (handle.config(), handle.positions().tiered_end);

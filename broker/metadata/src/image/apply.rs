@@ -55,7 +55,12 @@ impl MetadataImage {
                 }
             }
             ChangeKind::ProgressRecorded(record) => self.record_progress(&record.progress),
-            ChangeKind::TopicCreated(record) => self.insert(index, Topic::from_record(record)?),
+            ChangeKind::TopicCreated(record) => {
+                if let Some(remote) = &record.remote {
+                    self.forget_remote_deletion(&remote.directory);
+                }
+                self.insert(index, Topic::from_record(record)?);
+            }
             ChangeKind::TopicDeleted(record) => {
                 if let Some(topic) =
                     self.topics

@@ -79,6 +79,15 @@ fn deleted_topic_is_remembered_until_its_directory_is_purged() {
 }
 
 #[test]
+fn directory_that_a_topic_uses_again_is_not_deleted() {
+    let mut controller = TestController::with_bucket();
+    let id = controller.create_uploaded("t");
+    controller.submit(MetadataCommand::DeleteTopic(id)).unwrap();
+    assert_eq!(controller.create_uploaded("t"), id);
+    assert!(controller.restored().remote.deleted_topics.is_empty());
+}
+
+#[test]
 fn rewind_withdraws_the_consent_to_delete_and_starts_over_without_records() {
     let mut controller = TestController::with_bucket();
     controller.create_uploaded("t");
@@ -98,8 +107,8 @@ fn rewind_withdraws_the_consent_to_delete_and_starts_over_without_records() {
 #[test]
 fn tenant_cannot_pile_up_deleted_topics() {
     let mut controller = TestController::with_bucket();
-    for _ in 0..1_000 {
-        let id = controller.create_uploaded("t");
+    for number in 0..1_000 {
+        let id = controller.create_uploaded(&format!("t{number}"));
         let deletion = by("alice", MetadataCommand::DeleteTopic(id));
         controller.submit(deletion).unwrap();
     }

@@ -4,8 +4,8 @@
 //! the entries it has proposed since. `prepare` validates a command against both and changes
 //! neither: its result is held in `pending` until raft reports the index of the new entry.
 //!
-//! `prepare.rs` and `tiered.rs` turn commands into entries, and `coalesce.rs` merges several appends
-//! into one entry.
+//! `prepare.rs` and `tiered.rs` turn commands into entries, and `coalesce.rs` merges several
+//! appends into one entry.
 
 mod coalesce;
 mod prepare;

@@ -97,7 +97,7 @@ fn object_with_an_open_transaction_is_rejected() {
 }
 
 #[test]
-fn giving_up_the_objects_moves_the_log_start_to_the_local_start() {
+fn manifest_without_objects_moves_the_log_start_to_the_local_start() {
     let mut replica = leader_with_records();
     let object = upload(&Manifest::default(), replica.term, 4);
     for command in [commit(&object), drop_to(2)] {
@@ -117,7 +117,7 @@ fn restored_log_continues_after_its_objects_and_is_restored_only_once() {
     let term = replica.term;
     let restore = |records| {
         let footer = upload(&Manifest::default(), term - 1, records);
-        let log = RestoredLog::new(&footer, "directory".to_owned(), Offset(1), term);
+        let log = RestoredLog::new(&footer, "directory".to_owned(), Offset(1));
         Command::Tiered(TieredCommand::Restore(log.into()))
     };
     replica.submit(restore(4)).unwrap();

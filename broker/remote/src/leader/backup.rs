@@ -50,7 +50,9 @@ impl Pass {
         let listed = storage.bucket.list_objects(&directory);
         let mut obsolete: Vec<ObjectName> = listed.try_collect().await?;
         // The backups from before a recovery may have records that it lost.
-        let terms = self.recovery_term()..=self.term;
+        let manifest = self.handle.view().manifest().unwrap_or_default();
+        let recorded = manifest.recoveries.last().map_or(0, |last| last.term);
+        let terms = self.recovery_term().max(recorded)..=self.term;
         obsolete.retain(|name| terms.contains(&name.term));
         obsolete.sort_by_key(ObjectName::recency);
         obsolete.truncate(obsolete.len().saturating_sub(KEPT_BACKUPS));

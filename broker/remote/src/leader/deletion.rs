@@ -59,7 +59,7 @@ impl Pass {
         Ok(())
     }
 
-    /// Gives up the objects of a topic that is no longer tiered, if its settings ask for that.
+    /// Deletes the objects of a topic that is no longer tiered, if its settings ask for that.
     pub(super) async fn handle_disabled(&self) -> Result<(), TaskError> {
         if self.manifest().has_objects() {
             if !self.topic.config.tiering.is_disabled_with_deletion() {

@@ -1,8 +1,8 @@
 //! The work for the partitions that this broker leads.
 //!
-//! Once in each `remote.log.manager.task.interval.ms`, a scan starts a *pass* for every such partition
-//! that uses the bucket. A partition has at most one pass at a time, which belongs to one term. A
-//! pass that fails is repeated by the next scan.
+//! Once in each `remote.log.manager.task.interval.ms`, a scan starts a *pass* for every such
+//! partition that uses the bucket. A partition has at most one pass at a time, which belongs to one
+//! term. A pass that fails is repeated by the next scan.
 //!
 //! - `upload` uploads records, and commits each object.
 //! - `deletion` enforces retention on the objects, and deletes those that are no longer needed.
@@ -287,7 +287,9 @@ impl Pass {
     /// Returns the committed manifest, with the partition's latest recovery and its own directory.
     fn manifest(&self) -> Manifest {
         let mut manifest = Arc::unwrap_or_clone(self.handle.view().manifest().unwrap_or_default());
-        manifest.note_recovery(self.recovery_term());
+        // A restore leaves out objects with damaged footers, which may hold acknowledged records.
+        let restored_at = self.topic.topic.first_term();
+        manifest.note_recovery(self.recovery_term().max(restored_at));
         manifest.directory = self.recorded_directory().unwrap_or_default();
         manifest
     }
@@ -303,7 +305,12 @@ impl Pass {
         if self.recorded_directory().is_none() {
             let id = self.topic.topic.id.as_bytes().to_vec();
             let change = RemoteChange::TopicDirectory(id);
-            self.storage.change_metadata(change).await?;
+            let changed = self.storage.change_metadata(change).await;
+            let image = self.storage.metadata.image();
+            // It is no failure if the topic has just been deleted.
+            if image.topic_by_id(&self.topic.topic.id).is_some() {
+                changed?;
+            }
         }
         self.recorded_directory().ok_or(TaskError::Interrupted)
     }

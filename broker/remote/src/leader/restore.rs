@@ -46,7 +46,7 @@ impl Pass {
             } else {
                 self.copy_log(restore, name, &directory).await?
             };
-            let restored = RestoredLog::new(&footer, directory, log_start, restore.term);
+            let restored = RestoredLog::new(&footer, directory, log_start);
             let command = TieredCommand::Restore(restored.into());
             self.handle.submit_tiered(command).await?;
         }
@@ -60,8 +60,9 @@ impl Pass {
             .await
     }
 
-    /// Copies the log that ends with the object `newest` from the source cluster. Returns its footer,
-    /// and the offset below which that cluster, if it is alive, has deleted objects meanwhile.
+    /// Copies the log that ends with the object `newest` from the source cluster. Returns its
+    /// footer, and the offset below which that cluster, if it is alive, has deleted objects
+    /// meanwhile.
     async fn copy_log(
         &self,
         restore: &TopicRestore,

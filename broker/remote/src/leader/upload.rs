@@ -77,15 +77,22 @@ impl Pass {
         let Some(manifest) = manifest.filter(|manifest| manifest.has_objects()) else {
             return Ok(());
         };
-        if self.directory().await? == manifest.directory {
+        let directory = self.directory().await?;
+        if directory == manifest.directory {
             return Ok(());
         }
         let _permit = self.storage.leaders.store_tasks.acquire().await;
         if !self.can_upload() {
             return Err(TaskError::Interrupted);
         }
-        self.copy_objects(&self.storage.bucket, &manifest.directory, &manifest)
-            .await?;
+        let (bucket, from) = (&self.storage.bucket, &manifest.directory);
+        if !self.copy_objects(bucket, from, &manifest).await? {
+            tracing::error!(
+                from = bucket.url(from),
+                to = bucket.url(&directory),
+                "tiered storage: cannot copy the missing objects of an adopted replica"
+            );
+        }
         // An object without records commits a manifest that has the new directory.
         self.upload(&UploadPlan::default()).await.map(drop)
     }

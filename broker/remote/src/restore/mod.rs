@@ -31,7 +31,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use survey::{SourceTopic, TopicSurvey};
 
-/// How often a starting broker checks on the restore, and retries it if it is the active controller.
+/// How often a starting broker checks on the restore, and retries it if it is the active
+/// controller.
 const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const STARTUP_RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -104,8 +105,9 @@ impl RemoteStorage {
         result.map_err(|error| error.to_string())
     }
 
-    /// Returns once the cluster has the topics and ACLs of `millrace.remote.storage.restore.cluster`,
-    /// if that is set. The active controller creates them, and passes each failure to `on_failure`.
+    /// Returns once the cluster has the topics and ACLs of
+    /// `millrace.remote.storage.restore.cluster`, if that is set. The active controller creates
+    /// them, and passes each failure to `on_failure`.
     pub async fn restore_at_startup(self: &Arc<Self>, on_failure: impl Fn(&str)) {
         let request = RestoreRequest {
             url: self.config.remote_storage_restore_url.clone(),
@@ -269,8 +271,8 @@ fn check_is_new(image: &MetadataImage, source: &str) -> Result<(), TaskError> {
         (None, Some(topic)) => format!("has the topic {}", topic.name),
     };
     Err(TaskError::Other(format!(
-        "a whole cluster can only be restored into a new one, but this one {reason}; restore single \
-         topics with --topic"
+        "a whole cluster can only be restored into a new one, but this one {reason}; restore \
+         single topics with --topic"
     )))
 }
 

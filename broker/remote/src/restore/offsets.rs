@@ -2,6 +2,9 @@
 //!
 //! A group may have read records that never reached the bucket. New records take those offsets, and
 //! the group would skip them. Its offset is therefore lowered to the end of the restored partition.
+//!
+//! The backup may also be older than the log start. The group would then be out of range, and by
+//! default skip to the end, so its offset is raised to the log start.
 
 use super::source::Source;
 use super::survey::{RestorePoint, TopicSurvey};
@@ -15,8 +18,8 @@ use millrace_wire::group_records::GroupRecord;
 use std::collections::{BTreeSet, HashMap};
 
 impl RemoteStorage {
-    /// Writes adjusted copies of the backups to this cluster's directory, and makes `offsets` refer to
-    /// them.
+    /// Writes adjusted copies of the backups to this cluster's directory, and makes `offsets` refer
+    /// to them.
     pub(super) async fn adjust_offsets(
         &self,
         source: &Source,
@@ -50,10 +53,12 @@ impl RemoteStorage {
                 let Some(survey) = by_name.get(&*key.topic).filter(is_same) else {
                     return false;
                 };
-                let end = survey.continued_at(key.partition.unsigned_abs());
-                if value.offset > end {
-                    (value.offset, value.leader_epoch) = (end, -1);
+                let restored = survey.restored_offsets(key.partition.unsigned_abs());
+                if value.offset > restored.end {
+                    (value.offset, value.leader_epoch) = (restored.end, -1);
                     lowered += 1;
+                } else if (0..restored.start).contains(&value.offset) {
+                    (value.offset, value.leader_epoch) = (restored.start, -1);
                 }
                 value.topic_id = self.restored_id(survey.topic.id);
                 // The group has no members now, so its offsets would otherwise expire at once.

@@ -157,8 +157,8 @@ impl Source {
         let owners = self.bucket.list_all(&markers).await?;
         if let Some(owner) = owners.iter().find(|owner| owner.name != own_directory) {
             return Err(TaskError::Other(format!(
-                "cluster {0} has taken over these objects; restore from it instead, or delete {1}/{0} \
-                 if it never served clients",
+                "cluster {0} has taken over these objects; restore from it instead, or delete \
+                 {1}/{0} if it never served clients",
                 owner.name,
                 self.bucket.url(&markers)
             )));
@@ -178,8 +178,8 @@ impl Source {
         let required_s = (MAX_CHECK_INTERVAL * MISSED_CHECKS_BEFORE_TAKEOVER).as_secs() as i64;
         if silent_s < required_s {
             return Err(TaskError::Other(format!(
-                "the old cluster used the bucket {silent_s} s ago; a takeover needs it to have been \
-                 gone for {required_s} s"
+                "the old cluster used the bucket {silent_s} s ago; a takeover needs it to have \
+                 been gone for {required_s} s"
             )));
         }
         Ok(())

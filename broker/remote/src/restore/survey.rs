@@ -129,11 +129,11 @@ impl TopicSurvey {
         self.points.values().any(|point| point.is_backup)
     }
 
-    /// Returns the offset at which a restored partition continues the old log. A backup does not
-    /// keep its offsets, so consumers must read it from the start.
-    pub fn continued_at(&self, partition: u32) -> i64 {
+    /// Returns the offsets of the old log that a restored partition has. A backup does not keep its
+    /// offsets, so consumers must read it from the start.
+    pub fn restored_offsets(&self, partition: u32) -> Range<i64> {
         let point = self.points.get(&partition).filter(|it| !it.is_backup);
-        point.map_or(0, |point| point.offsets.end)
+        point.map_or(0..0, |point| point.offsets.clone())
     }
 }
 
@@ -169,7 +169,8 @@ async fn survey_partition(
     Ok((Some(point), gaps))
 }
 
-/// Returns the footer of the newest object in `names` that is intact. Adds each newer one to `gaps`.
+/// Returns the footer of the newest object in `names` that is intact. Adds each newer one to
+/// `gaps`.
 pub(crate) async fn newest_footer(
     bucket: &Bucket,
     directory: &str,
@@ -179,10 +180,25 @@ pub(crate) async fn newest_footer(
     let mut names = names.to_vec();
     names.sort_by_key(ObjectName::recency);
     while let Some(name) = names.pop() {
-        match bucket.footer(directory, name).await {
+        match intact_footer(bucket, directory, name).await {
             Err(error) if error.is_damage() => gaps.push(error.to_string()),
             footer => return footer.map(Some),
         }
     }
     Ok(None)
+}
+
+/// Returns an object's footer. A backup is useless unless it is whole, so this verifies its blocks.
+async fn intact_footer(
+    bucket: &Bucket,
+    directory: &str,
+    name: ObjectName,
+) -> Result<Footer, StoreError> {
+    let footer = bucket.footer(directory, name).await?;
+    if footer.is_backup {
+        for location in Vec::from_iter(footer.blocks()) {
+            bucket.block(directory, &footer, &location).await?;
+        }
+    }
+    Ok(footer)
 }

@@ -13,7 +13,8 @@ use millrace_process::clock::now_ms;
 use millrace_raft::RaftError;
 use uuid::Uuid;
 
-/// The metadata change that creates a topic names an object for each partition, and has a size limit.
+/// The metadata change that creates a topic names an object for each partition, and has a size
+/// limit.
 const MAX_RESTORED_PARTITIONS: usize = 50_000;
 
 /// Returns the number of brokers that accept new replicas.
@@ -133,7 +134,6 @@ impl RemoteStorage {
         let points = || survey.points.iter();
         let term = points().map(|(_, point)| point.term).max().unwrap_or(0);
         let mut restore = TopicRestore {
-            term: first_term_after(term, now_ms().unsigned_abs()),
             is_backup: survey.is_backup(),
             pending: points()
                 .map(|(index, point)| (*index, point.object.to_string()))
@@ -158,6 +158,7 @@ impl RemoteStorage {
         Ok(RemoteTopic {
             directory,
             restore: Some(restore),
+            first_term: first_term_after(term, now_ms().unsigned_abs()),
         })
     }
 }

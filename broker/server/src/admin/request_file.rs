@@ -1,8 +1,8 @@
 //! The requests on the control port that can delete records or grant access.
 //!
-//! The port has no authentication. A command therefore writes its request to a file in the first log
-//! directory, and sends only that file's ID. This proves that the caller could change the records
-//! anyway, and that it reached the right broker.
+//! The port has no authentication. A command therefore writes its request to a file in the first
+//! log directory, and sends only that file's ID. This proves that the caller could change the
+//! records anyway, and that it reached the right broker.
 
 use super::Admin;
 use axum::http::StatusCode;

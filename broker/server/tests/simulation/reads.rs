@@ -41,8 +41,8 @@ impl World {
         local_start.max(Offset(self.oracle.model(group).log_start))
     }
 
-    /// Handles the failure of a read at `from`. A replica that has skipped records in the bucket must
-    /// say so, and neither return later records nor count itself as corrupt.
+    /// Handles the failure of a read at `from`. A replica that has skipped records in the bucket
+    /// must say so, and neither return later records nor count itself as corrupt.
     fn handle_read_error(
         &mut self,
         (broker, group, from): (usize, GroupId, Offset),

@@ -1,4 +1,5 @@
-//! Tiered storage on a fake bucket, whose requests are delayed, lost, or executed without a response.
+//! Tiered storage on a fake bucket, whose requests are delayed, lost, or executed without a
+//! response.
 //!
 //! The objects, manifests, searches and deletions are the real code of `millrace-tiered`. Unlike a
 //! broker, a simulated leader may run several uploads at once, and goes on after it is deposed.
@@ -270,8 +271,8 @@ impl World {
         self.check_objects(group, &manifest, offsets)
     }
 
-    /// Checks that each partition still uploads, and that its bucket ends up with exactly the objects
-    /// that it needs.
+    /// Checks that each partition still uploads, and that its bucket ends up with exactly the
+    /// objects that it needs.
     pub fn finish_tiered_storage(&mut self) -> CheckResult {
         for group in Vec::from_iter(self.bucket.keys().copied()) {
             let leader = |world: &World| {

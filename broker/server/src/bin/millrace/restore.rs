@@ -1,5 +1,5 @@
-//! `millrace restore`: restores a topic or a whole cluster from tiered storage. A running broker does
-//! the work; see `admin/restore.rs`.
+//! `millrace restore`: restores a topic or a whole cluster from tiered storage. A running broker
+//! does the work; see `admin/restore.rs`.
 
 use crate::backup::BrokerArgs;
 use crate::{control, serve};

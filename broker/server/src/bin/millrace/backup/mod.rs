@@ -1,8 +1,8 @@
 //! `millrace metadata`: backs up the cluster metadata (topics, configs, ACLs, users) to a file,
 //! restores a cluster from such a file, or lets a broker that lost its metadata rejoin.
 //!
-//! [`millrace_metadata::backup`] defines the file format, [`mod@take`] reads the metadata from a log
-//! directory, and [`mod@restore`] writes it back. A backup contains no records.
+//! [`millrace_metadata::backup`] defines the file format, [`mod@take`] reads the metadata from a
+//! log directory, and [`mod@restore`] writes it back. A backup contains no records.
 
 mod restore;
 mod take;
