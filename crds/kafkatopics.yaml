@@ -201,10 +201,6 @@ spec:
                   messageExpression: '''%s: record size is limited by max.message.bytes and the built-in decompression limit; remove this setting''.format([[''max.decompressed.message.bytes''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''max.decompressed.message.bytes''].exists(n, n in self)'
-                - message: tiered storage is not supported, so remote.storage.enable must be false
-                  messageExpression: '''%s: tiered storage is not supported, so remote.storage.enable must be false''.format([[''remote.storage.enable''].filter(n, n in self)])'
-                  reason: FieldValueForbidden
-                  rule: '![''remote.storage.enable''].exists(n, n in self)'
                 - message: must be an integer of at least -1
                   messageExpression: '''%s: must be an integer of at least -1''.format([[''retention.ms'',''remote.copy.lag.bytes'',''remote.copy.lag.ms''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= -1 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid

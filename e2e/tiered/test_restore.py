@@ -33,6 +33,7 @@ from .support import (
 pytestmark = pytest.mark.millrace_only("Apache Kafka cannot restore from tiered storage")
 RESTORE_CLUSTER = "millrace restore server.properties --cluster <cluster id>"
 RESTORE_TOPIC = "millrace restore server.properties --topic orders --as orders-restored"
+INCOMPLETE_COPY = "were missing when they were copied"
 ACLS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
@@ -60,6 +61,13 @@ def backdate_heartbeats(bucket, cluster):
     """Makes a cluster look as if it had been gone for long enough to be taken over."""
     for heartbeat in bucket.directory.glob(f"{cluster.id}*/brokers/*"):
         os.utime(heartbeat, (time.time() - 100,) * 2)
+
+
+def fail_at_the_last_step(directory, command):
+    """Runs a restore whose report cannot be written to the new cluster's directory."""
+    (directory / "restore-report.txt" / "obstacle").mkdir(parents=True)
+    follow(*command, succeeds=False)
+    shutil.rmtree(directory / "restore-report.txt")
 
 
 def fill(cluster, bucket):
@@ -215,7 +223,7 @@ def test_deleted_topic_is_restored_until_its_objects_are_deleted(start_tiered, b
     assert "has no topic unknown" in unknown
 
 
-@pytest.mark.expect_warnings("tiered storage: cannot read offsets")
+@pytest.mark.expect_warnings("tiered storage: cannot read offsets", INCOMPLETE_COPY)
 def test_restore_reports_damaged_objects_and_skips_no_offset(start_tiered, bucket):
     cluster = start_tiered()
     orders = Partition.create(cluster, "orders")
@@ -280,7 +288,7 @@ def test_restore_fails_and_can_be_repeated_if_a_topic_is_rejected(start_tiered, 
     assert Partition(cluster, "orders").read_values() == written
 
 
-@pytest.mark.expect_warnings("tiered storage: partition orders-0")
+@pytest.mark.expect_warnings("tiered storage: partition orders-0", INCOMPLETE_COPY)
 def test_rehearsal_continues_if_the_original_expires_its_objects_first(
     start_tiered, start_cluster, bucket, tmp_path
 ):
@@ -318,10 +326,7 @@ def test_topic_that_is_deleted_and_restored_again_keeps_its_objects(start_tiered
     cluster = start_tiered({"millrace.remote.storage.delete.delay.ms": 3_600_000})
     (own,) = wait_until("it has a directory", lambda: set(bucket.directory.iterdir()) - before)
     command = cluster.nodes[1], RESTORE_CLUSTER, original.id, flag
-    # This makes the last step of the restore fail.
-    (own / "restore-report.txt" / "obstacle").mkdir(parents=True)
-    follow(*command, succeeds=False)
-    shutil.rmtree(own / "restore-report.txt")
+    fail_at_the_last_step(own, command)
     Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
     follow(*command)
     objects = topic_keys(bucket)
@@ -358,3 +363,23 @@ def test_corrupt_backup_of_the_schemas_is_replaced_by_the_previous_one(start_tie
     cluster = start_tiered()
     assert newest.name in follow(cluster.nodes[1], RESTORE_CLUSTER, original.id)
     assert Partition(cluster, "_schemas").read_values() == [b"first-schema"]
+
+
+def test_repeated_restore_claims_nothing_new_for_a_topic_that_exists(start_tiered, bucket):
+    original = start_tiered()
+    orders = Partition.create(original, "orders")
+    written = orders.write_objects(1)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    before = set(bucket.directory.iterdir())
+    cluster = start_tiered()
+    (own,) = wait_until("it has a directory", lambda: set(bucket.directory.iterdir()) - before)
+    command = cluster.nodes[1], RESTORE_CLUSTER, original.id
+    fail_at_the_last_step(own, command)
+    orders.write_objects(2, seed=1)
+    commit(original, "later-group", "orders", 8)
+    wait_for_backup(bucket, b"later-group", "/topics/")
+    wait_for_backup(bucket, b"__consumer_offsets", "/metadata/")
+    report = follow(*command)
+    assert "topic orders: as an earlier attempt" in report and "offsets for topic orders" in report
+    assert Partition(cluster, "orders").read_values() == written
+    assert committed(cluster, "later-group", "orders") != 8

@@ -286,11 +286,12 @@ impl MetadataImage {
     }
 
     /// Withdraws the requests to delete objects that a rewind may have made obsolete: the lost
-    /// changes may have enabled tiered storage again.
+    /// changes may have enabled tiered storage again, or reused a deleted topic's directory.
     ///
     /// Without its records, the cluster also starts over in a new directory. Its empty partitions
     /// must not hide the old objects, which can still be restored and may belong to a live cluster.
     pub(crate) fn rewind_remote(&mut self, keeps_records: bool) {
+        Arc::make_mut(&mut self.remote).deleted_topics.clear();
         if !keeps_records {
             self.remote = Arc::default();
         }

@@ -74,9 +74,18 @@ pub struct Recovery {
     /// The end of the records that the surviving replica knew to be in the bucket.
     #[prost(int64, tag = "3")]
     pub end_offset: i64,
+    /// The term of the surviving replica's newest object.
+    #[prost(uint64, tag = "4")]
+    pub known_term: u64,
 }
 
 impl Recovery {
+    /// Returns true if the surviving replica cannot know whether the object was committed. Besides
+    /// its own log's continuation, that includes any log that was started anew in a later term.
+    pub fn protects(&self, object: ObjectName) -> bool {
+        self.may_have_lost(object) || (self.known_term < object.term && object.term < self.term)
+    }
+
     /// Returns true if the object may hold records that this recovery left out of the log.
     pub fn may_have_lost(&self, object: ObjectName) -> bool {
         object.term < self.term && object.sequence >= self.sequence
@@ -188,11 +197,13 @@ impl Manifest {
             term,
             sequence: self.next_sequence,
             end_offset: self.end_offset().0,
+            known_term: self.term,
         });
         if self.recoveries.len() > MAX_RECOVERIES {
             // The merged entry protects every object that either of the two protected.
             let oldest = self.recoveries.remove(0);
-            self.recoveries[0].sequence = oldest.sequence;
+            let merged = &mut self.recoveries[0];
+            (merged.sequence, merged.known_term) = (oldest.sequence, oldest.known_term);
         }
     }
 

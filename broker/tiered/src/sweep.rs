@@ -20,7 +20,7 @@ pub async fn deletable<S: FooterSource>(
     let mut live: BTreeMap<u64, Vec<ObjectName>> = BTreeMap::new();
     for name in listed.iter().copied() {
         let mut recoveries = manifest.recoveries.iter();
-        if name.term > term || recoveries.any(|recovery| recovery.may_have_lost(name)) {
+        if name.term > term || recoveries.any(|recovery| recovery.protects(name)) {
             continue;
         }
         if name.sequence < manifest.first_sequence {

@@ -236,6 +236,19 @@ fn recovered_partition_keeps_the_objects_that_it_never_knew() {
 }
 
 #[test]
+fn adopted_stray_keeps_the_objects_of_a_log_that_replaced_it() {
+    let mut partition = FakePartition::default();
+    partition.upload(2, &[1]);
+    partition.upload(2, &[2]);
+    let stray = std::mem::take(&mut partition.manifest);
+    partition.timestamps.clear();
+    partition.upload(5, &[3]);
+    partition.manifest = stray;
+    partition.manifest.note_recovery(9);
+    assert_eq!(partition.sweep(9), []);
+}
+
+#[test]
 fn lost_leaders_footer_explains_the_objects_that_they_deleted() {
     let mut partition = FakePartition::default();
     partition.upload(2, &[1]);

@@ -178,7 +178,7 @@ fn invalid_values_are_rejected() {
             SET min.compaction.lag.ms=100 & SET max.compaction.lag.ms=10
                 min.compaction.lag.ms (100) must not exceed max.compaction.lag.ms (10)
             SET remote.storage.enable=true
-                tiered storage is not supported, so remote.storage.enable must be false
+                remote.storage.enable=true needs tiered storage on the brokers: set remote.log.storage.system.enable=true and millrace.remote.storage.url
         "#]],
     );
 }

@@ -91,12 +91,15 @@ fn directory_that_a_topic_uses_again_is_not_deleted() {
 fn rewind_withdraws_the_consent_to_delete_and_starts_over_without_records() {
     let mut controller = TestController::with_bucket();
     controller.create_uploaded("t");
+    let deletion = MetadataCommand::DeleteTopic(controller.create_uploaded("deleted"));
+    controller.submit(deletion).unwrap();
     for (mode, keeps_directories) in [
         (RewindMode::KeepRecords, true),
         (RewindMode::RecreateEmpty, false),
     ] {
         let mut image = controller.restored();
         image.rewind(mode, 77, 0, 1_800_000_000_000);
+        assert!(image.remote.deleted_topics.is_empty());
         let topic = image.topic("t").unwrap();
         assert!(!topic.configs.contains_key("remote.log.delete.on.disable"));
         assert_eq!(topic.remote.is_some(), keeps_directories);

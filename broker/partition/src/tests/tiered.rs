@@ -2,6 +2,7 @@
 
 use super::*;
 use millrace_tiered::{Footer, Manifest, ObjectWriter};
+use millrace_wire::features::MillraceVersion;
 
 /// Returns the footer of the object that follows `current`, with `records` more records.
 fn upload(current: &Manifest, term: u64, records: usize) -> Footer {
@@ -34,9 +35,18 @@ fn tiers(partition: &Partition) -> [i64; 3] {
     .map(|offset| offset.0)
 }
 
+fn leader() -> Replica {
+    let mut replica = Replica::new(TopicConfig {
+        millrace_version: MillraceVersion::LATEST.level(),
+        ..TopicConfig::default()
+    });
+    replica.lead(1);
+    replica
+}
+
 /// Returns a leader with six committed records, in batches of two.
 fn leader_with_records() -> Replica {
-    let mut replica = Replica::leader();
+    let mut replica = leader();
     for _ in 0..3 {
         replica.submit(append(plain(2))).unwrap();
     }
@@ -89,7 +99,7 @@ fn first_of_two_uploads_with_one_sequence_number_wins() {
 
 #[test]
 fn object_with_an_open_transaction_is_rejected() {
-    let mut replica = Replica::leader();
+    let mut replica = leader();
     replica.submit(append(transactional(7, 0, 0, 2))).unwrap();
     replica.apply_all();
     let rejection = replica.submit(commit(&upload(&Manifest::default(), replica.term, 2)));
@@ -113,7 +123,7 @@ fn manifest_without_objects_moves_the_log_start_to_the_local_start() {
 
 #[test]
 fn restored_log_continues_after_its_objects_and_is_restored_only_once() {
-    let mut replica = Replica::leader();
+    let mut replica = leader();
     let term = replica.term;
     let restore = |records| {
         let footer = upload(&Manifest::default(), term - 1, records);

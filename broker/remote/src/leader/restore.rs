@@ -92,6 +92,13 @@ impl Pass {
             Err(error) if error.is_damage() => current_footer().await?,
             footer => footer?,
         };
+        // The groups' offsets would lie beyond an earlier end.
+        if footer.entry().object.sequence < newest.sequence {
+            let url = source.url(&object_key(&from, newest));
+            return Err(TaskError::Other(format!(
+                "{url} has been lost since the restore began; put it back, or delete the topic"
+            )));
+        }
         let manifest = footer.manifest();
         let mut log_start = Offset(0);
         if !self.copy_objects(&source, &from, &manifest).await? {
@@ -99,6 +106,11 @@ impl Pass {
             // If even the newest object has expired by now, the next pass chooses a later one.
             let copied = bucket.footer(directory, footer.entry().object).await;
             copied.map_err(|_| TaskError::Interrupted)?;
+            tracing::warn!(
+                from = source.url(&from),
+                %log_start,
+                "tiered storage: some objects had expired or were missing when they were copied"
+            );
         }
         Ok((footer, log_start))
     }

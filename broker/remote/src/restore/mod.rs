@@ -192,6 +192,7 @@ impl RemoteStorage {
         }
         report.notes.extend([
             UNUPLOADED_RECORDS.to_owned(),
+            UNVERIFIED_OBJECTS.to_owned(),
             "the topic's ACLs, and the offsets that consumer groups committed for it".to_owned(),
         ]);
         Ok(report)
@@ -250,10 +251,14 @@ impl RemoteStorage {
 }
 
 const UNUPLOADED_RECORDS: &str = "records that had not been uploaded; a transaction may therefore \
-                                  be restored in some of its partitions and not in others";
+                                  be restored in part, even within one partition";
 
-const CLUSTER_NOTES: [&str; 3] = [
+const UNVERIFIED_OBJECTS: &str =
+    "records in corrupt objects, if there are any; only reading a topic verifies them";
+
+const CLUSTER_NOTES: [&str; 4] = [
     UNUPLOADED_RECORDS,
+    UNVERIFIED_OBJECTS,
     "transactional IDs, the state of producers, and the members of consumer groups",
     "the placement of replicas, the settings of individual brokers, and which tenant owns a topic",
 ];

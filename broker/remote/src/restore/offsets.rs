@@ -29,9 +29,23 @@ impl RemoteStorage {
         report: &mut RestoreReport,
     ) -> Result<(), TaskError> {
         let (image, id) = (self.metadata.image(), self.restored_id(offsets.topic.id));
-        let should_write = !request.is_dry_run && image.topic_by_id(&id).is_none();
-        let by_name: HashMap<&str, &TopicSurvey> =
-            topics.iter().map(|it| (&*it.topic.name, it)).collect();
+        if image.topic_by_id(&id).is_some() {
+            return Ok(());
+        }
+        let mut by_name = HashMap::new();
+        for survey in topics {
+            let name = &*survey.topic.name;
+            // Such a topic may end earlier than this survey says.
+            if image
+                .topic_by_id(&self.restored_id(survey.topic.id))
+                .is_some()
+            {
+                let gap = format!("the offsets for topic {name}, which an earlier attempt created");
+                offsets.gaps.push(gap);
+            } else {
+                by_name.insert(name, survey);
+            }
+        }
         let source_directory = offsets.topic.directory.clone().unwrap_or_default();
         let (mut groups, mut lowered) = (BTreeSet::new(), 0);
         for (index, mut point) in std::mem::take(&mut offsets.points) {
@@ -66,7 +80,7 @@ impl RemoteStorage {
                 groups.insert(key.group.clone());
                 true
             });
-            if should_write {
+            if !request.is_dry_run {
                 let directory = format!("{}/{index}", image.remote.topic_directory(id));
                 let (sequence, term) = (point.object.sequence, point.object.term);
                 let mut upload = self.begin_backup(&directory, sequence, term).await;

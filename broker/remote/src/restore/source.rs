@@ -157,8 +157,8 @@ impl Source {
         let owners = self.bucket.list_all(&markers).await?;
         if let Some(owner) = owners.iter().find(|owner| owner.name != own_directory) {
             return Err(TaskError::Other(format!(
-                "cluster {0} has taken over these objects; restore from it instead, or delete \
-                 {1}/{0} if it never served clients",
+                "cluster {0} has taken over these objects; restore from it instead. If it never \
+                 served clients, you can shut it down for good, and then delete {1}/{0}",
                 owner.name,
                 self.bucket.url(&markers)
             )));

@@ -71,7 +71,7 @@ pub(super) struct RestorePoint {
     pub object: ObjectName,
     pub offsets: Range<i64>,
     pub bytes: u64,
-    pub uploaded_at_ms: i64,
+    pub newest_record_ms: Option<i64>,
     pub is_backup: bool,
     /// The highest term of any object in the partition's directory.
     pub term: u64,
@@ -158,11 +158,12 @@ async fn survey_partition(
             bucket.url(&directory)
         ));
     }
+    let newest_ms = manifest.entries.iter().map(|it| it.retention_time_ms).max();
     let point = RestorePoint {
         object: footer.entry().object,
         offsets: manifest.log_start..manifest.end_offset().0,
         bytes: manifest.stored_bytes(),
-        uploaded_at_ms: manifest.uploaded_at_ms,
+        newest_record_ms: newest_ms.filter(|ms| *ms >= 0),
         is_backup: footer.is_backup,
         term: names.iter().map(|name| name.term).max().unwrap_or(0),
     };

@@ -92,7 +92,13 @@ impl RemoteStorage {
             new.configs.extend([enable]);
         }
         report.gaps.extend_from_slice(&survey.gaps);
-        if !request.is_dry_run && image.topic_by_id(&id).is_none() {
+        if image.topic_by_id(&id).is_some() {
+            report.topics.push(topic.name.clone());
+            let line = format!("topic {}: as an earlier attempt found it", topic.name);
+            report.restored.push(line);
+            return Ok(());
+        }
+        if !request.is_dry_run {
             let command = if survey.is_empty() {
                 MetadataCommand::CreateTopic(new)
             } else {
@@ -170,17 +176,19 @@ fn describe(survey: &TopicSurvey, report: &mut RestoreReport) {
         return;
     }
     let points = || survey.points.values();
-    let Some(newest_ms) = points().map(|point| point.uploaded_at_ms).max() else {
+    if survey.is_empty() {
         let gap = format!("the records of topic {name}, which has none in the bucket");
         return report.gaps.push(gap);
-    };
+    }
     let offsets: i64 = points().map(|it| it.offsets.end - it.offsets.start).sum();
     let bytes: u64 = points().map(|point| point.bytes).sum();
-    let age_s = now_ms().saturating_sub(newest_ms).max(0) / 1_000;
-    report.restored.push(format!(
-        "topic {name}: {offsets} offsets and {bytes} bytes in {partitions} partitions, last \
-         uploaded {age_s} s ago"
-    ));
+    let mut line =
+        format!("topic {name}: {offsets} offsets and {bytes} bytes in {partitions} partitions");
+    if let Some(stalest_ms) = points().filter_map(|point| point.newest_record_ms).min() {
+        let age_s = now_ms().saturating_sub(stalest_ms).max(0) / 1_000;
+        line += &format!(", whose newest records are up to {age_s} s old");
+    }
+    report.restored.push(line);
     let empty = partitions as usize - survey.points.len();
     if empty > 0 {
         report.gaps.push(format!(

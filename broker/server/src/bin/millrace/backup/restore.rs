@@ -69,6 +69,14 @@ pub fn restore(
     }
     let created = rewrite::create_at(first, GROUP, last_entry, single_voter, snapshot);
     created.map_err(|error| format!("{}: {error}", path.display()))?;
+    if !image.remote.directory.is_empty() {
+        eprintln!(
+            "Warning: this cluster will write and delete in the directory {} of the bucket for \
+             tiered storage. Do not start it if the original cluster still runs. To rehearse, use \
+             --without-records.",
+            image.remote.directory
+        );
+    }
     Ok(format!(
         "Restored the metadata of cluster {} as of entry {} to {}: {} topics with {} partitions. \
          This broker's directories hold {} replicas.",
