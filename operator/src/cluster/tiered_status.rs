@@ -2,13 +2,13 @@
 //!
 //! - `TieredStorageReady` says whether the brokers can use the bucket. It does not affect `Ready`,
 //!   because the brokers serve their local records, and can be restarted, without the bucket.
-//! - `Restored` exists while the spec has `restoreFrom`. The cluster is not Ready while this
-//!   condition is false. A restore happens once, so the condition stays true afterward.
+//! - `Restored` exists while the spec has `restoreFrom`, or the brokers report an unfinished
+//!   restore. The cluster is not Ready while this condition is false.
 //!
 //! **Invariant:** `TieredStorageReady` is true only if the latest request was answered, and the
 //! answer lists every ready broker as healthy.
 
-use super::broker_admin::RemoteStorageHealth;
+use super::broker_admin::{RemoteStorageHealth, RestoreReport};
 use super::readiness::{ConditionDetail, format_brokers};
 use super::status::StatusInputs;
 use crate::api::conditions::{self, Condition};
@@ -87,26 +87,36 @@ impl StatusInputs<'_> {
 
     fn assess_restore(&self) -> Option<Assessment> {
         let tiered = self.cluster.spec.tiered_storage.as_ref()?;
-        let source = &tiered.restore_from.as_ref()?.cluster_id;
         let report = self.remote_storage();
         let restore = report.and_then(|report| report.restore.as_ref());
         let remaining = report.map_or(0, |report| report.restoring_partitions);
+        let restoring = |restore: &RestoreReport| {
+            let source = &restore.source;
+            let message = format!("restoring from {source}, with {remaining} partition(s) to go");
+            (Some(false), ConditionDetail::new("Restoring", message))
+        };
+        // Such a cluster lacks topics or ACLs, whatever the spec or an earlier status says.
+        if let Some(restore) = restore.filter(|restore| !restore.is_complete) {
+            return Some(restoring(restore));
+        }
+        let source = &tiered.restore_from.as_ref()?.cluster_id;
         let mut before = self.cluster.status.iter().flat_map(|old| &old.conditions);
         let finished = before.find(|old| old.type_ == RESTORED && old.status == "True");
         let restored = |message: String| (Some(true), ConditionDetail::new("Restored", message));
         Some(match (restore, finished) {
-            (Some(restore), _) if restore.is_complete && remaining == 0 => restored(format!(
+            (Some(restore), _) if !restore.source.contains(source) => {
+                let message = format!(
+                    "the volumes hold a cluster that was restored from {}, and not from {source}",
+                    restore.source
+                );
+                (Some(false), ConditionDetail::new("OtherSource", message))
+            }
+            (Some(restore), _) if remaining == 0 => restored(format!(
                 "restored from {}: {}",
                 restore.source, restore.summary
             )),
             (_, Some(finished)) => restored(finished.message.clone()),
-            (Some(restore), None) => {
-                let message = format!(
-                    "restoring from {}, with {remaining} partition(s) to go",
-                    restore.source
-                );
-                (Some(false), ConditionDetail::new("Restoring", message))
-            }
+            (Some(restore), None) => restoring(restore),
             (None, None) => unknown(format!(
                 "no broker reports on the restore of cluster {source}; see the Ready condition"
             )),

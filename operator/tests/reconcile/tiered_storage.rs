@@ -151,11 +151,11 @@ async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
     let set_remaining = |partitions: usize| {
         let mut report = report(&[0]);
         report["restoringPartitions"] = json!(partitions);
-        report["restore"] = json!({ "source": "old", "isComplete": true, "summary": "2 topics" });
+        report["restore"] = restore("old-id", true);
         harness.admin.set_remote_storage(report);
     };
     set_remaining(7);
-    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": "MkU3OEVBNTcwNTJENDM2Qg" } });
+    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": "old-id" } });
     harness.create(CLUSTER, json!({ "replicas": 1, "tieredStorage": tiered }));
     harness.wait_for_object(STATEFUL_SET).await;
     wait_for_condition(&harness, "Restored", "Unknown").await;
@@ -165,10 +165,35 @@ async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
 
     set_remaining(0);
     let message = wait_for_condition(&harness, "Restored", "True").await;
-    assert_eq!(message, "restored from old: 2 topics");
+    assert_eq!(message, "restored from old-id: 2 topics");
     harness.wait_for_reason(CLUSTER, "Ready").await;
     harness.run_for_secs(5).await;
     // A later restore of a single topic has nothing to do with `restoreFrom`.
     set_remaining(1);
     harness.assert_no_writes_for_secs(40).await;
+}
+
+fn restore(source: &str, is_complete: bool) -> serde_json::Value {
+    json!({ "source": source, "isComplete": is_complete, "summary": "2 topics" })
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_is_not_ready_with_another_restore_or_an_abandoned_one() {
+    let harness = start();
+    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": "old-id" } });
+    harness.create(CLUSTER, json!({ "replicas": 1, "tieredStorage": tiered }));
+    let set_restore = |restore| {
+        let mut report = report(&[0]);
+        report["restore"] = restore;
+        harness.admin.set_remote_storage(report);
+    };
+    set_restore(restore("other-id", true));
+    harness.wait_for_object(STATEFUL_SET).await;
+    harness.sync_stateful_set();
+    harness.wait_for_reason(CLUSTER, "OtherSource").await;
+
+    set_restore(restore("old-id", false));
+    harness.patch_spec(CLUSTER, json!({ "tieredStorage": { "restoreFrom": null } }));
+    harness.run_for_secs(40).await;
+    wait_for_condition(&harness, "Restored", "False").await;
 }
