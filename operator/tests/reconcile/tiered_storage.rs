@@ -10,6 +10,7 @@ const SECRET: &str = "secrets/s3";
 const COPY: &str = "secrets/events-broker-env";
 const POD: &str = "pods/events-broker-0";
 const KEY: &str = "AWS_SECRET_ACCESS_KEY";
+const OLD_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 const ACCESS: &str = "TieredStorageReady";
 
 fn start() -> Harness {
@@ -151,11 +152,11 @@ async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
     let set_remaining = |partitions: usize| {
         let mut report = report(&[0]);
         report["restoringPartitions"] = json!(partitions);
-        report["restore"] = restore("old-id", true);
+        report["restore"] = restore(OLD_ID, true);
         harness.admin.set_remote_storage(report);
     };
     set_remaining(7);
-    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": "old-id" } });
+    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": OLD_ID } });
     harness.create(CLUSTER, json!({ "replicas": 1, "tieredStorage": tiered }));
     harness.wait_for_object(STATEFUL_SET).await;
     wait_for_condition(&harness, "Restored", "Unknown").await;
@@ -165,7 +166,7 @@ async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
 
     set_remaining(0);
     let message = wait_for_condition(&harness, "Restored", "True").await;
-    assert_eq!(message, "restored from old-id: 2 topics");
+    assert_eq!(message, format!("restored from {OLD_ID}: 2 topics"));
     harness.wait_for_reason(CLUSTER, "Ready").await;
     harness.run_for_secs(5).await;
     // A later restore of a single topic has nothing to do with `restoreFrom`.
@@ -180,7 +181,7 @@ fn restore(source: &str, is_complete: bool) -> serde_json::Value {
 #[tokio::test(start_paused = true)]
 async fn cluster_is_not_ready_with_another_restore_or_an_abandoned_one() {
     let harness = start();
-    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": "old-id" } });
+    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": OLD_ID } });
     harness.create(CLUSTER, json!({ "replicas": 1, "tieredStorage": tiered }));
     let set_restore = |restore| {
         let mut report = report(&[0]);
@@ -192,7 +193,7 @@ async fn cluster_is_not_ready_with_another_restore_or_an_abandoned_one() {
     harness.sync_stateful_set();
     harness.wait_for_reason(CLUSTER, "OtherSource").await;
 
-    set_restore(restore("old-id", false));
+    set_restore(restore(OLD_ID, false));
     harness.patch_spec(CLUSTER, json!({ "tieredStorage": { "restoreFrom": null } }));
     harness.run_for_secs(40).await;
     wait_for_condition(&harness, "Restored", "False").await;
