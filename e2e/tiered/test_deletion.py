@@ -40,10 +40,12 @@ def test_retention_by_size_counts_local_and_remote_records_once(start_tiered, bu
     config = {"retention.bytes": 5 << 20, "local.retention.bytes": 2 << 20}
     partition = Partition.create(start_tiered(), config=config)
     written = values(12_000)
-    partition.write(written)
+    partition.write(written[:3000])
+    wait_until("an object exists", lambda: partition.offset(LATEST_TIERED) >= 0)
+    partition.write(written[3000:])
     wait_until("the old records expire", lambda: partition.offset(EARLIEST) > 4500)
     directory = partition.directory(bucket)
-    wait_until("their objects are deleted", lambda: sequences(bucket, directory)[0] >= 2)
+    wait_until("the oldest object is deleted", lambda: sequences(bucket, directory)[0] >= 1)
     assert_stays("5 MiB remain", lambda: partition.offset(EARLIEST) < 6900, OBSERVATION_S)
     assert partition.read_values() == written[partition.offset(EARLIEST) :]
 

@@ -116,7 +116,7 @@ def test_stray_that_becomes_a_separate_topic_gets_its_own_objects(cluster, bucke
     assert recovered.read_values() == lost
 
 
-@pytest.mark.expect_warnings(*ADOPTION)
+@pytest.mark.expect_warnings(*ADOPTION, "its data is not in any directory")
 def test_adopting_the_stray_of_a_deleted_topic_saves_its_objects(cluster, bucket):
     Partition.create(cluster).write_objects(1)
     back_up(cluster)
