@@ -80,8 +80,8 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Returns true if the surviving replica cannot know whether the object was committed. Besides
-    /// its own log's continuation, that includes any log that was started anew in a later term.
+    /// Returns true if the surviving replica cannot know whether the object was committed. That
+    /// applies to the later objects of its own log, and to all objects of a log that replaced it.
     pub fn protects(&self, object: ObjectName) -> bool {
         self.may_have_lost(object) || (self.known_term < object.term && object.term < self.term)
     }

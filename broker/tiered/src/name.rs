@@ -29,7 +29,7 @@ impl ObjectName {
         (name.to_string() == text).then_some(name)
     }
 
-    /// Returns a key that is highest for the object with the latest description of the partition.
+    /// Returns a sort key that orders a partition's objects from the oldest to the newest upload.
     pub fn recency(&self) -> (u64, u64, u64) {
         (self.term, self.sequence, self.attempt)
     }

@@ -46,7 +46,7 @@ pub struct GroupModel {
     /// The records from `log_start` to here are only in the bucket.
     pub local_start: i64,
     pub manifest: Manifest,
-    /// The next sequence number after tiered storage was last disabled, or 0.
+    /// Objects below this sequence number may be deleted, because tiered storage was disabled.
     pub disabled_at_sequence: u64,
     leaders: BTreeMap<u64, PeerId>,
     votes: BTreeMap<(PeerId, u64), PeerId>,
