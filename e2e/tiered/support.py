@@ -92,6 +92,17 @@ def topic_keys(bucket):
     return {key for key in bucket.keys() if "/topics/" in key}  # noqa: SIM118
 
 
+def wait_for_backup(bucket, text, directory):
+    def has_text(key):
+        path = bucket.directory / key
+        try:
+            return directory in key and text in path.read_bytes()
+        except FileNotFoundError:
+            return False
+
+    wait_until(f"the bucket has {text}", lambda: any(map(has_text, bucket.keys())))
+
+
 class Record(NamedTuple):
     offset: int
     value: bytes

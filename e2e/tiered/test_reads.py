@@ -22,6 +22,7 @@ from .support import (
     Partition,
     alter_topic,
     problems,
+    topic_keys,
     values,
 )
 
@@ -184,3 +185,21 @@ def test_compaction_waits_until_the_objects_of_a_disabled_topic_are_gone(start_t
     for _ in range(5):
         partition.write([{"key": "other", "value": b"later"}])
         assert_stays("the tombstone stays", lambda: None in partition.read_values(), 0.5)
+
+
+def test_block_from_before_tiering_was_disabled_is_not_used_again(start_tiered, bucket):
+    cluster = start_tiered()
+    partition = Partition.create(cluster, config={"remote.storage.enable": "false"})
+    for value in values(10):
+        partition.write([{"value": value, "timestamp": 1000}])
+    alter_topic(cluster, "events", "remote.storage.enable=true,local.retention.bytes=5000")
+    wait_until("some records are remote", lambda: partition.offset(EARLIEST_LOCAL))
+    assert partition.offset(EARLIEST_LOCAL) < 10
+    # This caches a block that reaches beyond the offset at which the next log in the bucket starts.
+    assert partition.offset(0) == 0
+    alter_topic(cluster, "events", "remote.storage.enable=false,remote.log.delete.on.disable=true")
+    wait_until("the objects are deleted", lambda: not topic_keys(bucket))
+    partition.write([{"value": b"latest", "timestamp": 2000}])
+    alter_topic(cluster, "events", "remote.storage.enable=true,local.retention.bytes=0")
+    partition.wait_until_remote()
+    assert partition.offset(MAX_TIMESTAMP) == 10

@@ -6,10 +6,19 @@ import time
 import pytest
 from harness import assert_stays, wait_until
 from harness.admin import Admin
+from harness.clients import create_topic
 from harness.faults import DISK_REPLACED
 
 from .commands import millrace
-from .support import EARLIEST, Partition, alter_topic, end_delete_delay, problems, topic_keys
+from .support import (
+    EARLIEST,
+    Partition,
+    alter_topic,
+    end_delete_delay,
+    problems,
+    topic_keys,
+    wait_for_backup,
+)
 
 pytestmark = [
     pytest.mark.millrace_only("the tests restore Millrace's metadata"),
@@ -130,3 +139,26 @@ def test_adopting_the_stray_of_a_deleted_topic_saves_its_objects(cluster, bucket
     end_delete_delay(cluster)
     assert_stays("all objects stay", lambda: objects <= topic_keys(bucket), OBSERVATION_S)
     assert recovered.read_values() == written
+
+
+@pytest.mark.expect_warnings('"target":"millrace_server::recovery"')
+def test_backups_from_before_a_recovery_are_kept(start_tiered, bucket):
+    def register(schema):
+        Partition(cluster, "_schemas").write([{"key": schema, "value": schema}])
+        wait_for_backup(bucket, schema, "/topics/")
+
+    cluster = start_tiered(nodes=3)
+    config = {"cleanup.policy": "compact", "min.insync.replicas": 1}
+    create_topic(cluster, "_schemas", config=config, replica_assignment=[[1, 2, 3]])
+    register(b"first-schema")
+    *lost, survivor = cluster.nodes.values()
+    survivor.stop()
+    register(b"lost-schema")
+    for node in lost:
+        node.kill()
+    millrace(survivor, "recover server.properties --lost 1,2 --yes")
+    survivor.start()
+    # A partition keeps two backups.
+    for number in range(4):
+        register(f"later-schema-{number}".encode())
+    wait_for_backup(bucket, b"lost-schema", "/topics/")

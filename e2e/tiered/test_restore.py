@@ -5,6 +5,7 @@ import re
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -28,6 +29,7 @@ from .support import (
     problems,
     topic_keys,
     values,
+    wait_for_backup,
 )
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka cannot restore from tiered storage")
@@ -44,17 +46,6 @@ def contents(bucket, cluster):
     """Returns the objects of a cluster that has stopped."""
     keys = [key for key in bucket.keys() if key.startswith(cluster.id)]  # noqa: SIM118
     return {key: (bucket.directory / key).read_bytes() for key in keys}
-
-
-def wait_for_backup(bucket, text, directory):
-    def has_text(key):
-        path = bucket.directory / key
-        try:
-            return directory in key and text in path.read_bytes()
-        except FileNotFoundError:
-            return False
-
-    wait_until(f"the bucket has {text}", lambda: any(map(has_text, bucket.keys())))
 
 
 def backdate_heartbeats(bucket, cluster):
@@ -288,31 +279,69 @@ def test_restore_fails_and_can_be_repeated_if_a_topic_is_rejected(start_tiered, 
     assert Partition(cluster, "orders").read_values() == written
 
 
-@pytest.mark.expect_warnings("tiered storage: partition orders-0", INCOMPLETE_COPY)
-def test_rehearsal_continues_if_the_original_expires_its_objects_first(
-    start_tiered, start_cluster, bucket, tmp_path
-):
+@pytest.fixture
+def stalled_rehearsal(start_tiered, start_cluster, bucket, tmp_path):
+    """A restore that has chosen two objects of `orders-0`, but cannot copy before `resume()`."""
     original = start_tiered()
     orders = Partition.create(original, "orders")
-    orders.write_objects(2)
-    surveyed = topic_keys(bucket)
+    written = orders.write_objects(2)
     wait_for_backup(bucket, b"orders", "/metadata/")
     own_bucket = DirectoryBucket(tmp_path / "own")
     cluster = start_cluster(**cluster_options(own_bucket))
     node = cluster.nodes[1]
-    # A file in the place of the topics' directory makes the copying fail for now.
-    obstacle = own_bucket.directory / wait_until("it has begun", own_bucket.keys)[0].split("/")[0]
-    (obstacle / "topics").touch()
+    # A file in the place of the topics' directory makes the copying fail.
+    own_directory = wait_until("it has begun", own_bucket.keys)[0].split("/")[0]
+    obstacle = own_bucket.directory / own_directory / "topics"
+    obstacle.touch()
     with ThreadPoolExecutor() as pool:
         url = f"--url file://{bucket.directory}"
-        restore = pool.submit(follow, node, RESTORE_CLUSTER, original.id, url)
+        command = pool.submit(follow, node, RESTORE_CLUSTER, original.id, url)
         wait_until("the copying has failed", lambda: "orders-0" in problems(node))
-        later = orders.write_objects(2, seed=1)
-        orders.delete_records(9)
-        wait_until("the objects have expired", lambda: not surveyed & topic_keys(bucket))
-        (obstacle / "topics").unlink()
-        restore.result()
-    assert Partition(cluster, "orders").read_values() == later[3:]
+        yield SimpleNamespace(
+            original=orders,
+            restored=Partition(cluster, "orders"),
+            written=written,
+            resume=obstacle.unlink,
+            command=command,
+        )
+
+
+@pytest.mark.expect_warnings("tiered storage: partition orders-0", INCOMPLETE_COPY)
+def test_rehearsal_continues_if_the_original_expires_its_objects_first(stalled_rehearsal, bucket):
+    rehearsal, surveyed = stalled_rehearsal, topic_keys(bucket)
+    later = rehearsal.original.write_objects(2, seed=1)
+    rehearsal.original.delete_records(9)
+    wait_until("the objects have expired", lambda: not surveyed & topic_keys(bucket))
+    rehearsal.resume()
+    rehearsal.command.result()
+    assert rehearsal.restored.read_values() == later[3:]
+
+
+@pytest.mark.expect_warnings("tiered storage: partition orders-0")
+def test_restore_does_not_end_earlier_than_it_reported(stalled_rehearsal, bucket, tmp_path):
+    rehearsal, newest = stalled_rehearsal, bucket.directory / max(topic_keys(bucket))
+    newest.rename(tmp_path / "lost")
+    rehearsal.resume()
+    node, expected = rehearsal.restored.cluster.nodes[1], f"{newest.name} has been lost"
+    wait_until("the loss is reported", lambda: expected in problems(node))
+    (tmp_path / "lost").rename(newest)
+    rehearsal.command.result()
+    assert rehearsal.restored.read_values() == rehearsal.written
+
+
+def test_clusters_with_one_id_are_told_apart_by_their_last_use(start_tiered, bucket):
+    original = start_tiered()
+    create_topic(original, "orders")
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    original.close()
+    (newer,) = bucket.directory.iterdir()
+    older = shutil.copytree(newer, bucket.directory / f"{original.id}.00000000")
+    os.utime(older / "brokers" / "1", (time.time() - 5000,) * 2)
+    node = start_tiered().nodes[1]
+    error = follow(node, RESTORE_CLUSTER, original.id, succeeds=False)
+    ages_s = {name: int(age) for name, age in re.findall(r"(\S+) \(last used (\d+) s ago", error)}
+    assert ages_s[newer.name] < 5000 <= ages_s[older.name]
+    assert "topic orders" in follow(node, RESTORE_CLUSTER, newer.name)
 
 
 @pytest.mark.parametrize("flag", ["", "--take-over"])

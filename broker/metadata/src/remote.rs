@@ -151,6 +151,14 @@ impl Topic {
         self.remote.as_ref().map_or(0, |remote| remote.first_term)
     }
 
+    /// Returns the configs without the lists of throttled replicas, which can be long, and name
+    /// brokers that a restored topic may not be on.
+    pub fn restorable_configs(&self) -> BTreeMap<String, String> {
+        let mut configs = self.configs.clone();
+        configs.retain(|name, _| !name.ends_with(".throttled.replicas"));
+        configs
+    }
+
     pub fn restore(&self) -> Option<&TopicRestore> {
         self.remote.as_ref()?.restore.as_ref()
     }
@@ -269,9 +277,6 @@ impl MetadataImage {
         let Some(remote) = &topic.remote else {
             return;
         };
-        // These lists can be long, and mean nothing for a restored topic.
-        let mut configs = topic.configs.clone();
-        configs.retain(|name, _| !name.ends_with(".throttled.replicas"));
         let first = topic.partitions.first();
         Arc::make_mut(&mut self.remote)
             .deleted_topics
@@ -280,7 +285,7 @@ impl MetadataImage {
                 name: topic.name.clone(),
                 partitions: topic.partitions.len() as u32,
                 replication_factor: first.map_or(1, |first| first.replication_factor() as u32),
-                configs,
+                configs: topic.restorable_configs(),
                 tenant: tenant.to_owned(),
             });
     }

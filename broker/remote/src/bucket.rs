@@ -81,9 +81,9 @@ impl Bucket {
         Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("/")
     }
 
-    /// Returns true if listings are sorted by key.
-    pub fn is_sorted(&self) -> bool {
-        !self.base_url.starts_with("file:")
+    /// Returns true for a `file://` URL. Its listings, unlike an object store's, are not sorted.
+    pub fn is_file_system(&self) -> bool {
+        self.base_url.starts_with("file:")
     }
 
     fn location(&self, key: &str) -> Path {
@@ -239,7 +239,7 @@ impl WritableBucket {
     pub async fn copy(&self, source: &Bucket, from: &str, to: &str) -> Result<(), StoreError> {
         let location = source.location(from);
         // On a file system, the store would make a hard link, which is no independent copy.
-        if source.base_url == self.base_url && self.is_sorted() {
+        if source.base_url == self.base_url && !self.is_file_system() {
             let copied = self.store.copy(&location, &self.location(to)).await;
             return copied.map_err(self.failure(Operation::Upload, to));
         }

@@ -1,7 +1,7 @@
 //! The format of an object, whose integers are big-endian:
 //!
 //! ```text
-//! block ... block | footer (protobuf) | footer length (4) | footer CRC-32C (4) | "MRT" | version (1)
+//! block ... | footer (protobuf) | footer length (4) | footer CRC-32C (4) | "MRT" | version (1)
 //! ```
 //!
 //! A block is a sequence of whole record batches. The last 12 bytes are the *trailer*, from which a

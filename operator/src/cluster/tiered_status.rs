@@ -21,6 +21,8 @@ const RESTORED: &str = "Restored";
 
 const BUCKET_INACCESSIBLE: &str = "BucketInaccessible";
 const NOT_REPORTED: &str = "NotReported";
+const NOT_RESTORED: &str = "NotRestored";
+const OTHER_SOURCE: &str = "OtherSource";
 
 /// A condition's status, which is `None` if it is unknown, and its reason and message.
 type Assessment = (Option<bool>, ConditionDetail);
@@ -41,7 +43,7 @@ impl StatusInputs<'_> {
         }
     }
 
-    /// Returns the progress of a restore that the brokers report as unfinished.
+    /// Returns why the `Restored` condition is false, if it is.
     pub fn restore_detail(&self) -> Option<ConditionDetail> {
         let (status, detail) = self.assess_restore()?;
         (status == Some(false)).then_some(detail)
@@ -109,7 +111,7 @@ impl StatusInputs<'_> {
                     "the volumes hold a cluster that was restored from {}, and not from {source}",
                     restore.source
                 );
-                (Some(false), ConditionDetail::new("OtherSource", message))
+                (Some(false), ConditionDetail::new(OTHER_SOURCE, message))
             }
             (Some(restore), _) if remaining == 0 => restored(format!(
                 "restored from {}: {}",
@@ -117,6 +119,14 @@ impl StatusInputs<'_> {
             )),
             (_, Some(finished)) => restored(finished.message.clone()),
             (Some(restore), None) => restoring(restore),
+            // Only ready brokers report, and none becomes ready before its restore has begun.
+            (None, None) if report.is_some() => {
+                let message = format!(
+                    "the volumes hold a cluster that already had topics, so {source} was not \
+                     restored; remove restoreFrom to keep that cluster"
+                );
+                (Some(false), ConditionDetail::new(NOT_RESTORED, message))
+            }
             (None, None) => unknown(format!(
                 "no broker reports on the restore of cluster {source}; see the Ready condition"
             )),
@@ -154,7 +164,7 @@ pub fn events(before: &[Condition], after: &[Condition]) -> Vec<EventInfo> {
             && !before.iter().any(is_same)
     });
     let event = |condition: &Condition| EventInfo {
-        is_warning: condition.reason == BUCKET_INACCESSIBLE,
+        is_warning: [BUCKET_INACCESSIBLE, NOT_RESTORED, OTHER_SOURCE].contains(&&*condition.reason),
         reason: condition.reason.clone(),
         note: condition.message.clone(),
     };

@@ -198,3 +198,20 @@ async fn cluster_is_not_ready_with_another_restore_or_an_abandoned_one() {
     harness.run_for_secs(40).await;
     wait_for_condition(&harness, "Restored", "False").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn volumes_that_were_never_restored_are_reported_until_restore_from_is_removed() {
+    let harness = start();
+    harness.admin.set_remote_storage(report(&[0]));
+    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": OLD_ID } });
+    harness.create(CLUSTER, json!({ "replicas": 1, "tieredStorage": tiered }));
+    harness.wait_for_object(STATEFUL_SET).await;
+    harness.sync_stateful_set();
+    harness.wait_for_reason(CLUSTER, "NotRestored").await;
+    wait_for_condition(&harness, "Restored", "False").await;
+
+    harness.patch_spec(CLUSTER, json!({ "tieredStorage": { "restoreFrom": null } }));
+    harness.run_for_secs(5).await;
+    let conditions = harness.get(CLUSTER)["status"]["conditions"].to_string();
+    assert!(!conditions.contains("Restored"), "{conditions}");
+}

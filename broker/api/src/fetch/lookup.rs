@@ -178,7 +178,10 @@ impl PartitionLookup {
     }
 
     pub fn is_downloading(&self) -> bool {
-        matches!(&self.state, LookupState::Remote(_, read) if matches!(**read, RemoteRead::Pending(_)))
+        match &self.state {
+            LookupState::Remote(_, read) => matches!(**read, RemoteRead::Pending(_)),
+            _ => false,
+        }
     }
 
     /// Returns a future that completes when the download that this partition needs has ended.

@@ -105,7 +105,7 @@ impl Pass {
         }
         let is_wanted = |name: &ObjectName| {
             let is_expired = name.sequence < manifest.first_sequence;
-            std::future::ready(Ok(is_expired || is_full || !bucket.is_sorted()))
+            std::future::ready(Ok(is_expired || is_full || bucket.is_file_system()))
         };
         let listed = bucket.list_objects(&manifest.directory);
         let listed: Vec<_> = listed.try_take_while(is_wanted).try_collect().await?;

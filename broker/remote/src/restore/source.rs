@@ -62,8 +62,15 @@ impl Source {
             }
             ([], None) => format!("name the cluster to restore; {url} has {all:?}"),
             (several, _) => {
-                let names = Vec::from_iter(several.iter().map(|(directory, _)| directory));
-                format!("several clusters in {url} had this ID; name one of {names:?} instead")
+                let mut choices = Vec::new();
+                for (directory, _) in several {
+                    choices.push(match seconds_since_use(&bucket, directory).await? {
+                        Some(seconds) => format!("{directory} (last used {seconds} s ago)"),
+                        None => format!("{directory} (last use unknown)"),
+                    });
+                }
+                let choices = choices.join(", ");
+                format!("several clusters in {url} had this ID; name one instead: {choices}")
             }
         };
         Err(TaskError::Other(reason))
@@ -171,12 +178,9 @@ impl Source {
                 "a takeover needs the same millrace.remote.storage.url as the old cluster",
             ));
         }
-        let heartbeats = access::heartbeats_directory(&self.directory);
-        let heartbeats = self.bucket.list_all(&heartbeats).await?;
-        let newest_ms = heartbeats.iter().map(|it| it.modified_ms).max();
-        let silent_s = now_ms().saturating_sub(newest_ms.unwrap_or(0)) / 1_000;
+        let silent_s = seconds_since_use(&self.bucket, &self.directory).await?;
         let required_s = (MAX_CHECK_INTERVAL * MISSED_CHECKS_BEFORE_TAKEOVER).as_secs() as i64;
-        if silent_s < required_s {
+        if let Some(silent_s) = silent_s.filter(|seconds| *seconds < required_s) {
             return Err(TaskError::Other(format!(
                 "the old cluster used the bucket {silent_s} s ago; a takeover needs it to have \
                  been gone for {required_s} s"
@@ -201,4 +205,12 @@ impl Source {
         let request = RestoreRequest::default();
         self.check_takeover(storage, &request, own_directory).await
     }
+}
+
+/// Returns the time since a broker of the cluster in `directory` last checked its access.
+async fn seconds_since_use(bucket: &Bucket, directory: &str) -> Result<Option<i64>, StoreError> {
+    let heartbeats = access::heartbeats_directory(directory);
+    let heartbeats = bucket.list_all(&heartbeats).await?;
+    let newest_ms = heartbeats.iter().map(|object| object.modified_ms).max();
+    Ok(newest_ms.map(|ms| now_ms().saturating_sub(ms).max(0) / 1_000))
 }

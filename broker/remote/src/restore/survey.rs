@@ -41,7 +41,7 @@ impl SourceTopic {
             directory: recorded.or(expected.then(|| image.remote.topic_directory(topic.id))),
             partitions: topic.partitions.len() as u32,
             replication_factor: first.map_or(1, |first| first.replication_factor()),
-            configs: topic.configs.clone(),
+            configs: topic.restorable_configs(),
             unfinished: topic.restore().map_or(0, |restore| restore.pending.len()),
         }
     }

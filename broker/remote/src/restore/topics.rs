@@ -84,8 +84,6 @@ impl RemoteStorage {
             placement: Placement::automatic(replicas as u16, 0),
             configs: topic.configs.clone(),
         };
-        new.configs
-            .retain(|name, _| !name.ends_with(".throttled.replicas"));
         // A backup may be older than the setting. Without it, retention would ignore the objects.
         if !survey.is_empty() && !survey.is_backup() {
             let enable = ("remote.storage.enable".to_owned(), "true".to_owned());
