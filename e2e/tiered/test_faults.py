@@ -1,6 +1,7 @@
 """A bucket that is damaged, slow, absent or forbidden."""
 
 import json
+import shutil
 
 import pytest
 from harness import assert_stays, wait_until
@@ -13,10 +14,13 @@ from .support import (
     EARLIEST,
     EARLIEST_LOCAL,
     KAFKA_STORAGE_ERROR,
+    DirectoryBucket,
     Partition,
+    alter_topic,
     cluster_options,
     health,
     problems,
+    topic_keys,
     values,
 )
 
@@ -138,6 +142,22 @@ def test_malformed_credentials_are_reported_and_other_topics_work(
     Partition(cluster, "local").write([b"local"])
 
 
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE, "a thread panicked")
+def test_panic_in_the_stores_client_is_reported_and_other_topics_work(start_tiered, tmp_path):
+    # The client makes a header from this file, and panics because of the newline.
+    (tmp_path / "token").write_text("SECRET\n")
+    environment = {
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:1/credentials",
+        "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(tmp_path / "token"),
+    }
+    cluster = start_tiered({"millrace.remote.storage.url": "s3://records"}, environment)
+    node = cluster.nodes[1]
+    wait_until("the status has the reason", lambda: "are malformed" in problems(node))
+    assert "SECRET" not in node.log()
+    create_topic(cluster, "local")
+    Partition(cluster, "local").write([b"local"])
+
+
 def test_lag_grows_during_a_slow_upload(start_tiered):
     cluster = start_tiered({"remote.log.manager.copy.max.bytes.per.second": 1000})
     partition, node = Partition.create(cluster), cluster.nodes[1]
@@ -161,6 +181,44 @@ def test_broker_that_cannot_see_the_controllers_backups_uploads_nothing(start_cl
     partition.write(values(3000))
     assert_stays("no record is dropped", lambda: partition.offset(EARLIEST_LOCAL) == 0, 3)
     assert 1 not in health(cluster.nodes[1])["healthy"]
+
+
+@pytest.mark.expect_warnings("has none of the objects of topic events")
+@pytest.mark.parametrize("remedy", ["revert", "give up"])
+def test_records_are_not_split_between_two_stores(start_tiered, bucket, tmp_path, remedy):
+    def restart_with(store):
+        node.stop()
+        node.settings |= store.broker_settings
+        node.start()
+
+    cluster, other = start_tiered(), DirectoryBucket(tmp_path / "other")
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    uploaded, later = partition.write_objects(2), values(3)
+    restart_with(other)
+    partition.write(later)
+    wait_until("the mistake is reported", lambda: "none of the objects" in problems(node))
+    assert_stays("nothing is uploaded", lambda: not topic_keys(other), 2)
+    if remedy == "revert":
+        restart_with(bucket)
+    else:
+        disable = "remote.storage.enable=false,remote.log.delete.on.disable=true"
+        alter_topic(cluster, "events", disable)
+        partition.wait_for(EARLIEST, len(uploaded))
+        wait_until("the bucket is in use", lambda: health(node)["healthy"])
+        alter_topic(cluster, "events", "remote.storage.enable=true")
+    partition.wait_until_remote()
+    assert partition.read_values() == (uploaded + later if remedy == "revert" else later)
+
+
+def test_lost_backups_of_the_metadata_are_replaced(start_tiered, bucket):
+    cluster = start_tiered()
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    written = partition.write_objects(1)
+    node.stop()
+    shutil.rmtree(*bucket.directory.glob("*/metadata"))
+    node.start()
+    written += partition.write_objects(1, seed=1)
+    assert partition.read_values() == written
 
 
 def test_broker_without_tiered_storage_refuses_to_start_with_a_tiered_topic(start_tiered, bucket):

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer
 from harness import assert_stays, wait_until
 from harness.admin import Admin
-from harness.clients import TIMEOUT_S, partition_leader
+from harness.clients import TIMEOUT_S, create_topic, partition_leader
 from harness.faults import BROKER_DOWN
 from harness.metrics import metric
 from harness.wire_admin import WireAdmin
@@ -27,6 +27,7 @@ from .support import (
 )
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka needs a plugin; see test_kafka.py")
+DOWNLOADED_BYTES = "millrace_remote_downloaded_bytes_total"
 
 
 @pytest.mark.quick
@@ -40,7 +41,7 @@ def test_records_are_read_across_the_boundary_also_after_a_restart(start_tiered)
     assert partition.offset(EARLIEST) == 0
     assert partition.offset(EARLIEST_LOCAL) < len(written)
     assert partition.read() == list(enumerate(written))
-    assert metric(cluster.nodes[1], "millrace_remote_downloaded_bytes_total") > 4_000_000
+    assert metric(cluster.nodes[1], DOWNLOADED_BYTES) > 4_000_000
 
     cluster.nodes[1].kill()
     cluster.nodes[1].start()
@@ -203,3 +204,27 @@ def test_block_from_before_tiering_was_disabled_is_not_used_again(start_tiered, 
     alter_topic(cluster, "events", "remote.storage.enable=true,local.retention.bytes=0")
     partition.wait_until_remote()
     assert partition.offset(MAX_TIMESTAMP) == 10
+
+
+def test_slow_consumer_with_local_records_is_not_starved_of_remote_ones(start_tiered):
+    cluster = start_tiered({"millrace.memory.bytes": 64 << 20})
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    backfills = [Partition.create(cluster, f"backfill-{number}") for number in range(5)]
+    for each in (partition, *backfills):
+        each.write(values(900))
+        each.wait_until_remote()
+    create_topic(cluster, "live")
+    Partition(cluster, "live").write([b"local"])
+
+    def fetch_with_local_records(partition):
+        remote, local = partition.fetch(0, others=[("live", 0)])
+        assert local["Records"]
+        return remote["Records"]
+
+    # The consumer leaves before its block arrives, and other downloads then need the memory.
+    assert not fetch_with_local_records(partition)
+    wait_until("the block is cached", lambda: metric(node, DOWNLOADED_BYTES))
+    for backfill in backfills:
+        fetch_with_local_records(backfill)
+    wait_until("the block has expired", lambda: metric(node, "millrace_remote_unread_blocks_total"))
+    assert fetch_with_local_records(partition)

@@ -122,8 +122,8 @@ impl RemoteStorage {
                 return Err(TaskError::Interrupted);
             }
             return Err(TaskError::Other(format!(
-                "{} has no backup of the metadata; the active controller must have the same \
-                 millrace.remote.storage.url as this broker",
+                "{} has no backup of the metadata; this broker and the active controller must \
+                 both use the store that has the cluster's objects",
                 bucket.url(&directory)
             )));
         }

@@ -161,7 +161,7 @@ impl Bucket {
         verified.map_err(|error| StoreError::corrupt(self.url(&key), error))
     }
 
-    /// Lists the objects in a directory that has no subdirectories.
+    /// Lists the objects in a directory, and in any subdirectories.
     pub fn list(
         &self,
         directory: &str,

@@ -84,7 +84,35 @@ impl RemoteStorage {
         }
     }
 
+    /// Fails if topics have uploaded, but the bucket has neither their objects nor a backup. The
+    /// URL or the endpoint then leads to another store. A backup there would let the brokers
+    /// upload, and split the topics' records between two stores.
+    async fn check_is_same_store(&self, image: &MetadataImage) -> Result<(), TaskError> {
+        let (bucket, directory) = (&self.bucket, &image.remote.directory);
+        if !list_backups(bucket, directory).await?.is_empty() {
+            return Ok(());
+        }
+        let mut result = Ok(());
+        let topics = image.topics.values();
+        for topic in topics.filter(|topic| topic.is_tiered() && topic.restore().is_none()) {
+            let Some(remote) = &topic.remote else {
+                continue;
+            };
+            if bucket.list(&remote.directory).try_next().await?.is_some() {
+                return Ok(());
+            }
+            result = Err(TaskError::Other(format!(
+                "{} has none of the objects of topic {}; revert any change of the URL, the \
+                 endpoint or the account",
+                bucket.url(directory),
+                topic.name
+            )));
+        }
+        result
+    }
+
     async fn upload_backup(&self, image: Arc<MetadataImage>, term: u64) -> Result<(), TaskError> {
+        self.check_is_same_store(&image).await?;
         let (directory, index) = (image.remote.directory.clone(), image.version);
         let rewound_at = image.last_rewind.index;
         let (cluster_id, now_s) = (self.cluster_id.clone(), now_ms().unsigned_abs() / 1_000);

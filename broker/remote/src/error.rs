@@ -7,6 +7,9 @@ use std::fmt::Display;
 /// A store's error may quote a whole response.
 const MAX_MESSAGE_CHARS: usize = 400;
 
+/// The library's error includes the response's whole body, of which only this much is examined.
+const MAX_EXAMINED_BYTES: usize = 4 << 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     Upload,
@@ -115,8 +118,9 @@ impl StoreError {
     }
 }
 
-/// Returns the error and its root cause on one line. It drops what follows the `Message` element of
-/// a response, because S3 repeats the signed request there, including its session token.
+/// Returns the error and its root cause on one line, without the parts of a response that can repeat
+/// the request's credentials: S3's details after the `Message` element, a proxy's HTML page, and
+/// the signature in an Azure URL.
 fn describe(error: &object_store::Error) -> String {
     let mut text = error.to_string();
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
@@ -124,8 +128,12 @@ fn describe(error: &object_store::Error) -> String {
     if !text.contains(&cause) {
         text = format!("{text}: {cause}");
     }
-    let before_details = text.split("</Message>").next().unwrap_or_default();
-    let words = Vec::from_iter(before_details.split_whitespace());
+    text.truncate(text.floor_char_boundary(MAX_EXAMINED_BYTES));
+    let lowercase = text.to_ascii_lowercase();
+    let details = ["</message>", "<!doctype", "<html"].map(|marker| lowercase.find(marker));
+    text.truncate(details.into_iter().flatten().min().unwrap_or(text.len()));
+    let unsigned = |word| str::split_once(word, "sig=").map_or(word, |(start, _)| start);
+    let words = Vec::from_iter(text.split_whitespace().map(unsigned));
     let line = words.join(" ");
     // The end has the store's explanation, and the start mostly repeats the URL.
     let excess = line.chars().count().saturating_sub(MAX_MESSAGE_CHARS);
@@ -186,5 +194,19 @@ mod tests {
             "{text}"
         );
         assert!(text.ends_with("<Message>No match."), "{text}");
+    }
+
+    #[test]
+    fn proxy_that_echoes_the_request_reveals_no_credentials() {
+        for body in [
+            "cannot get /key?sv=2020&sig=secret today",
+            "<HTML>x-amz-security-token: secret</HTML>",
+        ] {
+            let text = describe(&object_store::Error::Generic {
+                store: "S3",
+                source: format!("403 Forbidden: {body}").into(),
+            });
+            assert!(text.contains("403") && !text.contains("secret"), "{text}");
+        }
     }
 }

@@ -13,6 +13,7 @@
 //! ```
 //!
 //! - `store` creates the store's client, `bucket` uses it, and `access` checks that it works.
+//!   `contained` keeps the client's panics from stopping the broker.
 //! - `leader` does the work for the partitions that this broker leads: uploads, retention,
 //!   deletion, backups of compacted topics, and their part of a restore.
 //! - `controller` backs up the metadata, and deletes the objects of deleted topics.
@@ -24,6 +25,7 @@
 
 mod access;
 mod bucket;
+mod contained;
 mod controller;
 mod error;
 mod footers;

@@ -6,6 +6,10 @@
 //! the store is slower than its timeouts. The first use of a block starts the downloads of the
 //! following ones, whose number doubles while the consumer keeps reading.
 //!
+//! A fetch that has records of other partitions does not wait for a download. A slow consumer may
+//! then return only after the block has expired, again and again. The reader therefore remembers
+//! such a *missed* block, and the next fetch for it waits.
+//!
 //! **Invariant:** memory is reserved before a block is requested, and is charged to the principal
 //! that caused the download.
 
@@ -19,7 +23,7 @@ use millrace_limits::{Holder, Pool, Reservation};
 use millrace_replica::PartitionHandle;
 use millrace_tiered::{Block, search};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -45,6 +49,9 @@ const FAILURE_REPORT_PERIOD: Duration = Duration::from_secs(60);
 /// The wait of a caller that already has its share of downloads running.
 const BUSY_BACKOFF: Duration = Duration::from_millis(20);
 
+/// The reader forgets all missed blocks when it has this many.
+const MAX_MISSED_BLOCKS: usize = 10_000;
+
 /// A replica and an offset. An unclean election can give an offset a different record, but it also
 /// changes the replica's peer ID.
 type SlotKey = (GroupId, PeerId, Offset);
@@ -60,6 +67,8 @@ enum Slot {
 pub struct CachedBlock {
     pub block: Block,
     key: SlotKey,
+    /// The offset that a consumer asked for, unless the block was downloaded ahead.
+    requested: Option<SlotKey>,
     /// The sequence number of the block's object.
     sequence: u64,
     downloaded_at: Instant,
@@ -112,6 +121,8 @@ impl Download {
 pub struct RemoteReader {
     footers: Arc<FooterCache>,
     slots: Mutex<BTreeMap<SlotKey, Slot>>,
+    /// The requested offsets whose blocks expired before they were read.
+    missed: Mutex<HashSet<SlotKey>>,
     memory: Pool,
     /// The downloads and searches that are running or waiting for memory.
     tasks: Pool,
@@ -133,6 +144,7 @@ impl RemoteReader {
         RemoteReader {
             footers,
             slots: Mutex::default(),
+            missed: Mutex::default(),
             memory,
             tasks,
             rate: RateLimit::default(),
@@ -177,9 +189,18 @@ impl RemoteReader {
         read
     }
 
+    /// Returns true if the block for `offset` was downloaded before, but expired unread.
+    pub fn was_missed(&self, partition: &PartitionHandle, offset: Offset) -> bool {
+        let key = (partition.group(), partition.peer(), offset);
+        self.missed.lock().contains(&key)
+    }
+
     /// Records that a consumer has read to the end of a block, which frees its memory for others.
     pub fn release(&self, cached: &CachedBlock) {
         cached.is_read.store(true, Ordering::Relaxed);
+        if let Some(requested) = &cached.requested {
+            self.missed.lock().remove(requested);
+        }
         if cached.memory.has_waiters() {
             self.slots.lock().remove(&cached.key);
         }
@@ -321,6 +342,8 @@ impl RemoteReader {
     async fn download(&self, download: &Download) -> Option<(SlotKey, Slot)> {
         let (partition, offset) = (&download.partition, download.offset);
         let failed = |offsets, error: StoreError| {
+            // An outage must not keep delaying the consumer's other partitions.
+            self.missed.lock().remove(&download.key(offset));
             let is_needed = self.report(partition, offsets, &error);
             is_needed.then(|| (download.key(offset), Slot::Failed(error, Instant::now())))
         };
@@ -350,6 +373,7 @@ impl RemoteReader {
         let following = ends.filter(|end| (location.offsets.end..local_start).contains(end));
         let cached = CachedBlock {
             key: download.key(block.offsets.start),
+            requested: (!download.is_speculative()).then(|| download.key(offset)),
             sequence: footer.entry().object.sequence,
             block,
             downloaded_at: Instant::now(),
@@ -413,15 +437,29 @@ impl RemoteReader {
             Slot::Downloading(_) => true,
             Slot::Failed(_, failed_at) => failed_at.elapsed() < FAILURE_TTL,
             Slot::Ready(cached) => {
+                let is_read = cached.is_read.load(Ordering::Relaxed);
                 let ttl = if cached.memory.has_waiters() {
                     CONTENDED_BLOCK_TTL
-                } else if cached.is_read.load(Ordering::Relaxed) {
+                } else if is_read {
                     READ_BLOCK_TTL
                 } else {
                     UNREAD_BLOCK_TTL
                 };
-                cached.downloaded_at.elapsed() < ttl
+                let has_expired = cached.downloaded_at.elapsed() >= ttl;
+                if has_expired && !is_read {
+                    self.note_missed(cached);
+                }
+                !has_expired
             }
         });
+    }
+
+    fn note_missed(&self, cached: &CachedBlock) {
+        stats::add(&self.stats.unread_blocks, 1);
+        let mut missed = self.missed.lock();
+        if missed.len() >= MAX_MISSED_BLOCKS {
+            missed.clear();
+        }
+        missed.extend(cached.requested);
     }
 }

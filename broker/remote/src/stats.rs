@@ -8,6 +8,7 @@ pub struct RemoteStats {
     pub uploaded_bytes: AtomicU64,
     pub uploaded_objects: AtomicU64,
     pub downloaded_bytes: AtomicU64,
+    pub unread_blocks: AtomicU64,
     pub deleted_objects: AtomicU64,
     errors: [[AtomicU64; FailureReason::ALL.len()]; Operation::ALL.len()],
 }

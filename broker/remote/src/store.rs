@@ -1,9 +1,11 @@
 //! Creates the client of an object store from the settings and the environment.
 //!
-//! The library panics if a value cannot be part of a URL or a header, so all of them are checked
-//! here. An invalid setting stops the broker. Invalid credentials do not: they are often rotated
-//! without a review, and topics that are not tiered should outlive such a mistake.
+//! The library panics if a value cannot be part of a URL or a header. The common mistakes are
+//! checked here, so that the error can name the variable. An invalid setting stops the broker.
+//! Invalid credentials do not: they are often rotated without a review, and topics that are not
+//! tiered should outlive such a mistake.
 
+use crate::contained::Contained;
 use millrace_config::BrokerConfig;
 use object_store::aws::{AmazonS3Builder, AwsCredential};
 use object_store::azure::MicrosoftAzureBuilder;
@@ -84,7 +86,8 @@ fn open_google(name: &str) -> Result<Store, String> {
 }
 
 fn shared(store: object_store::Result<impl ObjectStore>) -> Result<Store, String> {
-    Ok(Arc::new(store.map_err(|error| error.to_string())?))
+    let store = store.map_err(|error| error.to_string())?;
+    Ok(Arc::new(Contained(store)))
 }
 
 /// The tasks retry by themselves, and should report a failure soon.

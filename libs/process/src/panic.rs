@@ -43,7 +43,7 @@ tokio::task_local! {
 }
 
 /// Runs `work`, and returns `None` if it panics, even under [`PanicPolicy::Abort`]. This is for
-/// work on one tenant's input that can safely be abandoned halfway and retried.
+/// work on outside input, such as a tenant's, that can safely be abandoned halfway and retried.
 pub fn contain_panic<T>(work: impl Future<Output = T>) -> impl Future<Output = Option<T>> {
     CONTAINED.scope((), AssertUnwindSafe(work).catch_unwind().map(Result::ok))
 }

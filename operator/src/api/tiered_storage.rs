@@ -16,9 +16,13 @@ pub struct TieredStorage {
     /// optional. Cannot be updated.
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::tiered_storage::url()))]
     pub url: String,
-    /// URL of an S3-compatible server, or of Azurite. Defaults to the cloud's own service.
+    /// URL of an S3-compatible server, or of Azurite. Defaults to the cloud's own service. A new
+    /// value must lead to the same objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 500), regex(pattern = "^https?://[^ ]+$"))]
+    #[schemars(
+        length(max = 500),
+        regex(pattern = r"^https?://[-._~:/\[\]a-zA-Z0-9]+$")
+    )]
     pub endpoint: Option<String>,
     /// Region of an S3 bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,7 +51,8 @@ pub struct RestoreSource {
     /// which is that ID, a dot and 8 hexadecimal digits.
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = rules::tiered_storage::cluster_id()))]
     pub cluster_id: String,
-    /// The `tieredStorage.url` of the original cluster. Defaults to that of this cluster.
+    /// The `tieredStorage.url` of the original cluster. Defaults to that of this cluster. It is
+    /// read with this cluster's endpoint, region and credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::tiered_storage::url()))]
     pub url: Option<String>,

@@ -9,6 +9,7 @@ use crate::object_key::ObjectKey;
 use crate::objects::ClusterPlan;
 use crate::observed::{ClusterSnapshot, TriggerQueue};
 use futures_util::StreamExt as _;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use millrace_limits::{Holder, Pool, ShareRule};
 use std::collections::BTreeSet;
@@ -124,10 +125,29 @@ impl ClusterReconciler {
             && since.elapsed() >= SLOW_START
         {
             let cause = self.find_start_delay(&plan.namespace(), id, snapshot).await;
-            next.start_delay = cause.map(|cause| (id, cause));
+            if let Some(cause) = cause {
+                let explained = self.find_explanation(id, &cause, snapshot).await;
+                next.start_delay = explained.or(Some((id, cause)));
+            }
         }
         next.last_check = Some((Instant::now(), uids));
         next
+    }
+
+    /// Returns another broker that is in the same startup phase as broker `id`, and also says why
+    /// that phase fails. Only the active controller knows why a restore fails, for example.
+    async fn find_explanation(
+        &self,
+        id: i32,
+        phase: &str,
+        snapshot: &ClusterSnapshot,
+    ) -> Option<(i32, String)> {
+        let prefix = format!("{}: ", phase.trim_end());
+        let pods = snapshot.pods.values();
+        let starting = pods.filter(|pod| pod.id != id && pod.is_running && !pod.is_ready);
+        let phases = starting.map(async |pod| Some((pod.id, self.fetch_startup_phase(pod).await?)));
+        let mut phases = join_all(Vec::from_iter(phases)).await.into_iter().flatten();
+        phases.find(|(_, other)| other.starts_with(&prefix))
     }
 
     /// Returns a cause that a pod's status does not show. Kubernetes reports a rejected pod, a

@@ -48,6 +48,7 @@ impl StatusInputs<'_> {
             (self.rejections.first())
                 .map(|_| ConditionDetail::new("Rejected", self.rejections.join("; "))),
             self.scale_down_detail(true),
+            self.restore_detail(true),
         ]);
         let reconciling = ConditionDetail::join([
             lasting(true).filter(|_| !are_pods_ready),
@@ -55,7 +56,7 @@ impl StatusInputs<'_> {
                 .map(|cause| ConditionDetail::new("Waiting", cause)),
             self.deleted_claim_detail(),
             self.pods_detail(status.roll.as_ref()),
-            self.restore_detail(),
+            self.restore_detail(false),
             lasting(false),
             self.scale_down_detail(false),
             self.config_detail(),

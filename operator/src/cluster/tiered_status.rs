@@ -8,7 +8,7 @@
 //! **Invariant:** `TieredStorageReady` is true only if the latest request was answered, and the
 //! answer lists every ready broker as healthy.
 
-use super::broker_admin::{RemoteStorageHealth, RestoreReport};
+use super::broker_admin::RemoteStorageHealth;
 use super::readiness::{ConditionDetail, format_brokers};
 use super::status::StatusInputs;
 use crate::api::conditions::{self, Condition};
@@ -23,6 +23,7 @@ const BUCKET_INACCESSIBLE: &str = "BucketInaccessible";
 const NOT_REPORTED: &str = "NotReported";
 const NOT_RESTORED: &str = "NotRestored";
 const OTHER_SOURCE: &str = "OtherSource";
+const RESTORING: &str = "Restoring";
 
 /// A condition's status, which is `None` if it is unknown, and its reason and message.
 type Assessment = (Option<bool>, ConditionDetail);
@@ -43,10 +44,11 @@ impl StatusInputs<'_> {
         }
     }
 
-    /// Returns why the `Restored` condition is false, if it is.
-    pub fn restore_detail(&self) -> Option<ConditionDetail> {
+    /// Returns why the `Restored` condition is false, if it is. `needs_user` selects the reasons
+    /// that do not end by waiting, or the others.
+    pub fn restore_detail(&self, needs_user: bool) -> Option<ConditionDetail> {
         let (status, detail) = self.assess_restore()?;
-        (status == Some(false)).then_some(detail)
+        (status == Some(false) && (detail.reason != RESTORING) == needs_user).then_some(detail)
     }
 
     fn remote_storage(&self) -> Option<&RemoteStorageHealth> {
@@ -88,50 +90,61 @@ impl StatusInputs<'_> {
     }
 
     fn assess_restore(&self) -> Option<Assessment> {
-        let tiered = self.cluster.spec.tiered_storage.as_ref()?;
-        let report = self.remote_storage();
-        let restore = report.and_then(|report| report.restore.as_ref());
-        let remaining = report.map_or(0, |report| report.restoring_partitions);
-        let restoring = |restore: &RestoreReport| {
-            let source = &restore.source;
-            let message = format!("restoring from {source}, with {remaining} partition(s) to go");
-            (Some(false), ConditionDetail::new("Restoring", message))
+        let wanted = &self.cluster.spec.tiered_storage.as_ref()?.restore_from;
+        let wanted = wanted.as_ref().map(|source| &source.cluster_id);
+        let mut conditions = self.cluster.status.iter().flat_map(|old| &old.conditions);
+        let before = conditions.find(|old| old.type_ == RESTORED);
+        let Some(report) = self.remote_storage() else {
+            let wanted = wanted?;
+            return Some(match before.filter(|old| old.status == "True") {
+                Some(old) => (Some(true), ConditionDetail::new(RESTORED, &old.message)),
+                None => unknown(format!(
+                    "no broker reports on the restore of cluster {wanted}; see the Ready condition"
+                )),
+            });
         };
+        let failed =
+            |reason, message: String| Some((Some(false), ConditionDetail::new(reason, message)));
+        // Only ready brokers report, and none becomes ready before `restoreFrom` has been applied.
+        let Some(restore) = &report.restore else {
+            let cluster = "already had topics";
+            return failed(NOT_RESTORED, describe_other_volumes(cluster, wanted?));
+        };
+        let (source, remaining) = (&restore.source, report.restoring_partitions);
         // Such a cluster lacks topics or ACLs, whatever the spec or an earlier status says.
-        if let Some(restore) = restore.filter(|restore| !restore.is_complete) {
-            return Some(restoring(restore));
+        if !restore.is_complete {
+            let message = format!(
+                "the restore from {source} has not created all topics, and consumer groups are \
+                 unavailable; if it is no longer running, continue it with `millrace restore`"
+            );
+            return failed(RESTORING, message);
         }
-        let source = &tiered.restore_from.as_ref()?.cluster_id;
-        let mut before = self.cluster.status.iter().flat_map(|old| &old.conditions);
-        let finished = before.find(|old| old.type_ == RESTORED && old.status == "True");
-        let restored = |message: String| (Some(true), ConditionDetail::new("Restored", message));
-        Some(match (restore, finished) {
-            (Some(restore), _) if !restore.source.contains(source) => {
-                let message = format!(
-                    "the volumes hold a cluster that was restored from {}, and not from {source}",
-                    restore.source
-                );
-                (Some(false), ConditionDetail::new(OTHER_SOURCE, message))
-            }
-            (Some(restore), _) if remaining == 0 => restored(format!(
-                "restored from {}: {}",
-                restore.source, restore.summary
-            )),
-            (_, Some(finished)) => restored(finished.message.clone()),
-            (Some(restore), None) => restoring(restore),
-            // Only ready brokers report, and none becomes ready before its restore has begun.
-            (None, None) if report.is_some() => {
-                let message = format!(
-                    "the volumes hold a cluster that already had topics, so {source} was not \
-                     restored; remove restoreFrom to keep that cluster"
-                );
-                (Some(false), ConditionDetail::new(NOT_RESTORED, message))
-            }
-            (None, None) => unknown(format!(
-                "no broker reports on the restore of cluster {source}; see the Ready condition"
-            )),
-        })
+        if let Some(wanted) = wanted.filter(|wanted| !source.contains(*wanted)) {
+            let cluster = format!("was restored from {source}");
+            return failed(OTHER_SOURCE, describe_other_volumes(&cluster, wanted));
+        }
+        // The summary names the new cluster's directory, so it differs after another restore.
+        let summary = format!("restored from {source}: {}", restore.summary);
+        // After the cluster's restore, the remaining partitions are those of single topics.
+        let had_finished = match before {
+            Some(old) if wanted.is_none() => old.reason != RESTORING,
+            Some(old) => old.message == summary,
+            None => wanted.is_none(),
+        };
+        if remaining > 0 && !had_finished {
+            let message = format!("restoring from {source}, with {remaining} partition(s) to go");
+            return failed(RESTORING, message);
+        }
+        wanted.map(|_| (Some(true), ConditionDetail::new(RESTORED, summary)))
     }
+}
+
+/// The volumes may hold the only copy of records, so this must not advise deleting them.
+fn describe_other_volumes(cluster: &str, wanted: &str) -> String {
+    format!(
+        "cluster {wanted} was not restored, because the volumes hold a cluster that {cluster}; \
+         remove restoreFrom to keep that one, or restore into a KafkaCluster with another name"
+    )
 }
 
 fn unknown(message: String) -> Assessment {

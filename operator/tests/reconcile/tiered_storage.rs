@@ -1,6 +1,6 @@
 //! A KafkaCluster's bucket: its credentials, and the conditions for access and for a restore.
 
-use crate::harness::{CLUSTER, Harness, STATEFUL_SET};
+use crate::harness::{CLUSTER, FAILING_IP, Harness, STATEFUL_SET};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -172,6 +172,16 @@ async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
     // A later restore of a single topic has nothing to do with `restoreFrom`.
     set_remaining(1);
     harness.assert_no_writes_for_secs(40).await;
+
+    // The cluster has lost its volumes, and is restored again.
+    let mut second = report(&[0]);
+    (second["restore"], second["restoringPartitions"]) = (restore(OLD_ID, true), json!(7));
+    second["restore"]["summary"] = json!("2 topics, again");
+    harness.admin.set_remote_storage(second);
+    wait_for_condition(&harness, "Restored", "False").await;
+    harness.patch_spec(CLUSTER, json!({ "tieredStorage": { "restoreFrom": null } }));
+    harness.run_for_secs(40).await;
+    wait_for_condition(&harness, "Restored", "False").await;
 }
 
 fn restore(source: &str, is_complete: bool) -> serde_json::Value {
@@ -192,11 +202,38 @@ async fn cluster_is_not_ready_with_another_restore_or_an_abandoned_one() {
     harness.wait_for_object(STATEFUL_SET).await;
     harness.sync_stateful_set();
     harness.wait_for_reason(CLUSTER, "OtherSource").await;
+    let message = wait_for_condition(&harness, "Stalled", "True").await;
+    assert!(message.contains("remove restoreFrom to keep"), "{message}");
 
     set_restore(restore(OLD_ID, false));
     harness.patch_spec(CLUSTER, json!({ "tieredStorage": { "restoreFrom": null } }));
     harness.run_for_secs(40).await;
-    wait_for_condition(&harness, "Restored", "False").await;
+    let message = wait_for_condition(&harness, "Restored", "False").await;
+    assert!(message.contains("`millrace restore`"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_of_a_restore_is_shown_whichever_broker_knows_it() {
+    let harness = start();
+    let tiered = json!({ "url": URL, "restoreFrom": { "clusterId": OLD_ID } });
+    harness.create(CLUSTER, json!({ "replicas": 3, "tieredStorage": tiered }));
+    harness.wait_for_object(STATEFUL_SET).await;
+    harness.sync_stateful_set();
+    for id in 0..3 {
+        let mut status = json!({ "conditions": [{ "type": "Ready", "status": "False" }] });
+        status["containerStatuses"] = json!([{ "name": "broker", "state": { "running": {} } }]);
+        if id == 2 {
+            status["podIP"] = json!(FAILING_IP);
+        }
+        harness.patch(
+            &format!("pods/events-broker-{id}"),
+            json!({ "status": status }),
+        );
+    }
+    harness.run_for_secs(60).await;
+    let message = wait_for_condition(&harness, "Ready", "False").await;
+    assert!(message.contains("broker 2: starting"), "{message}");
+    assert!(message.contains("a fault"), "{message}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -192,6 +192,20 @@ impl PartitionLookup {
         }
     }
 
+    /// Like [`Self::wait_for_download`], but only if an earlier download of the block expired
+    /// before a client fetched it.
+    pub fn wait_for_missed_block(
+        &self,
+        broker: &Broker,
+    ) -> Option<impl Future<Output = ()> + Send + use<>> {
+        let LookupState::Remote(replica, read) = &self.state else {
+            return None;
+        };
+        let reader = broker.remote_reader().ok()?;
+        let is_missed = self.is_downloading() && reader.was_missed(&replica.handle, self.offset);
+        is_missed.then(|| read.clone().wait())
+    }
+
     /// Returns the size of the downloaded records that fit in `max_bytes`, or of the first batch.
     fn downloaded_bytes(&self, max_bytes: u64) -> Option<u64> {
         match &self.state {

@@ -40,7 +40,7 @@ use replica_selector::RackSelector;
 use session::FetchTarget;
 use session_cache::FetchContext;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// The first version that identifies topics by ID.
 pub const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
@@ -55,6 +55,10 @@ const FIRST_VERSION_WITH_STORAGE_ERROR: i16 = 6;
 const FIRST_VERSION_WITH_ENDPOINTS: i16 = 16;
 
 const READ_COMMITTED: i8 = 1;
+
+/// How long a fetch waits for a block that is downloaded again because it expired unread. The
+/// download may first wait for memory, so `remote.fetch.max.wait.ms` is usually too short.
+const MISSED_BLOCK_WAIT: Duration = Duration::from_secs(5);
 
 /// If a response has fewer record bytes than this, they are copied into the frame.
 const MIN_ZERO_COPY_BYTES: usize = 32 << 10;
@@ -203,7 +207,7 @@ async fn fetch(
     plan: &FetchPlan<'_>,
     limits: &FetchLimits,
 ) -> Vec<PartitionResult> {
-    let (min_bytes, mut remote_deadline) = (plan.min_bytes, None);
+    let (min_bytes, mut remote_deadline, mut missed_deadline) = (plan.min_bytes, None, None);
     loop {
         let (partitions, respond_now) = look_up(ctx, plan, limits);
         let mut deadline = plan.deadline;
@@ -214,9 +218,24 @@ async fn fetch(
                 Instant::now() + wait.min(MAX_WAIT)
             }));
         }
+        // Responding with only the other partitions' records could starve this one for good.
+        let is_stopping = ctx.broker.stopping.is_cancelled();
+        let mut lookups = partitions
+            .iter()
+            .filter(|_| plan.may_wait_longer && !is_stopping);
+        if let Some(download) = lookups.find_map(|lookup| lookup.wait_for_missed_block(&ctx.broker))
+        {
+            let until = *missed_deadline.get_or_insert_with(|| Instant::now() + MISSED_BLOCK_WAIT);
+            if Instant::now() < until {
+                // The download may need the memory of the other partitions' blocks.
+                drop(partitions);
+                wait_unless_stopping(ctx, timeout_at(until, download)).await;
+                continue;
+            }
+        }
         let available = lookup::readable_bytes(&partitions, limits, min_bytes);
-        let timed_out = Instant::now() >= deadline || ctx.broker.stopping.is_cancelled();
-        if timed_out
+        if Instant::now() >= deadline
+            || is_stopping
             || respond_now
             || available > 0 && Instant::now() >= plan.deadline
             || plan.targets.is_empty()
@@ -225,13 +244,20 @@ async fn fetch(
         {
             return read::read_all(ctx, partitions, limits).await;
         }
-        let started = Instant::now();
-        tokio::select! {
-            () = await_more(&partitions, limits, deadline) => {}
-            () = ctx.broker.stopping.cancelled() => {}
-        }
-        ctx.record_wait(started.elapsed());
+        let until = if available > 0 {
+            plan.deadline
+        } else {
+            deadline
+        };
+        wait_unless_stopping(ctx, await_more(&partitions, limits, until)).await;
     }
+}
+
+/// Waits for `wait` or for the broker's shutdown. The time does not count as work on the request.
+async fn wait_unless_stopping(ctx: &RequestContext, wait: impl Future) {
+    let started = Instant::now();
+    ctx.broker.stopping.run_until_cancelled(wait).await;
+    ctx.record_wait(started.elapsed());
 }
 
 /// Looks up the partitions in request order. Also returns whether to respond immediately, because
@@ -295,7 +321,7 @@ async fn await_more(partitions: &[PartitionLookup], limits: &FetchLimits, deadli
         tokio::time::sleep_until(deadline).await
     } else {
         // The caller looks up the partitions again, so the reason for waking does not matter.
-        let _ = tokio::time::timeout_at(deadline, select_all(waits)).await;
+        let _ = timeout_at(deadline, select_all(waits)).await;
     }
 }
 

@@ -362,6 +362,9 @@ metrics! {
     REMOTE_DOWNLOADED_BYTES: Counter "millrace_remote_downloaded_bytes" []
         "Record bytes downloaded from the bucket for clients."
         ; "kafka.server:type=BrokerTopicMetrics,name=RemoteFetchBytesPerSec",
+    REMOTE_UNREAD_BLOCKS: Counter "millrace_remote_unread_blocks" []
+        "Downloaded blocks that left the cache before a consumer had read them to the end. A \
+         steady rate means that slow consumers need more memory, and repeat downloads.",
     REMOTE_DELETED_OBJECTS: Counter "millrace_remote_deleted_objects" []
         "Objects deleted because they had expired, were never committed, or belonged to a \
          deleted topic."

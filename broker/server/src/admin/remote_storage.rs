@@ -32,6 +32,9 @@ pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) 
         single(&table::REMOTE_DOWNLOADED_BYTES, |it| {
             load(&it.stats().downloaded_bytes)
         }),
+        single(&table::REMOTE_UNREAD_BLOCKS, |it| {
+            load(&it.stats().unread_blocks)
+        }),
         single(&table::REMOTE_DELETED_OBJECTS, |it| {
             load(&it.stats().deleted_objects)
         }),

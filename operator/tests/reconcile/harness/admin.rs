@@ -12,6 +12,8 @@ use std::sync::Arc;
 pub const SILENT_IP: &str = "192.0.2.1";
 /// A request to a pod with this address panics.
 pub const PANICKING_IP: &str = "192.0.2.2";
+/// A pod with this address knows why its startup fails.
+pub const FAILING_IP: &str = "192.0.2.3";
 
 /// The response for each path. At first the partitions are healthy, and all other requests fail.
 #[derive(Clone)]
@@ -57,6 +59,10 @@ impl FakeAdmin {
         assert_ne!(ip.to_string(), PANICKING_IP, "an injected panic");
         if ip.to_string() == SILENT_IP {
             return Box::pin(std::future::pending());
+        }
+        if ip.to_string() == FAILING_IP {
+            let (status, body) = (503, "starting: waiting for the quorum: a fault".to_owned());
+            return Box::pin(async move { Err(Error::Status { status, body }) });
         }
         self.get(target)
     }

@@ -8,7 +8,7 @@ mod objects;
 mod store;
 mod tools;
 
-pub use admin::{PANICKING_IP, SILENT_IP};
+pub use admin::{FAILING_IP, PANICKING_IP, SILENT_IP};
 pub use api_server::{Fault, SERVER_ERROR};
 pub use managed_fields::{field, leaf_paths};
 pub use objects::{CLUSTER, STATEFUL_SET};

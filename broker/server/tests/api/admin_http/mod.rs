@@ -176,6 +176,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_remote_uploaded_bytes counter []
         millrace_remote_uploaded_objects counter []
         millrace_remote_downloaded_bytes counter []
+        millrace_remote_unread_blocks counter []
         millrace_remote_deleted_objects counter []
         millrace_remote_errors counter [operation, reason]
         millrace_remote_upload_lag_bytes gauge []
