@@ -3205,10 +3205,11 @@ spec:
                     - name
                     type: object
                   endpoint:
-                    description: URL of an S3-compatible server, or of Azurite. Defaults
-                      to the cloud's own service.
+                    description: |-
+                      URL of an S3-compatible server, or of Azurite. Defaults to the cloud's own service. A new
+                      value must lead to the same objects.
                     maxLength: 500
-                    pattern: ^https?://[^ ]+$
+                    pattern: ^https?://[-._~:/\[\]a-zA-Z0-9]+$
                     type: string
                   region:
                     description: Region of an S3 bucket.
@@ -3238,8 +3239,9 @@ spec:
                           their retention ends. The original cluster must never run again. Defaults to false.
                         type: boolean
                       url:
-                        description: The `tieredStorage.url` of the original cluster.
-                          Defaults to that of this cluster.
+                        description: |-
+                          The `tieredStorage.url` of the original cluster. Defaults to that of this cluster. It is
+                          read with this cluster's endpoint, region and credentials.
                         maxLength: 500
                         type: string
                         x-kubernetes-validations:

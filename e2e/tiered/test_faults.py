@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 from harness import assert_stays, wait_until
+from harness.admin import Admin
 from harness.clients import create_topic
 from harness.faults import BROKER_DOWN, BUCKET_UNAVAILABLE
 from harness.metrics import metric
@@ -22,6 +23,7 @@ from .support import (
     problems,
     topic_keys,
     values,
+    wait_for_backup,
 )
 
 pytestmark = pytest.mark.millrace_only("the tests depend on Millrace's objects and status")
@@ -183,40 +185,62 @@ def test_broker_that_cannot_see_the_controllers_backups_uploads_nothing(start_cl
     assert 1 not in health(cluster.nodes[1])["healthy"]
 
 
-@pytest.mark.expect_warnings("has none of the objects of topic events")
-@pytest.mark.parametrize("remedy", ["revert", "give up"])
-def test_records_are_not_split_between_two_stores(start_tiered, bucket, tmp_path, remedy):
-    def restart_with(store):
-        node.stop()
-        node.settings |= store.broker_settings
-        node.start()
+def restart_with(node, store):
+    node.stop()
+    node.settings |= store.broker_settings
+    node.start()
 
+
+@pytest.mark.expect_warnings("has none of the objects")
+@pytest.mark.parametrize("remedy", ["revert", "give up"])
+@pytest.mark.parametrize("was_used", [False, True])
+def test_records_are_not_split_between_two_stores(start_tiered, bucket, tmp_path, remedy, was_used):
     cluster, other = start_tiered(), DirectoryBucket(tmp_path / "other")
     partition, node = Partition.create(cluster), cluster.nodes[1]
+    if was_used:
+        wait_for_backup(bucket, b"events", "/metadata/")
+        node.stop()
+        shutil.copytree(bucket.directory, other.directory)
+        node.start()
     uploaded, later = partition.write_objects(2), values(3)
-    restart_with(other)
+    restart_with(node, other)
     partition.write(later)
     wait_until("the mistake is reported", lambda: "none of the objects" in problems(node))
     assert_stays("nothing is uploaded", lambda: not topic_keys(other), 2)
     if remedy == "revert":
-        restart_with(bucket)
+        restart_with(node, bucket)
     else:
         disable = "remote.storage.enable=false,remote.log.delete.on.disable=true"
         alter_topic(cluster, "events", disable)
         partition.wait_for(EARLIEST, len(uploaded))
-        wait_until("the bucket is in use", lambda: health(node)["healthy"])
+        wait_until("the problem has gone", lambda: health(node)["healthy"])
         alter_topic(cluster, "events", "remote.storage.enable=true")
     partition.wait_until_remote()
     assert partition.read_values() == (uploaded + later if remedy == "revert" else later)
 
 
-def test_lost_backups_of_the_metadata_are_replaced(start_tiered, bucket):
+@pytest.mark.expect_warnings("has none of the objects")
+def test_topic_deleted_while_the_url_is_wrong_is_purged_afterwards(start_tiered, bucket, tmp_path):
     cluster = start_tiered()
-    partition, node = Partition.create(cluster), cluster.nodes[1]
+    Partition.create(cluster, "kept").write_objects(1)
+    kept, node = topic_keys(bucket), cluster.nodes[1]
+    Partition.create(cluster, "deleted").write_objects(1)
+    restart_with(node, DirectoryBucket(tmp_path / "other"))
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "deleted")
+    assert_stays("nothing is purged", lambda: "a deleted topic's objects" not in node.log(), 2)
+    restart_with(node, bucket)
+    wait_until("the objects are deleted", lambda: topic_keys(bucket) == kept)
+
+
+def test_lost_backups_of_the_metadata_are_replaced(start_tiered, bucket, tmp_path):
+    cluster = start_tiered()
+    partition = Partition.create(cluster)
     written = partition.write_objects(1)
-    node.stop()
-    shutil.rmtree(*bucket.directory.glob("*/metadata"))
-    node.start()
+    create_topic(cluster, "last-change")
+    wait_for_backup(bucket, b"last-change", "/metadata/")
+    (backups,) = bucket.directory.glob("*/metadata")
+    backups.rename(tmp_path / "lost")
+    wait_for_backup(bucket, b"last-change", "/metadata/")
     written += partition.write_objects(1, seed=1)
     assert partition.read_values() == written
 

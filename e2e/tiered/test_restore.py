@@ -412,3 +412,32 @@ def test_repeated_restore_claims_nothing_new_for_a_topic_that_exists(start_tiere
     assert "topic orders: as an earlier attempt" in report and "offsets for topic orders" in report
     assert Partition(cluster, "orders").read_values() == written
     assert committed(cluster, "later-group", "orders") != 8
+
+
+def test_failed_takeover_is_no_source_and_can_be_repeated(start_tiered, bucket):
+    original = start_tiered()
+    written = Partition.create(original, "orders").write_objects(1)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    original.close()
+    backdate_heartbeats(bucket, original)
+    failed = start_tiered({"cordoned.log.dirs": "*"})
+    follow(failed.nodes[1], RESTORE_CLUSTER, original.id, "--take-over", succeeds=False)
+    wait_for_backup(bucket, original.id.encode(), failed.id)
+    failed.close()
+
+    cluster = start_tiered()
+    node = cluster.nodes[1]
+    assert "never finished" in follow(node, RESTORE_CLUSTER, failed.id, succeeds=False)
+    error = follow(node, RESTORE_CLUSTER, original.id, "--take-over", succeeds=False)
+    (marker,) = re.findall(r"delete file://(\S+),", error)
+    os.remove(marker)
+    follow(node, RESTORE_CLUSTER, original.id, "--take-over")
+    assert Partition(cluster, "orders").read_values() == written
+
+    # The new cluster's own directory does not hold the records that it has taken over.
+    create_topic(cluster, "last-change")
+    wait_for_backup(bucket, b"last-change", "/metadata/")
+    cluster.close()
+    shutil.rmtree(*bucket.directory.glob(f"{original.id}.*"))
+    report = follow(start_tiered().nodes[1], RESTORE_CLUSTER, cluster.id)
+    assert "the directory of an earlier cluster" in report

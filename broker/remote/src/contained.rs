@@ -8,8 +8,8 @@ use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
+    CopyOptions, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
 };
 
 /// A store or an upload whose requests fail instead of panicking.
@@ -70,7 +70,12 @@ impl<T: ObjectStore> ObjectStore for Contained<T> {
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        contain(self.0.get_opts(location, options)).await
+        let mut response = contain(self.0.get_opts(location, options)).await?;
+        // The body sends another request if its connection breaks.
+        if let GetResultPayload::Stream(body) = response.payload {
+            response.payload = GetResultPayload::Stream(contain_stream(body));
+        }
+        Ok(response)
     }
 
     fn delete_stream(

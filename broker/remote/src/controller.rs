@@ -69,8 +69,10 @@ impl RemoteStorage {
                 continue;
             };
             let image = self.metadata.image();
+            // Without `can_upload`, the last backup may have been deleted from the bucket.
+            let has_backup = self.access.lock().can_upload;
             if last.is_some_and(|(version, at)| {
-                version == image.version || at.elapsed() < self.task_interval()
+                version == image.version && has_backup || at.elapsed() < self.task_interval()
             }) {
                 continue;
             }
@@ -136,7 +138,8 @@ impl RemoteStorage {
         // restarted only waits longer.
         let mut seen_at: HashMap<String, Instant> = HashMap::new();
         loop {
-            let is_active = self.next_turn().await.is_some();
+            // In another store, a purge would succeed without deleting anything.
+            let is_active = self.next_turn().await.is_some() && self.access.lock().can_upload;
             let image = self.metadata.image();
             let deleted = image.remote.deleted_topics.iter();
             seen_at = HashMap::from_iter(deleted.map(|topic| {

@@ -10,6 +10,18 @@ const MAX_MESSAGE_CHARS: usize = 400;
 /// The library's error includes the response's whole body, of which only this much is examined.
 const MAX_EXAMINED_BYTES: usize = 4 << 10;
 
+/// What follows these in a response can repeat the request's credentials: S3's details, a proxy's
+/// HTML page, or the headers themselves.
+const ECHO_MARKERS: [&str; 7] = [
+    "</message>",
+    "<!doctype",
+    "<html",
+    "x-amz-security-token",
+    "aws4-hmac",
+    "bearer ",
+    "sharedkey ",
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     Upload,
@@ -86,11 +98,13 @@ impl StoreError {
             _ if mentions(&["416 Range", "Wanted range"]) => FailureReason::Corrupt,
             _ => FailureReason::Unavailable,
         };
+        // The end has the store's explanation, and the start mostly repeats the URL.
+        let excess = message.chars().count().saturating_sub(MAX_MESSAGE_CHARS);
         StoreError {
             operation,
             reason,
             url,
-            message,
+            message: message.chars().skip(excess).collect(),
         }
     }
 
@@ -118,9 +132,8 @@ impl StoreError {
     }
 }
 
-/// Returns the error and its root cause on one line, without the parts of a response that can repeat
-/// the request's credentials: S3's details after the `Message` element, a proxy's HTML page, and
-/// the signature in an Azure URL.
+/// Returns the error and its root cause on one line, without the parts of a response that can
+/// repeat the request's credentials, and without the signature in an Azure URL.
 fn describe(error: &object_store::Error) -> String {
     let mut text = error.to_string();
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
@@ -130,14 +143,10 @@ fn describe(error: &object_store::Error) -> String {
     }
     text.truncate(text.floor_char_boundary(MAX_EXAMINED_BYTES));
     let lowercase = text.to_ascii_lowercase();
-    let details = ["</message>", "<!doctype", "<html"].map(|marker| lowercase.find(marker));
+    let details = ECHO_MARKERS.map(|marker| lowercase.find(marker));
     text.truncate(details.into_iter().flatten().min().unwrap_or(text.len()));
     let unsigned = |word| str::split_once(word, "sig=").map_or(word, |(start, _)| start);
-    let words = Vec::from_iter(text.split_whitespace().map(unsigned));
-    let line = words.join(" ");
-    // The end has the store's explanation, and the start mostly repeats the URL.
-    let excess = line.chars().count().saturating_sub(MAX_MESSAGE_CHARS);
-    line.chars().skip(excess).collect()
+    Vec::from_iter(text.split_whitespace().map(unsigned)).join(" ")
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -200,7 +209,9 @@ mod tests {
     fn proxy_that_echoes_the_request_reveals_no_credentials() {
         for body in [
             "cannot get /key?sv=2020&sig=secret today",
-            "<HTML>x-amz-security-token: secret</HTML>",
+            "<HTML>token: secret</HTML>",
+            r#"{"X-Amz-Security-Token": "secret"}"#,
+            r#"{"Authorization": "Bearer secret"}"#,
         ] {
             let text = describe(&object_store::Error::Generic {
                 store: "S3",

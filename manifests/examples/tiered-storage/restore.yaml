@@ -1,5 +1,6 @@
-# Replaces the cluster of cluster.yaml after the loss of its volumes. Delete the old KafkaCluster
-# and its volume claims first. The KafkaTopics stay, and manage the restored topics.
+# Replaces the cluster of cluster.yaml after the loss of all its volumes. Delete the old
+# KafkaCluster and its volume claims first. The KafkaTopics stay, and manage the restored topics.
+# Copy the old cluster's spec.config too, or the default retention deletes restored records.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:

@@ -95,6 +95,10 @@ impl StatusInputs<'_> {
         let mut conditions = self.cluster.status.iter().flat_map(|old| &old.conditions);
         let before = conditions.find(|old| old.type_ == RESTORED);
         let Some(report) = self.remote_storage() else {
+            // Without this, the cluster could become Ready once `restoreFrom` has been removed.
+            if let Some(old) = before.filter(|old| old.reason == RESTORING && wanted.is_none()) {
+                return Some((Some(false), ConditionDetail::new(RESTORING, &old.message)));
+            }
             let wanted = wanted?;
             return Some(match before.filter(|old| old.status == "True") {
                 Some(old) => (Some(true), ConditionDetail::new(RESTORED, &old.message)),
@@ -132,7 +136,11 @@ impl StatusInputs<'_> {
             None => wanted.is_none(),
         };
         if remaining > 0 && !had_finished {
-            let message = format!("restoring from {source}, with {remaining} partition(s) to go");
+            let mut message =
+                format!("restoring from {source}, with {remaining} partition(s) to go");
+            if let Some(problem) = report.problems.first() {
+                message += &format!("; broker {}: {}", problem.broker, problem.reason);
+            }
             return failed(RESTORING, message);
         }
         wanted.map(|_| (Some(true), ConditionDetail::new(RESTORED, summary)))

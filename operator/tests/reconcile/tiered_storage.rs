@@ -177,9 +177,13 @@ async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
     let mut second = report(&[0]);
     (second["restore"], second["restoringPartitions"]) = (restore(OLD_ID, true), json!(7));
     second["restore"]["summary"] = json!("2 topics, again");
+    second["problems"] = json!([{ "broker": 0, "reason": "an object is lost" }]);
     harness.admin.set_remote_storage(second);
-    wait_for_condition(&harness, "Restored", "False").await;
+    let message = wait_for_condition(&harness, "Restored", "False").await;
+    assert!(message.ends_with("an object is lost"), "{message}");
     harness.patch_spec(CLUSTER, json!({ "tieredStorage": { "restoreFrom": null } }));
+    harness.run_for_secs(40).await;
+    harness.admin.set("/cluster-health", Err(503));
     harness.run_for_secs(40).await;
     wait_for_condition(&harness, "Restored", "False").await;
 }

@@ -59,6 +59,8 @@ struct PartitionState {
     full_sweep_at: Option<Instant>,
     /// Whether the next such sweep must be followed by one for delayed PUTs.
     may_have_late_objects: bool,
+    /// Whether the bucket is known to be the one that has the partition's earlier objects.
+    has_checked_store: bool,
     /// The last stable offset at the last backup, and its time.
     backed_up: Option<(Offset, Instant)>,
     problem: Option<String>,

@@ -6,6 +6,7 @@
 use super::Pass;
 use crate::blocking;
 use crate::error::TaskError;
+use futures_util::TryStreamExt as _;
 use millrace_common::ids::Offset;
 use millrace_partition::TieredCommand;
 use millrace_process::clock::now_ms;
@@ -32,6 +33,26 @@ impl Pass {
         )
     }
 
+    /// Fails if the partition has records in a bucket, but this one has none of its objects. An
+    /// upload would then split the log between two stores. This lists the objects once in a term.
+    async fn check_is_same_store(&self, log_start: Offset) -> Result<(), TaskError> {
+        let (bucket, manifest) = (&self.storage.bucket, self.manifest());
+        let has_records = manifest.has_objects() && log_start < manifest.end_offset();
+        if has_records && !self.state.lock().has_checked_store {
+            let _permit = self.storage.leaders.store_tasks.acquire().await;
+            let mut objects = std::pin::pin!(bucket.list_objects(&manifest.directory));
+            if objects.try_next().await?.is_none() {
+                return Err(TaskError::Other(format!(
+                    "{} has none of the objects of this partition; revert any change of the URL, \
+                     the endpoint or the account",
+                    bucket.url(&manifest.directory)
+                )));
+            }
+        }
+        self.state.lock().has_checked_store = true;
+        Ok(())
+    }
+
     /// Uploads an object if one is due. Returns true if it was full, so that more may be waiting.
     pub(super) async fn upload_if_due(&self) -> Result<bool, TaskError> {
         let plan = self.plan_upload().await?;
@@ -43,8 +64,12 @@ impl Pass {
         if !(plan.is_due || has_expired) || !self.can_upload() {
             return Ok(false);
         }
+        let upload = Box::pin(async {
+            self.check_is_same_store(log_start).await?;
+            self.upload(&plan).await
+        });
         let result = tokio::select! {
-            result = Box::pin(self.upload(&plan)) => result,
+            result = upload => result,
             error = Box::pin(self.keep_measuring()) => Err(error),
         };
         let mut state = self.state.lock();

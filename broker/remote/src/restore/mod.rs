@@ -210,6 +210,7 @@ impl RemoteStorage {
         let mut report = source.report();
         check_is_new(&self.metadata.image(), &report.source)?;
         let image = source.newest_backup(&mut report).await?;
+        check_source_is_whole(&image, &mut report)?;
         let mut topics =
             Vec::from_iter(image.topics.values().map(|it| SourceTopic::of(&image, it)));
         topics.retain(|topic| topic.name == OFFSETS_TOPIC || !is_reserved(&topic.name));
@@ -281,12 +282,44 @@ fn check_is_new(image: &MetadataImage, source: &str) -> Result<(), TaskError> {
     )))
 }
 
+/// Fails if the source is only a failed attempt to restore a third cluster, and reports a source
+/// that may be one.
+fn check_source_is_whole(
+    source: &MetadataImage,
+    report: &mut RestoreReport,
+) -> Result<(), TaskError> {
+    let unfinished = source
+        .remote
+        .restore
+        .as_ref()
+        .filter(|restore| !restore.is_complete);
+    if let Some(restore) = unfinished {
+        let problem = format!(
+            "{} never finished its own restore of {}",
+            report.source, restore.source
+        );
+        if source.topics.is_empty() {
+            return Err(TaskError::Other(format!(
+                "{problem}; restore that cluster instead"
+            )));
+        }
+        report.gaps.push(format!("possibly some topics: {problem}"));
+    } else if source.topics.is_empty() {
+        report
+            .gaps
+            .push("any topics, because the newest backup lists none".to_owned());
+    }
+    Ok(())
+}
+
 fn summarize(report: &RestoreReport, report_url: &str) -> String {
     let (topics, source, gaps) = (report.topics.len(), &report.source, &report.gaps);
-    let mut summary = format!("Restored {topics} topics from {source}.");
+    // The URL comes early, because the operator cuts long summaries and compares what remains.
+    let mut summary =
+        format!("Restored {topics} topics from {source} (full report: {report_url}).");
     if !gaps.is_empty() {
         let shown = gaps[..gaps.len().min(MAX_SUMMARIZED_GAPS)].join("; ");
         summary += &format!(" Not restored ({} in all): {shown}.", gaps.len());
     }
-    format!("{summary} The full report is in {report_url}")
+    summary
 }

@@ -76,6 +76,11 @@ impl Source {
         Err(TaskError::Other(reason))
     }
 
+    /// Returns true if `key` is below this cluster's own directory.
+    pub fn contains(&self, key: &str) -> bool {
+        key.split('/').next() == Some(&self.directory)
+    }
+
     pub fn report(&self) -> RestoreReport {
         RestoreReport {
             source: self.bucket.url(&self.directory),
@@ -164,8 +169,8 @@ impl Source {
         let owners = self.bucket.list_all(&markers).await?;
         if let Some(owner) = owners.iter().find(|owner| owner.name != own_directory) {
             return Err(TaskError::Other(format!(
-                "cluster {0} has taken over these objects; restore from it instead. If it never \
-                 served clients, you can shut it down for good, and then delete {1}/{0}",
+                "cluster {0} has taken over these objects. If it has served clients, restore from \
+                 it instead. Otherwise shut it down for good, delete {1}/{0}, and try again",
                 owner.name,
                 self.bucket.url(&markers)
             )));

@@ -108,6 +108,18 @@ impl TopicSurvey {
                 gaps.extend(missing.into_iter().map(describe));
             }
         }
+        // After a takeover, the objects stay in the directory of the cluster that was taken over.
+        let inherited = topic
+            .directory
+            .as_ref()
+            .filter(|directory| !source.contains(directory));
+        if let Some(directory) = inherited.filter(|_| points.is_empty()) {
+            gaps.push(format!(
+                "topic {}: its objects belong in {}, the directory of an earlier cluster",
+                topic.name,
+                source.bucket.url(directory)
+            ));
+        }
         if topic.unfinished > 0 {
             gaps.push(format!(
                 "topic {}: the old cluster was itself still restoring {} of its partitions",
