@@ -192,7 +192,7 @@ def restart_with(node, store):
 
 
 @pytest.mark.expect_warnings("has none of the objects")
-@pytest.mark.parametrize("remedy", ["revert", "give up"])
+@pytest.mark.parametrize("remedy", ["revert", "disable"])
 @pytest.mark.parametrize("was_used", [False, True])
 def test_records_are_not_split_between_two_stores(start_tiered, bucket, tmp_path, remedy, was_used):
     cluster, other = start_tiered(), DirectoryBucket(tmp_path / "other")
