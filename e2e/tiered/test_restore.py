@@ -212,6 +212,8 @@ def test_deleted_topic_is_restored_until_its_objects_are_deleted(start_tiered, b
     assert "exists" in follow(node, RESTORE_TOPIC, succeeds=False)
     unknown = millrace(node, "restore server.properties --topic unknown", succeeds=False)
     assert "has no topic unknown" in unknown
+    # One in 64 random IDs begins with a hyphen.
+    assert "no backup of cluster -Ab" in follow(node, RESTORE_CLUSTER, "-Ab", succeeds=False)
 
 
 @pytest.mark.expect_warnings("tiered storage: cannot read offsets", INCOMPLETE_COPY)

@@ -17,7 +17,7 @@ pub struct RestoreOptions {
     broker: BrokerArgs,
     /// The ID of the cluster to restore from, or its directory in the bucket. With --topic, the
     /// default is this cluster
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     cluster: Option<String>,
     /// That cluster's millrace.remote.storage.url, if it differs from this cluster's
     #[arg(long)]
@@ -26,7 +26,12 @@ pub struct RestoreOptions {
     #[arg(long)]
     topic: Option<String>,
     /// Chooses among several topics that had this name. The default is the newest
-    #[arg(long, value_name = "ID", requires = "topic")]
+    #[arg(
+        long,
+        value_name = "ID",
+        requires = "topic",
+        allow_hyphen_values = true
+    )]
     topic_id: Option<String>,
     /// A new name for the topic
     #[arg(long = "as", value_name = "TOPIC", requires = "topic")]
