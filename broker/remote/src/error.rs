@@ -10,8 +10,8 @@ const MAX_MESSAGE_CHARS: usize = 400;
 /// The library's error includes the response's whole body, of which only this much is examined.
 const MAX_EXAMINED_BYTES: usize = 4 << 10;
 
-/// What follows these in a response can repeat the request's credentials: S3's details, a proxy's
-/// HTML page, or the headers themselves.
+/// An error's text is cut at the first of these strings, because the rest may repeat the request's
+/// credentials. They begin S3's details, a proxy's HTML page, or an authentication header.
 const ECHO_MARKERS: [&str; 7] = [
     "</message>",
     "<!doctype",

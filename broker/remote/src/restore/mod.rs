@@ -282,8 +282,8 @@ fn check_is_new(image: &MetadataImage, source: &str) -> Result<(), TaskError> {
     )))
 }
 
-/// Fails if the source is only a failed attempt to restore a third cluster, and reports a source
-/// that may be one.
+/// Fails if the source cluster was itself being restored, and had not created any topic yet. If its
+/// restore had created some, or if it simply has no topics, this adds a gap to the report.
 fn check_source_is_whole(
     source: &MetadataImage,
     report: &mut RestoreReport,

@@ -76,7 +76,7 @@ impl Source {
         Err(TaskError::Other(reason))
     }
 
-    /// Returns true if `key` is below this cluster's own directory.
+    /// Returns true if `key` is below the source cluster's directory in the bucket.
     pub fn contains(&self, key: &str) -> bool {
         key.split('/').next() == Some(&self.directory)
     }
@@ -212,7 +212,8 @@ impl Source {
     }
 }
 
-/// Returns the time since a broker of the cluster in `directory` last checked its access.
+/// Returns the age of the newest heartbeat object in a cluster's directory. Each running broker
+/// rewrites its heartbeat whenever it checks its access to the bucket.
 async fn seconds_since_use(bucket: &Bucket, directory: &str) -> Result<Option<i64>, StoreError> {
     let heartbeats = access::heartbeats_directory(directory);
     let heartbeats = bucket.list_all(&heartbeats).await?;
