@@ -145,7 +145,7 @@ class Partition:
         found = self.lookup(timestamp)
         return None if found["ErrorCode"] else found["Offset"]
 
-    def fetch(self, offset, isolation=0, max_wait_ms=1000, others=()):
+    def fetch(self, offset, isolation=0, max_wait_ms=1000, min_bytes=1, others=()):
         """Sends one Fetch request, which may also name other (topic, offset) pairs."""
         topics = [
             {
@@ -156,7 +156,7 @@ class Partition:
             }
             for topic, at in [(self.topic, offset), *others]
         ]
-        limits = {"MaxWaitMs": max_wait_ms, "MinBytes": 1, "MaxBytes": 8 << 20}
+        limits = {"MaxWaitMs": max_wait_ms, "MinBytes": min_bytes, "MaxBytes": 8 << 20}
         body = {"ReplicaId": -1, "IsolationLevel": isolation, "Topics": topics, **limits}
         responses = [topic["Partitions"][0] for topic in self.send("Fetch", 12, body)["Responses"]]
         return responses if others else responses[0]

@@ -1,7 +1,10 @@
 """A bucket that is damaged, slow, absent or forbidden."""
 
 import json
+import re
 import shutil
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from harness import assert_stays, wait_until
@@ -103,6 +106,20 @@ def test_hanging_store_delays_only_uploads_and_remote_reads(start_cluster, s3):
 
 
 @pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE)
+def test_pending_download_does_not_hold_local_records_beyond_max_wait(start_cluster, s3):
+    # A minute is longer than the client's timeout, so a response that waited would fail.
+    cluster = start_cluster(**cluster_options(s3, {"remote.fetch.max.wait.ms": 60_000}))
+    partition = Partition.create(cluster)
+    partition.write_objects(1)
+    create_topic(cluster, "local")
+    Partition(cluster, "local").write([b"local"])
+    with s3.hanging():
+        remote, local = partition.fetch(0, max_wait_ms=100, min_bytes=1000, others=[("local", 0)])
+    assert (remote["ErrorCode"], local["ErrorCode"]) == (0, 0)
+    assert not remote["Records"] and local["Records"]
+
+
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE)
 def test_wrong_credentials_are_reported_without_any_tiered_topic(start_cluster, s3):
     secret = "wrong-secret-key"
     defaults = {"remote.log.manager.task.interval.ms": None}
@@ -158,6 +175,64 @@ def test_panic_in_the_stores_client_is_reported_and_other_topics_work(start_tier
     assert "SECRET" not in node.log()
     create_topic(cluster, "local")
     Partition(cluster, "local").write([b"local"])
+
+
+class InterruptingStore(BaseHTTPRequestHandler):
+    """A fake S3 server that ends each download after its first byte.
+
+    It also issues credentials that have expired, so the client reads the token file again before
+    it resumes the download. The server has made that file malformed by then.
+    """
+
+    def do_GET(self):
+        if self.path == "/credentials":
+            keys = {"AccessKeyId": "a", "SecretAccessKey": "b", "Token": "c"}
+            self.respond(200, {}, json.dumps(keys | {"Expiration": "2000-01-01T00:00:00Z"}))
+        elif requested := self.headers["Range"]:
+            self.server.token_file.write_text("token\n")
+            start = int(requested.removeprefix("bytes=").partition("-")[0])
+            headers = {"ETag": '"1"', "Last-Modified": self.date_time_string(), "Content-Length": 2}
+            headers["Content-Range"] = f"bytes {start}-{start + 1}/{start + 2}"
+            self.respond(206, headers, "x")
+        else:
+            self.send_error(503)
+
+    def respond(self, status, headers, body):
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+
+@pytest.fixture
+def interrupting_store(tmp_path):
+    with ThreadingHTTPServer(("127.0.0.1", 0), InterruptingStore) as server:
+        server.token_file = tmp_path / "token"
+        server.token_file.write_text("token")
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE, "a thread panicked")
+def test_panic_in_the_middle_of_a_download_fails_only_that_fetch(start_tiered, interrupting_store):
+    cluster = start_tiered()
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    partition.write_objects(1)
+    endpoint = f"http://127.0.0.1:{interrupting_store.server_port}"
+    node.stop()
+    node.settings["millrace.remote.storage.url"] = "s3://records"
+    node.settings["millrace.remote.storage.endpoint"] = endpoint
+    node.environment = {
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{endpoint}/credentials",
+        "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(interrupting_store.token_file),
+    }
+    node.start()
+    wait_until("the fetch fails", lambda: partition.fetch(0)["ErrorCode"] == KAFKA_STORAGE_ERROR)
+    assert re.search("cannot read offsets.*are malformed", node.log())
+    partition.write([b"local"])
+    assert partition.read_values(start=3) == [b"local"]
 
 
 def test_lag_grows_during_a_slow_upload(start_tiered):
