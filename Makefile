@@ -63,9 +63,11 @@ console: ## Build only the web console (needs Node.js)
 build-dist: deps console ## Build everything with link-time optimization into target/dist
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile dist --bins)
 
-.PHONY: build-tests
-build-tests: deps console ## Build the tests, and the binaries they run, into target/debug
-	$(if $(PROGRAMS),,cargo test $(WORKSPACE) --tests --no-run --quiet)
+# With --examples, the dependencies get the features that they have in the Rust tests. Both then
+# share one build, and this target need not compile the tests themselves.
+.PHONY: build-debug
+build-debug: deps console ## Build the binaries for the end-to-end suites into target/debug
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --examples --bins --quiet)
 
 # The optional images are gateway, streams, connect and connect-jvm.
 IMAGES ?= broker operator

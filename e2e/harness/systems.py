@@ -15,7 +15,7 @@ FAST_FRAMEWORK_STARTUP = (
 
 
 class Millrace:
-    """Runs the binaries in `programs` or $PROGRAMS, by default those of `make build-tests`."""
+    """Runs the binaries in `programs` or $PROGRAMS, by default those of `make build-debug`."""
 
     name = "millrace"
 
@@ -26,7 +26,7 @@ class Millrace:
 
     def program(self, name):
         if not (path := self.programs / name).exists():
-            raise FileNotFoundError(f"{path} does not exist: run `make build-tests`")
+            raise FileNotFoundError(f"{path} does not exist: run `make build-debug`")
         return path
 
     def node_settings(self, host, ports):
