@@ -43,6 +43,7 @@ BROKEN_INVARIANT = (
     "cannot rebuild a corrupt replica",
     "deleted the data of a replica that was replaced",
     "broker has a stale disk",
+    "its log directories are an old copy",
     '"message":"stopping( this broker)?: ',
 )
 
