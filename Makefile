@@ -155,10 +155,10 @@ verify: ## Run every suite that has not passed on these sources (SUITES='gateway
 ##@ Benchmarks (need Java and Maven; see docs/benchmark.md)
 
 # `bench/run.sh --help` lists the benchmarks.
-BENCH ?= broker
+BENCH ?= production
 
 .PHONY: bench
-bench: build-dist ## Run a benchmark, by default one broker against Apache Kafka (BENCH=..., ARGS=...)
+bench: build-dist ## Run a benchmark, by default three brokers against Apache Kafka (BENCH=..., ARGS=...)
 	$(DIST_BUILD) bench/run.sh $(BENCH) $(ARGS)
 
 .PHONY: bench-quick

@@ -13,8 +13,8 @@ from .common.options import WORK
 from .common.run import Run, log
 
 COMMANDS = (
-    "broker groups replicated failover scale many_brokers move tiered transactions security sql "
-    "connect gateway report"
+    "production broker groups replicated failover scale many_brokers move tiered write_once "
+    "transactions security sql connect gateway report"
 ).split()
 
 

@@ -5,6 +5,7 @@ import re
 import subprocess
 import tempfile
 import time
+from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 
@@ -25,11 +26,41 @@ def load_average():
 
 def cpu_s(*pids):
     """Returns the total user and system time of the processes."""
-    ticks = 0
+    return sum(_stat_cpu_s(Path(f"/proc/{pid}/stat").read_text()) for pid in pids)
+
+
+def compiler_cpu_s(*pids):
+    """Returns the CPU time of each JIT compiler thread. A JVM starts and ends them on demand."""
+    # The kernel shortens names such as "C2 CompilerThread0".
+    return Counter({path: cpu for path, name, cpu in _threads(pids) if "CompilerThre" in name})
+
+
+def cpu_s_by_thread_name(pid):
+    """Sums the CPU time of the running threads by the first word of their names."""
+    totals = Counter()
+    for _, name, seconds in _threads([pid]):
+        totals[name.split()[0]] += seconds
+    return totals
+
+
+def _threads(pids):
+    """Yields the path, name and CPU time of each thread."""
     for pid in pids:
-        fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-        ticks += int(fields[11]) + int(fields[12])
-    return ticks / os.sysconf("SC_CLK_TCK")
+        for path in Path(f"/proc/{pid}/task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):
+                stat = (path / "stat").read_text()
+                yield path, stat[stat.index("(") + 1 : stat.rindex(")")], _stat_cpu_s(stat)
+
+
+def _stat_cpu_s(stat):
+    fields = stat.rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def idle_s():
+    """Returns the total time for which the cores have been idle or waiting for a disk."""
+    fields = Path("/proc/stat").read_text().split()
+    return (int(fields[4]) + int(fields[5])) / os.sysconf("SC_CLK_TCK")
 
 
 def cpu_percentages(pids, seconds):
@@ -59,13 +90,18 @@ def disk_read_bytes(pid):
     return int(re.search(r"^read_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text(), re.M)[1])
 
 
+def block_device(directory):
+    """Returns the path in sysfs of a directory's block device, which may not exist."""
+    device = directory.stat().st_dev
+    return Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
+
+
 def device_written_bytes(directory):
     """Returns the bytes written to a directory's block device, or None if it has no such device.
 
     The per-process counter is unsuitable: it counts whole dirty pages, however little has changed.
     """
-    device = directory.stat().st_dev
-    path = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    path = block_device(directory) / "stat"
     return int(path.read_text().split()[6]) * 512 if path.exists() else None
 
 
@@ -75,11 +111,16 @@ def sync(directory):
 
 def drop_page_cache(directory):
     """Evicts a directory's files. Dropping the whole cache would also evict the binaries."""
+    for_each_file(directory, lambda file: os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED))
+
+
+def for_each_file(directory, action):
+    """Calls `action` with a descriptor of each file below a directory."""
     for parent, _, names in os.walk(directory):
         for name in names:
             # A broker may rename or delete files meanwhile.
             with suppress(FileNotFoundError), Path(parent, name).open("rb") as file:
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                action(file.fileno())
 
 
 def wait_at_most(timeout_s, description, condition, interval_s=0):

@@ -20,6 +20,8 @@ MILLRACE_SETTINGS = {
     "millrace.peer.secret.files": "",
     "millrace.peer.allow.unauthenticated": "true",
 }
+# The system name of another build of Millrace, whose directory is in the option --baseline.
+BASELINE = "baseline"
 
 
 def log(text):
@@ -63,7 +65,8 @@ class Run:
             heap = [f"-Xmx{self.options.kafka_heap}", f"-Xms{self.options.kafka_heap}"]
             system = Kafka(server_options=[*heap, "-XX:+UseG1GC", "-Djava.awt.headless=true"])
         else:
-            system, settings = Millrace(), MILLRACE_SETTINGS | (settings or {})
+            system = Millrace(self.options.baseline if system_name == BASELINE else None)
+            settings = MILLRACE_SETTINGS | (settings or {})
             if serves_metrics:
                 # The harness then gives each node a port.
                 del settings["millrace.metrics.listener"]

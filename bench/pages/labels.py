@@ -1,7 +1,17 @@
 """The titles and the order of the systems, cases and sections on the pages."""
 
-SYSTEMS = {"kafka": "Kafka", "kafka-synced": "Kafka, synced", "millrace": "Millrace"}
+SYSTEMS = {
+    "kafka": "Kafka",
+    "kafka-synced": "Kafka, synced",
+    "baseline": "Baseline",
+    "millrace": "Millrace",
+}
 CASES = {
+    # Three brokers with TLS (production.py).
+    "peak": "highest rate",
+    "peak-slow-disk": "highest rate with limited disk bandwidth",
+    "steady": "3,000 records/s",
+    "single": "300 records/s, without lingering",
     # One broker (broker.py).
     "produce-java": "Java client, 1 KiB, 100 partitions",
     "produce-rust": "our client, 1 KiB, 100 partitions",
@@ -52,6 +62,16 @@ CASES = {
 }
 # Each section is (case name prefix, measure, title).
 SECTIONS = (
+    ("peak", "mib", "Produced and consumed by both groups, MiB/s before compression"),
+    ("", "cpu-us", "Broker CPU, µs per record"),
+    ("", "e2e-p50", "Latency until consumed, median, ms"),
+    ("", "e2e-p99", "Latency until consumed, 99th percentile, ms"),
+    ("", "e2e-p999", "Latency until consumed, 99.9th percentile, ms"),
+    ("", "replica-written", "Written to the device, bytes per compressed byte and replica"),
+    ("", "batch-records", "Records per batch"),
+    ("", "client-cpu-us", "Client CPU, µs per record"),
+    ("", "idle", "Idle time of the cores, percent"),
+    ("", "compiler", "JIT compilers, percent of the broker CPU"),
     ("produce", "mib", "Producing, MiB/s"),
     ("produce", "cpu", "Broker CPU while producing, seconds per GB"),
     ("produce", "written", "Written to the device, bytes per byte acknowledged"),
@@ -68,8 +88,8 @@ SECTIONS = (
     ("away", "ms", "Time for a restarted broker to get back in sync, ms"),
     ("memory", "rss", "Broker memory (RSS), MiB"),
 )
-# The sections of the one-broker page with a chart. On the cluster page, every comparison has one.
-ONE_BROKER_CHARTS = {"produce-mib", "produce-cpu", "consume-mib", "consume-cpu", "latency-p99-us"}
+# The sections with a chart. On the cluster page, every comparison has one.
+CHARTS = {"peak-mib", "produce-mib", "produce-cpu", "consume-mib", "consume-cpu", "latency-p99-us"}
 # The rows of the table of ratios by round, as (case, measure, label).
 JAVA_RATIOS = (
     ("produce-java", "mib", "produce throughput"),
@@ -79,7 +99,17 @@ JAVA_RATIOS = (
 )
 # Maps each directory in docs/performance to (title, the benchmark's command, the cluster setup).
 PAGES = {
-    "": ("Comparison with Apache Kafka", "make bench", "one broker each in the steady state"),
+    "production": (
+        "A production workload compared with Apache Kafka",
+        "make bench",
+        "three brokers each (three replicas, `acks=all`, TLS, lz4, records of 1 KiB with keys, "
+        "30 partitions, two consumer groups; CPU is the total of all three)",
+    ),
+    "": (
+        "One broker compared with Apache Kafka",
+        "make bench BENCH=broker",
+        "one broker each in the steady state",
+    ),
     "cluster": (
         "Three-broker clusters compared with Apache Kafka",
         "make bench BENCH=replicated",

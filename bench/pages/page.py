@@ -6,7 +6,7 @@ from statistics import median
 
 from ..common.tables import format_number, ratios, spread, table
 from .chart import bar_chart
-from .labels import CASES, JAVA_RATIOS, ONE_BROKER_CHARTS, PAGES, SECTIONS, SYSTEMS
+from .labels import CASES, CHARTS, JAVA_RATIOS, PAGES, SECTIONS, SYSTEMS
 
 
 def section_results(figures, prefix, measure):
@@ -49,7 +49,7 @@ def sections(data):
         if cases := section_results(data["figures"], prefix, measure):
             name = f"{prefix}-{measure}"
             is_comparison = any(len(by_system) > 1 for by_system in cases.values())
-            has_chart = is_comparison and (data["page"] or name in ONE_BROKER_CHARTS)
+            has_chart = is_comparison and (data["page"] == "cluster" or name in CHARTS)
             yield title, cases, f"{name}.svg" if has_chart else None
 
 

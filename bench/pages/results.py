@@ -22,12 +22,13 @@ HIGHER_IS_BETTER = "mib"
 MIN_REGRESSION = 0.1
 
 
-def publish(run, page):
+def publish(run, page, note=""):
     """Prints the tables and the regressions. With --out, also stores the results and their page."""
-    data = collect(run, page)
+    data = collect(run, page) | ({"note": note} if note else {})
     print(*paragraphs(data, has_charts=False), sep="\n\n")
-    published = json.loads((REPOSITORY / "docs/performance" / page / "results.json").read_text())
-    if len(run.options.systems) > 1:
+    published_path = REPOSITORY / "docs/performance" / page / "results.json"
+    if len(run.options.systems) > 1 and published_path.exists():
+        published = json.loads(published_path.read_text())
         since = f"{published['date']} ({published['millrace']})"
         print(f"\nRegressions since {since} that exceed the variation of that run:")
         for line in list(regressions(data["figures"], published["figures"])) or ["none"]:
