@@ -20,10 +20,12 @@ pub enum MillraceVersion {
     Principals = 2,
     /// Partitions and the metadata record which records are in tiered storage.
     TieredStorage = 3,
+    /// Log directories may hold sealed runs whose records are still in the shared log.
+    IndexedRuns = 4,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::TieredStorage;
+    pub const LATEST: MillraceVersion = MillraceVersion::IndexedRuns;
 
     pub const fn level(self) -> i16 {
         self as i16

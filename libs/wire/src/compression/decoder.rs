@@ -1,9 +1,8 @@
 //! Streaming decompression, so that a caller can scan the output without holding all of it in
 //! memory.
 
-use super::{Compression, Error, snappy};
-use flate2::read::MultiGzDecoder;
-use lz4_flex::frame::FrameDecoder;
+use super::{Compression, Error, lz4_frame, snappy};
+use flate2::bufread::MultiGzDecoder;
 use std::io::{self, Read};
 use zstd::zstd_safe;
 
@@ -70,7 +69,7 @@ enum Stream<'a> {
     Plain(&'a [u8]),
     Gzip(Box<MultiGzDecoder<&'a [u8]>>),
     Snappy(Box<snappy::Reader<'a>>),
-    Lz4(Box<FrameDecoder<EofTracker<'a>>>),
+    Lz4(Box<lz4_frame::Reader<'a>>),
     Zstd(Box<zstd::Decoder<'static, &'a [u8]>>),
 }
 
@@ -80,19 +79,8 @@ pub fn decoder_memory_bytes(codec: Compression, bytes: &[u8]) -> usize {
         Compression::None => 0,
         Compression::Gzip => GZIP_BYTES,
         Compression::Snappy => snappy::Reader::memory_bytes(bytes),
-        // One compressed block, two decompressed blocks, and the 64 KiB back-reference window.
-        Compression::Lz4 => 3 * lz4_block_bytes(bytes) + (64 << 10),
+        Compression::Lz4 => lz4_frame::Reader::memory_bytes(bytes),
         Compression::Zstd => zstd_window_bytes(bytes).saturating_add(ZSTD_BYTES),
-    }
-}
-
-/// Reads the maximum block size from the frame descriptor, which follows the four magic bytes and
-/// one flags byte.
-fn lz4_block_bytes(bytes: &[u8]) -> usize {
-    match bytes.get(5).map(|descriptor| descriptor >> 4 & 7) {
-        Some(size @ 4..=7) => 1 << (2 * size + 8),
-        // The legacy frame format has no descriptor and uses 8 MiB blocks.
-        _ => 8 << 20,
     }
 }
 
@@ -134,10 +122,10 @@ impl<'a> Decoder<'a> {
             Compression::None => Stream::Plain(bytes),
             Compression::Gzip => Stream::Gzip(Box::new(MultiGzDecoder::new(bytes))),
             Compression::Snappy => Stream::Snappy(Box::new(snappy::Reader::new(bytes))),
-            Compression::Lz4 => Stream::Lz4(Box::new(FrameDecoder::new(EofTracker {
-                bytes,
-                hit_eof: false,
-            }))),
+            Compression::Lz4 => {
+                let reader = lz4_frame::Reader::new(bytes).map_err(|cause| decoder.error(cause))?;
+                Stream::Lz4(Box::new(reader))
+            }
             Compression::Zstd => {
                 zstd_stream(bytes, limit_bytes).map_err(|cause| decoder.error(cause))?
             }
@@ -166,13 +154,15 @@ impl<'a> Decoder<'a> {
 
     /// Decompresses all remaining input.
     pub(super) fn read_all(mut self) -> Result<Vec<u8>, Error> {
-        const STEP: usize = 16 << 10;
+        const MIN_STEP: usize = 1 << 10;
+        const MAX_STEP: usize = 256 << 10;
         let mut out = Vec::new();
         let mut end = 0;
         loop {
-            if out.len() - end < STEP {
+            if end == out.len() {
                 // The capacity doubles, but only the part that is written becomes resident.
-                out.resize(end + end.clamp(STEP, 16 * STEP), 0);
+                let step = end.max(self.compressed_bytes.saturating_mul(4));
+                out.resize(end + step.clamp(MIN_STEP, MAX_STEP), 0);
             }
             match self.fill(&mut out[end..])? {
                 0 => break,
@@ -194,46 +184,9 @@ impl Stream<'_> {
             Stream::Plain(bytes) => bytes.read(out)?,
             Stream::Gzip(stream) => stream.read(out)?,
             Stream::Snappy(stream) => stream.read(out, remaining)?,
-            Stream::Lz4(stream) => lz4_read(stream, out)?,
+            Stream::Lz4(stream) => stream.read(out, remaining)?,
             Stream::Zstd(stream) => stream.read(out)?,
         })
-    }
-}
-
-/// Reads exactly one lz4 frame and rejects trailing bytes, as the Java clients do.
-fn lz4_read(
-    stream: &mut FrameDecoder<EofTracker<'_>>,
-    out: &mut [u8],
-) -> Result<usize, CodecError> {
-    let written = stream.read(out)?;
-    if written == 0 && !out.is_empty() {
-        let source = stream.get_ref();
-        // The decoder treats a missing end mark as the end of the frame. That is the only case in
-        // which it reads past the end of the input, so detect it that way.
-        if source.hit_eof {
-            return Err(CodecError::Malformed("the frame has no end mark".into()));
-        }
-        if !source.bytes.is_empty() {
-            let trailing = source.bytes.len();
-            return Err(CodecError::Malformed(format!(
-                "{trailing} unexpected bytes follow the frame"
-            )));
-        }
-    }
-    Ok(written)
-}
-
-/// A slice reader that records whether a read hit the end of the input.
-struct EofTracker<'a> {
-    bytes: &'a [u8],
-    hit_eof: bool,
-}
-
-impl Read for EofTracker<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let read = self.bytes.read(out)?;
-        self.hit_eof |= read == 0 && !out.is_empty();
-        Ok(read)
     }
 }
 

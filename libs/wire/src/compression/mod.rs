@@ -6,6 +6,7 @@
 
 mod decoder;
 mod encoder;
+mod lz4_frame;
 mod snappy;
 
 pub use decoder::{Decoder, decoder_memory_bytes};
@@ -334,13 +335,13 @@ mod tests {
         assert_eq!(memory(Compression::Snappy, &raw), 300_000);
         assert_eq!(
             memory(Compression::Lz4, &packed(Compression::Lz4)),
-            4 * (64 << 10)
+            64 << 10
         );
         let large = FrameInfo::new().block_size(BlockSize::Max4MB);
         let mut large = FrameEncoder::with_frame_info(large, Vec::new());
         large.write_all(&zeros).unwrap();
         let large = large.finish().unwrap();
-        assert_eq!(memory(Compression::Lz4, &large), (12 << 20) + (64 << 10));
+        assert_eq!(memory(Compression::Lz4, &large), 255 * large.len());
         let known = memory(Compression::Zstd, &packed(Compression::Zstd));
         assert_eq!(known, 300_000 + (512 << 10));
         let mut stream = zstd::Encoder::new(Vec::new(), 22).unwrap();
