@@ -81,7 +81,7 @@ class TlsCluster(Cluster):
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:SSL",
             "inter.broker.listener.name": "SSL",
             "ssl.keystore.type": "PEM",
-            "ssl.keystore.location": self.ca.issue(f"node-{node.id}", "server").pem,
+            "ssl.keystore.location": self.ca.issue(f"node-{node.id}", "broker").pem,
             "ssl.truststore.type": "PEM",
             "ssl.truststore.location": self.ca.certificate,
         }

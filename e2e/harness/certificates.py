@@ -27,6 +27,9 @@ keyUsage = critical,keyCertSign
 [server]
 subjectAltName = IP:127.0.0.1,DNS:localhost
 extendedKeyUsage = serverAuth
+[broker]
+subjectAltName = IP:127.0.0.1,DNS:localhost
+extendedKeyUsage = serverAuth, clientAuth
 [client]
 extendedKeyUsage = clientAuth
 """
@@ -79,7 +82,7 @@ class CertificateAuthority:
         self.certificate = identity.certificate
 
     def issue(self, name, usage, subject=None, key_type="ec", expired=False):
-        """Issues a "server" certificate for loopback, or a "client" certificate."""
+        """Issues a "server" certificate for loopback, a "client" one, or both in one: "broker"."""
         subject = subject or f"/CN={name}"
         return self._sign(name, subject, usage, key_type, ["-cert", self.certificate], expired)
 

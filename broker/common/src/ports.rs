@@ -200,6 +200,11 @@ pub trait StateMachine {
     /// Called when this replica becomes a follower or its leader changes. `leader` is 0 if there is
     /// none.
     fn become_follower(&mut self, term: u64, leader: PeerId);
+    /// Follower only: returns whether anything waits for entries to be applied here. Otherwise the
+    /// leader sends a new commit index only with its next append or heartbeat.
+    fn awaits_commits(&self) -> bool {
+        true
+    }
     /// Applies a committed entry that this replica has persisted.
     fn apply(&mut self, entry: &Entry) -> Result<(), Self::Fault>;
     /// Called when entries up to `index` are persisted on this replica. They may still be

@@ -169,8 +169,8 @@ broker_config! {
     metrics_max_topics: usize = "millrace.metrics.max.topics";
     metrics_max_group_topics: usize = "millrace.metrics.max.group.topics";
     slow_request_ms: u64 = "millrace.slow.request.ms";
-    log_budget_bytes: u64 = "millrace.log.budget.bytes";
-    log_limit_bytes: u64 = "millrace.log.limit.bytes";
+    log_budget_bytes: i64 = "millrace.log.budget.bytes";
+    log_limit_bytes: i64 = "millrace.log.limit.bytes";
     min_free_bytes: u64 = "millrace.min.free.bytes";
     memory_bytes: i64 = "millrace.memory.bytes";
     principal_share_percent: usize = "millrace.principal.share.percent";

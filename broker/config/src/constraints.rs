@@ -51,7 +51,8 @@ const STRICTLY_LESS: &[(&str, &str)] = &[(
 pub(super) fn check(reader: &mut SettingsReader<'_>) {
     for (low, high) in LESS_OR_EQUAL {
         let (low_value, high_value) = (reader.number(low), reader.number(high));
-        if low_value > high_value {
+        // The value -1 stands for a default that is derived from the other setting.
+        if low_value > high_value && high_value != -1 {
             let message = format!("{low} ({low_value}) must not exceed {high} ({high_value})");
             reader.report_invalid(setting_to_blame(reader, low, high), message);
         }

@@ -242,6 +242,11 @@ struct Shared {
     /// Signaled when the positions change or the partition is closed. A connection waits here at
     /// most once, so the limit and the shares of connections also bound the waiters.
     moved: Notify,
+    /// Whether a reader has waited since the last change of role or term.
+    has_had_waiter: AtomicBool,
+    /// Whether a reader has ever waited for the log end. Otherwise a change of only that position
+    /// wakes no reader.
+    has_had_log_end_waiter: AtomicBool,
     history: Mutex<History>,
     is_closed: AtomicBool,
     /// The subscriber to role changes.
@@ -269,6 +274,8 @@ impl PartitionView {
             shared: Arc::new(Shared {
                 positions: Mutex::new(positions),
                 moved: Notify::new(),
+                has_had_waiter: AtomicBool::new(false),
+                has_had_log_end_waiter: AtomicBool::new(false),
                 history: Mutex::new(History {
                     epochs,
                     aborted,
@@ -362,6 +369,10 @@ impl PartitionView {
         self.shared.active_producers.lock().expire(Instant::now());
     }
 
+    pub(super) fn has_had_waiter(&self) -> bool {
+        self.shared.has_had_waiter.load(Ordering::Relaxed)
+    }
+
     pub fn positions(&self) -> Positions {
         *self.shared.positions.lock()
     }
@@ -430,6 +441,13 @@ impl PartitionView {
         if before.at(isolation) > offset {
             return Ok(before);
         }
+        self.shared.has_had_waiter.store(true, Ordering::Relaxed);
+        if isolation == FetchIsolation::LogEnd {
+            // The lock on the positions orders this store before any later change.
+            self.shared
+                .has_had_log_end_waiter
+                .store(true, Ordering::Relaxed);
+        }
         loop {
             // Register for notifications before checking, so that no wakeup is lost.
             let mut moved = pin!(self.shared.moved.notified());
@@ -473,7 +491,15 @@ impl PartitionView {
         let before = *positions;
         change(&mut positions);
         positions.check();
-        let has_moved = *positions != before;
+        let mut unchanged = before;
+        if !self.shared.has_had_log_end_waiter.load(Ordering::Relaxed) {
+            unchanged.log_end = positions.log_end;
+        }
+        let has_moved = *positions != unchanged;
+        if (positions.role, positions.term) != (before.role, before.term) {
+            // Every wait ends with this change, and a reader that stays sets the flag again.
+            self.shared.has_had_waiter.store(false, Ordering::Relaxed);
+        }
         let leadership = |positions: &Positions| {
             (
                 positions.role,

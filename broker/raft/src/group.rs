@@ -9,6 +9,7 @@ use raft::eraftpb::{
 use raft::{GetEntriesContext, StateRole};
 
 use super::batch::LogBatch;
+use super::commit_broadcast::{self, WaitingFollowers};
 use super::election::{ElectionTimer, LeaderChange, awaits_votes, may_campaign, yields_to};
 use super::election_queue::Priority;
 use super::learners;
@@ -33,6 +34,7 @@ pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
     pub(super) machine: S,
     pub(super) election: ElectionTimer,
     liveness: PeerLiveness,
+    waiting_followers: WaitingFollowers,
     proposals: Proposals<S>,
     reads: ReadIndexWaiters<S::Rejection>,
     membership: Membership,
@@ -52,6 +54,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             machine,
             election: ElectionTimer::new(config.seed),
             liveness: PeerLiveness::default(),
+            waiting_followers: WaitingFollowers::default(),
             proposals: Proposals::new(settings),
             reads: ReadIndexWaiters::new(settings.max_waiters),
             membership: Membership::new(config.membership_index),
@@ -311,6 +314,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         let Some(message) = self.inbox.admit(&self.node, &self.writes, message)? else {
             return Ok(true);
         };
+        if kind == MessageType::MsgAppendResponse {
+            self.waiting_followers.observe(&mut self.node, &message);
+        }
         // `step` only fails for proposals and for responses from non-members.
         let _ = self.node.step(message);
         self.check_state_change()?;
@@ -383,6 +389,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             .hold_heartbeat_responses(&mut self.node, transport);
         if !self.node.has_ready() {
             return self.campaign_if_sole_voter();
+        }
+        if !self.machine.awaits_commits() {
+            commit_broadcast::mark_responses(&mut self.node);
         }
         let mut ready = self.node.ready();
         self.node.check_log()?;
@@ -505,6 +514,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         }
         let (term, leader) = (self.node.raft.term, self.node.raft.leader_id);
         self.liveness = PeerLiveness::default();
+        self.waiting_followers = WaitingFollowers::default();
         // Waiters also fail if this replica is the leader again in a later term, because entries
         // proposed in the earlier term may have been overwritten.
         self.proposals

@@ -11,6 +11,7 @@
 //! - `message`: validating and holding back messages from peers.
 //! - `ready`: writing raft's `Ready`, and holding messages until the write is durable.
 //! - `heartbeat_responses`: responding to heartbeats while a write is pending.
+//! - `commit_broadcast`: omitting messages that carry only a commit index.
 //! - `learners`: omitting heartbeats in a group with many learners.
 //! - `read_index`: confirming leadership before a read.
 //! - `liveness`: telling a busy peer from a failed one.
@@ -24,6 +25,7 @@
 //! write it depends on is durable.
 
 mod batch;
+mod commit_broadcast;
 mod election;
 mod election_queue;
 mod group;

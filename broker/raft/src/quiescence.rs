@@ -64,7 +64,20 @@ pub(super) fn tick_idle_leader(
         mark_down_peers_inactive(node, transport);
         node.quiescence.is_quiesced = true;
         node.ping();
+    } else if is_due && lacks_commit_index(node, transport) {
+        // If many groups are awake, the regular heartbeat may be several turns away.
+        node.ping();
     }
+}
+
+/// Returns whether a live follower has all committed entries but does not know that they are.
+fn lacks_commit_index(node: &Node<impl GroupLog>, transport: &impl Transport) -> bool {
+    let committed = node.raft.raft_log.committed;
+    node.raft.prs().iter().any(|(peer, progress)| {
+        (progress.committed_index + 1..=progress.matched).contains(&committed)
+            && *peer != node.peer()
+            && transport.is_up(node.group(), *peer)
+    })
 }
 
 /// Replaces the quorum check, which does not run while quiesced. A broker may return without its

@@ -1,8 +1,8 @@
 //! Bulk export and import of records for a follower that catches up. A raft snapshot only refers to
 //! records, so they must be imported before the snapshot is installed.
 //!
-//! Imports are written as sealed runs by the maintenance thread, between its other steps, because
-//! only one thread may do a group's maintenance.
+//! Imports are written as sealed runs by the maintenance thread, between its other steps and
+//! between two sealing rounds, because an import relies on the runs that it finds.
 
 use super::handle::{PartitionHandle, ReadError};
 use super::log_dir_host::LogDirHost;
@@ -239,6 +239,10 @@ impl PartitionHandle {
 
 /// Writes all queued imports. The maintenance thread calls this between its steps.
 pub(super) fn process_imports(host: &LogDirHost) {
+    if host.imports.queue.lock().is_empty() {
+        return;
+    }
+    let _sealing = host.sealing.lock();
     loop {
         let next = host.imports.queue.lock().pop_front();
         let Some(QueuedImport {

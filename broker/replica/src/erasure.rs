@@ -1,14 +1,15 @@
 //! Runs a log directory's [`Eraser`] on its maintenance thread, with the real clock, the running
 //! replicas and RocksDB.
 
+use super::catch_up::process_imports;
 use super::log_dir_host::LogDirHost;
-use super::maintenance::{release_segments, seal, seal_slice};
+use super::sealing::Sealer;
 use millrace_common::ports::GroupId;
 use millrace_metadata as metadata;
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::erase::{Eraser, ErasureHost};
-use millrace_storage::seal::{self, Checkpoint, SealScope};
+use millrace_storage::seal::{Checkpoint, SealScope};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ use std::time::{Duration, Instant};
 const CHECKS_PER_DELAY: u32 = 60;
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the log size is checked while RocksDB compacts.
+/// How often queued imports are written while RocksDB compacts.
 const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct ErasureTask {
@@ -87,20 +88,14 @@ impl ErasureHost for MaintenanceContext<'_> {
     }
 
     fn vacate_oldest_segment(&self) -> bool {
-        let host = self.host;
-        let ids = seal::groups_pinning_oldest_segment(&host.log_dir);
-        // `seal` logs its errors.
-        let Ok(round) = seal(host, ids, SealScope::OlderHalf, self.urgent) else {
+        let sealer = Sealer::lock(self.host, self.urgent);
+        // The sealer logs its errors.
+        let Ok((has_shrunk, stuck)) = sealer.vacate_oldest_segment(SealScope::OlderHalf) else {
             return false;
         };
-        let unpinned = host.unpin(&round.stuck, self.urgent);
-        match release_segments(host).and(unpinned) {
-            Ok(unpinned) => round.shortened + unpinned > 0,
-            Err(error) => {
-                host.report_fault("cannot relocate entries", &error);
-                false
-            }
-        }
+        sealer
+            .unpin(&stuck)
+            .is_ok_and(|unpinned| has_shrunk || unpinned > 0)
     }
 
     fn purge_dropped_rows(&self, is_urgent: bool) -> Result<bool, storage::Error> {
@@ -108,14 +103,14 @@ impl ErasureHost for MaintenanceContext<'_> {
         if !is_urgent && families.trash_bytes() > 0 {
             return Ok(false);
         }
-        // A compaction can take minutes, and producers would stall if sealing waited for it.
+        // A compaction can take minutes, and snapshot transfers would time out meanwhile.
         std::thread::scope(|scope| {
             let builder = std::thread::Builder::new().name("purge".to_owned());
             let Ok(purge) = builder.spawn_scoped(scope, || families.purge_dropped()) else {
                 return families.purge_dropped();
             };
-            // `seal_slice` logs its errors, and the maintenance loop retries it later.
-            while !purge.is_finished() && seal_slice(self.host, self.urgent).is_ok() {
+            while !purge.is_finished() {
+                process_imports(self.host);
                 std::thread::sleep(PURGE_POLL_INTERVAL);
             }
             purge.join().expect("purging does not panic")

@@ -2,9 +2,10 @@
 //! of deleted records now, instead of at the next retention check or when the log is over budget.
 
 use super::log_dir_host::LogDirHost;
-use super::maintenance::{release_segments, run_retention, seal};
+use super::maintenance::run_retention;
+use super::sealing::Sealer;
 use millrace_storage::log_dir::LogDirOptions;
-use millrace_storage::seal::{self, SealScope};
+use millrace_storage::seal::SealScope;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The free space that RocksDB gets for opening: new manifests, option files and logs.
@@ -23,27 +24,28 @@ pub(super) fn reserve_bytes(options: &LogDirOptions) -> u64 {
 pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
     let log_dir = &host.log_dir;
     // Free the spare segments that the log keeps for reuse.
-    if let Err(error) = release_segments(host) {
-        return host.report_fault("cannot release spare log segments", &error);
+    let sealer = Sealer::lock(host, urgent);
+    if sealer.release_segments().is_err() {
+        return;
     }
-    run_retention(host, urgent);
+    while sealer.remove_excess_spare().unwrap_or(false) {}
+    drop(sealer);
+    run_retention(host);
     if let Err(error) = host.column_families.reclaim_packed() {
         host.report_fault("cannot compact a packed column family", &error.into());
     }
     // Deleted records share their segments with live ones, which must be sealed first. Each step
-    // seals only one segment, so that it frees at least as much as it takes.
+    // seals only one segment, so that it frees at least as much as it takes. The lock keeps the
+    // sealing thread from using that space between the steps.
+    let sealer = Sealer::lock(host, urgent);
     for _ in 0..MAX_SEAL_STEPS {
         log_dir.space.restore_reserve();
         let is_done = log_dir.space.has_free_space() || !log_dir.log.has_closed_segments();
         if is_done || urgent.load(Ordering::Relaxed) {
             return;
         }
-        let (before, ids) = (
-            log_dir.log.bytes(),
-            seal::groups_pinning_oldest_segment(log_dir),
-        );
-        let sealed = seal(host, ids, SealScope::OldestSegment, urgent);
-        if !sealed.is_ok_and(|counts| counts.shortened > 0 || log_dir.log.bytes() < before) {
+        let vacated = sealer.vacate_oldest_segment(SealScope::OldestSegment);
+        if !vacated.is_ok_and(|(has_shrunk, _)| has_shrunk) {
             return;
         }
     }

@@ -8,8 +8,8 @@
 //!               +-> log directory: reads
 //! ```
 //!
-//! Each log directory has its own raft workers, log thread and maintenance thread (sealing,
-//! retention and log compaction).
+//! Each log directory has its own raft workers, log thread, sealing thread and maintenance thread
+//! (retention, log compaction and erasure).
 //!
 //! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
 //! working.
@@ -34,6 +34,7 @@ mod metadata_host;
 mod mover;
 mod network;
 pub mod prune;
+mod sealing;
 mod shared;
 mod stored;
 #[cfg(any(test, feature = "test-util"))]
@@ -190,6 +191,7 @@ pub struct LogDirStatus {
     pub path: String,
     pub stats: LogDirStats,
     pub log_bytes: u64,
+    pub log_budget_bytes: u64,
     /// `None` if the size of the column families is unavailable.
     pub column_family_bytes: Option<u64>,
     /// Bytes of deleted records whose disk space has not been released yet.
@@ -237,14 +239,11 @@ struct OnlineLogDir {
 
 impl OnlineLogDir {
     fn spawn(host: Arc<LogDirHost>, options: &EngineOptions) -> Result<OnlineLogDir, Error> {
-        let name = format!("keep {}", host.path);
-        let maintenance =
-            MaintenanceThread::spawn(host.clone(), options.maintenance.clone(), &name).map_err(
-                |error| Error::Io {
-                    path: host.path.clone(),
-                    reason: error.to_string(),
-                },
-            )?;
+        let maintenance = MaintenanceThread::spawn(host.clone(), options.maintenance.clone())
+            .map_err(|error| Error::Io {
+                path: host.path.clone(),
+                reason: error.to_string(),
+            })?;
         Ok(OnlineLogDir { maintenance, host })
     }
 }
@@ -613,6 +612,23 @@ impl Engine {
             let request = MaintenanceRequest::SetOptions(options.clone());
             let _ = dir.maintenance.requests().send(request);
         }
+    }
+
+    /// Lets sealing create indexed runs. Call it once the cluster can no longer be rolled back to a
+    /// release that cannot read them.
+    pub fn allow_indexed_runs(&self) {
+        for dir in &self.log_dirs {
+            dir.host.log_dir.log.allow_indexing();
+        }
+    }
+
+    /// Returns a number that changes when a shared log has grown enough that the records of its
+    /// indexed runs should be uploaded, without waiting for the regular interval.
+    pub fn log_growth_steps(&self) -> u64 {
+        self.log_dirs
+            .iter()
+            .map(|dir| dir.host.sealing.growth_steps())
+            .sum()
     }
 
     fn run_maintenance(&self, request: fn(std::sync::mpsc::Sender<()>) -> MaintenanceRequest) {

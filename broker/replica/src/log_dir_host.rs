@@ -7,6 +7,7 @@ use super::full_disk;
 use super::handle::PartitionHandle;
 use super::metadata_host::MetadataHost;
 use super::network::WorkerTransport;
+use super::sealing::SealingState;
 use super::shared::{ReplicaLocation, SharedPartition};
 use super::unclean_election::prepare_survivor;
 use super::{EngineOptions, Error, LogDirStatus, ReplicaSpec};
@@ -60,6 +61,7 @@ pub(super) struct LogDirHost {
     /// The partitions that may have log compaction enabled.
     pub compacted: Mutex<BTreeSet<GroupId>>,
     pub imports: ImportQueue,
+    pub sealing: SealingState,
     pub corrupt: CorruptReplicas,
     /// The replicas that clients have used since the last [`super::Engine::take_traffic`].
     pub busy: Mutex<BTreeSet<GroupId>>,
@@ -109,6 +111,7 @@ impl LogDirHost {
             path: self.path.clone(),
             stats: self.log_dir.stats(),
             log_bytes: self.log_dir.log.bytes(),
+            log_budget_bytes: self.log_dir.log_budget_bytes(),
             column_family_bytes: self.log_dir.runs.disk_bytes().ok(),
             trash_bytes: self.column_families.trash_bytes(),
             erasure_pending_age: erasure.pending_age(millrace_process::clock::now_ms()),
@@ -250,6 +253,7 @@ impl LogDirHost {
             signals: Arc::default(),
             compacted: Mutex::default(),
             imports: ImportQueue::default(),
+            sealing: SealingState::default(),
             corrupt,
             busy: Mutex::default(),
             this: this.clone(),

@@ -1,6 +1,6 @@
-//! The maintenance thread of a log directory. It seals records when the shared log exceeds its
-//! budget, runs retention and log compaction, imports runs from other brokers, and expires idle
-//! producers.
+//! The maintenance thread of a log directory. It runs retention, log compaction and erasure,
+//! imports runs from other brokers, and expires idle producers. The
+//! [sealing thread](super::sealing) keeps the shared log within its budget meanwhile.
 //!
 //! It makes no decision that replicas must agree on. A new log start is proposed through raft, and
 //! each replica drops the records below it after applying the entry.
@@ -9,8 +9,8 @@ use super::catch_up::process_imports;
 use super::erasure::ErasureTask;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::{LogDirHost, random_salt};
+use super::sealing::{self, Sealer};
 use super::shared::SharedPartition;
-use super::throttle::IoThrottle;
 use crate::cleanup_plan;
 use crate::compaction;
 use millrace_common::append_times::AppendTimes;
@@ -21,45 +21,40 @@ use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::aborted;
 use millrace_storage::retention;
-use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
+use millrace_storage::seal::{Checkpoint, SealScope};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The delay before sealing is retried after a failure. It limits a full disk to one log line per
-/// second.
-const SEAL_RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// The pause between two attempts to free space on a full disk.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often RocksDB is checked for a failed background flush or compaction.
 const BACKGROUND_ERROR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A sealing slice starts no new round after it has sealed 1/N of the log budget.
-const SEAL_SLICES_PER_BUDGET: u64 = 4;
-
 /// How long retention waits for the proposed log starts of one slice to be applied.
 const LOG_START_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for the rest of a round after one slice has timed out. Commits usually hang in many
-/// slices at once, and nothing is sealed or dropped during the wait.
+/// slices at once, and nothing is dropped during the wait.
 const SHORT_LOG_START_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Limits for one retention step, which is a single metadata row update: roughly this many bytes
-/// (or the log limit, if larger) from at most `EXPIRE_STEP_GROUPS` partitions.
+/// from at most `EXPIRE_STEP_GROUPS` partitions.
 const EXPIRE_STEP_BYTES: u64 = 1 << 30;
 const EXPIRE_STEP_GROUPS: usize = 256;
 /// The maximum number of consecutive steps that find every partition busy.
 const MAX_BUSY_EXPIRE_STEPS: usize = 16;
 
-/// The pause between releasing two log segments, since each release takes the log's lock.
-const SEGMENT_RELEASE_PAUSE: Duration = Duration::from_millis(2);
-
 /// Retention and log compaction look at this many partitions at a time. It also bounds the log
 /// starts that retention has in the workers' queues.
 const PARTITIONS_PER_SLICE: usize = 1024;
 
-/// How often the log size is checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How often the thread checks whether any work is due.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause before another retention step, if every partition was busy.
+const BUSY_EXPIRE_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug)]
 pub struct MaintenanceOptions {
@@ -112,31 +107,40 @@ pub(super) enum MaintenanceRequest {
     Stop,
 }
 
+/// Owns the maintenance thread and the sealing thread.
 pub(super) struct MaintenanceThread {
     requests: Sender<MaintenanceRequest>,
     /// Set while a caller is waiting. It disables throttling of the current work.
     urgent: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    /// Dropping this stops the sealing thread.
+    keep_sealing: Option<Sender<()>>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 impl MaintenanceThread {
     pub fn spawn(
         host: Arc<LogDirHost>,
         mut options: MaintenanceOptions,
-        name: &str,
     ) -> std::io::Result<MaintenanceThread> {
         let (requests, receiver) = channel();
         host.imports.set_waker(requests.clone());
-        let urgent = Arc::new(AtomicBool::new(false));
-        let thread_urgent = urgent.clone();
-        let thread = std::thread::Builder::new()
-            .name(name.to_owned())
-            .spawn(move || run(&host, &mut options, &receiver, &thread_urgent))?;
-        Ok(MaintenanceThread {
+        let (keep_sealing, stop_sealing) = channel();
+        let mut spawned = MaintenanceThread {
             requests,
-            urgent,
-            thread: Some(thread),
-        })
+            urgent: Arc::default(),
+            keep_sealing: Some(keep_sealing),
+            threads: Vec::new(),
+        };
+        let thread = |name| std::thread::Builder::new().name(format!("{name} {}", host.path));
+        let (sealing_thread, maintenance_thread) = (thread("seal"), thread("keep"));
+        let (sealed_host, urgent, erase_delay) =
+            (host.clone(), spawned.urgent.clone(), options.erase_delay);
+        let seal = move || sealing::run(&sealed_host, erase_delay, &stop_sealing, &urgent);
+        spawned.threads.push(sealing_thread.spawn(seal)?);
+        let urgent = spawned.urgent.clone();
+        let maintain = move || run(&host, &mut options, &receiver, &urgent);
+        spawned.threads.push(maintenance_thread.spawn(maintain)?);
+        Ok(spawned)
     }
 
     /// Returns the request channel, for callers that need their own way of waiting.
@@ -161,7 +165,8 @@ impl Drop for MaintenanceThread {
     fn drop(&mut self) {
         self.urgent.store(true, Ordering::Relaxed);
         let _ = self.requests.send(MaintenanceRequest::Stop);
-        if let Some(thread) = self.thread.take() {
+        self.keep_sealing = None;
+        for thread in self.threads.drain(..) {
             let _ = thread.join();
         }
     }
@@ -174,31 +179,29 @@ fn run(
     urgent: &AtomicBool,
 ) {
     let start = Instant::now();
-    let mut failed_at: Option<Instant> = None;
     let (mut retention_at, mut cleaner_at, mut producers_at) = (start, start, start);
     let (mut checked_at, mut reclaimed_at) = (start, start);
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
+    // The log's growth steps at the last retention round, once the initial delay has passed.
+    let mut retention_growth = None;
     let mut wait = POLL_INTERVAL;
     let mut erasure = ErasureTask::new(host, options.erase_delay);
     let mut has_cleaner_backlog = false;
     loop {
+        // Sealing logs its errors, and the sealing thread retries it.
         match requests.recv_timeout(std::mem::replace(&mut wait, POLL_INTERVAL)) {
             Ok(MaintenanceRequest::Stop) | Err(RecvTimeoutError::Disconnected) => return,
             Ok(MaintenanceRequest::SealAll(done)) => {
-                if seal_all(host, urgent).is_err() {
-                    failed_at = Some(Instant::now());
-                }
+                let _ = Sealer::lock(host, urgent).seal_all();
                 urgent.store(false, Ordering::Relaxed);
                 let _ = done.send(());
             }
             Ok(MaintenanceRequest::Seal(group, done)) => {
-                if seal(host, vec![group], SealScope::All, urgent).is_err() {
-                    failed_at = Some(Instant::now());
-                }
+                let _ = Sealer::lock(host, urgent).seal(vec![group], SealScope::All);
                 let _ = done.send(());
             }
             Ok(MaintenanceRequest::Retention(done)) => {
-                run_retention(host, urgent);
+                run_retention(host);
                 let _ = done.send(());
             }
             Ok(MaintenanceRequest::Compaction(done)) => {
@@ -216,24 +219,25 @@ fn run(
             host.column_families.check_background_errors();
             seal_aborted(host, urgent);
         }
-        if failed_at.is_none_or(|at| at.elapsed() >= SEAL_RETRY_BACKOFF) {
-            match seal_slice(host, urgent) {
-                Ok(SealSlice::Done) => {}
-                Ok(SealSlice::Exhausted) => wait = Duration::ZERO,
-                Err(NoProgress) => failed_at = Some(Instant::now()),
-            }
-        }
-        if !host.log_dir.space.has_free_space() && reclaimed_at.elapsed() >= SEAL_RETRY_BACKOFF {
+        if !host.log_dir.space.has_free_space() && reclaimed_at.elapsed() >= RECLAIM_INTERVAL {
             reclaim_space(host, urgent);
             reclaimed_at = Instant::now();
         }
+        let growth = host.sealing.growth_steps();
+        let has_grown = retention_growth.is_some_and(|before| before != growth);
         if due(&mut retention_at, retention_wait) {
             // Keep the short initial interval until partitions have started, which may take longer
             // in a cluster.
             if host.partition_count() > 0 {
                 retention_wait = options.retention_check_interval;
             }
-            run_retention(host, urgent);
+            retention_growth = Some(growth);
+            run_retention(host);
+        } else if has_grown {
+            retention_growth = Some(growth);
+            let mut partitions = host.partitions();
+            partitions.retain(|shared| host.log_dir.groups.has_indexed_runs(shared.group));
+            enforce_retention(host, &partitions);
         }
         if due(&mut cleaner_at, options.cleaner_backoff) || has_cleaner_backlog {
             has_cleaner_backlog = compact(host, options, urgent);
@@ -249,52 +253,6 @@ fn run(
     }
 }
 
-fn due(last: &mut Instant, interval: Duration) -> bool {
-    let due = last.elapsed() >= interval;
-    if due {
-        *last = Instant::now();
-    }
-    due
-}
-
-/// Sealing failed (already logged) or freed nothing. It is retried after a backoff.
-pub(super) struct NoProgress;
-
-/// The reason a sealing slice ended.
-pub(super) enum SealSlice {
-    Done,
-    /// The slice is used up, but the log may still be over budget. Producers can keep it there
-    /// indefinitely, so sealing must yield to retention before the disk fills.
-    Exhausted,
-}
-
-/// Seals until the log is within its budget or the slice is used up. It also processes queued
-/// imports, so that both are interleaved with the steps of all other maintenance.
-pub(super) fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealSlice, NoProgress> {
-    let moved_bytes = || {
-        let stats = host.log_dir.stats();
-        stats.sealed_bytes + stats.relocated_bytes
-    };
-    let until = moved_bytes() + host.log_dir.options().log_budget_bytes / SEAL_SLICES_PER_BUDGET;
-    while moved_bytes() <= until {
-        process_imports(host);
-        if !host.log_dir.log.over_budget() {
-            return Ok(SealSlice::Done);
-        }
-        let before = host.log_dir.log.bytes();
-        let ids = seal::groups_pinning_oldest_segment(&host.log_dir);
-        let round = seal(host, ids, SealScope::OlderHalf, urgent)?;
-        let unpinned = unpin(host, &round.stuck, urgent)?;
-        if round.groups + unpinned == 0 {
-            return Ok(SealSlice::Done);
-        }
-        if round.shortened + unpinned == 0 && host.log_dir.log.bytes() >= before {
-            return Err(NoProgress);
-        }
-    }
-    Ok(SealSlice::Exhausted)
-}
-
 /// Seals the partitions that have many aborted transactions in memory, which moves those to disk.
 fn seal_aborted(host: &LogDirHost, urgent: &AtomicBool) {
     let aborted_count = |group| {
@@ -307,147 +265,46 @@ fn seal_aborted(host: &LogDirHost, urgent: &AtomicBool) {
         return;
     }
     // `seal` logs its errors, and the next check retries.
-    let _ = seal(host, ids.clone(), SealScope::All, urgent);
+    let _ = Sealer::lock(host, urgent).seal(ids.clone(), SealScope::All);
     for group in ids {
         host.signals.note_aborted(group, aborted_count(group));
     }
 }
 
-/// Iterates over `partitions` in slices. Keeps sealing between them, because the log keeps filling.
+fn due(last: &mut Instant, interval: Duration) -> bool {
+    let due = last.elapsed() >= interval;
+    if due {
+        *last = Instant::now();
+    }
+    due
+}
+
+/// Iterates over `partitions` in slices, and writes the queued imports between them.
 fn slices<'a>(
     host: &'a LogDirHost,
     partitions: &'a [Arc<SharedPartition>],
-    urgent: &'a AtomicBool,
 ) -> impl Iterator<Item = &'a [Arc<SharedPartition>]> {
-    let slices = partitions.chunks(PARTITIONS_PER_SLICE).enumerate();
-    slices.map(|(index, slice)| {
-        if index > 0 {
-            // `seal_slice` logs its errors, and the maintenance loop retries it later.
-            let _ = seal_slice(host, urgent);
-        }
-        slice
-    })
+    partitions
+        .chunks(PARTITIONS_PER_SLICE)
+        .inspect(|_| process_imports(host))
 }
 
-/// Frees the oldest segment from groups that cannot be sealed, and returns how many pinned it.
-fn unpin(host: &LogDirHost, stuck: &[GroupId], urgent: &AtomicBool) -> Result<u64, NoProgress> {
-    if stuck.is_empty() || !host.log_dir.log.over_budget() {
-        return Ok(0);
-    }
-    let unpinned = host.unpin(stuck, urgent);
-    // This also detects a log that failed during the relocation.
-    let released = release_segments(host);
-    released.and(unpinned).map_err(|error| {
-        host.report_fault("cannot relocate entries", &error);
-        NoProgress
-    })
-}
-
-/// Seals all committed records, even if a run is smaller than a segment and frees none.
-fn seal_all(host: &LogDirHost, urgent: &AtomicBool) -> Result<(), NoProgress> {
-    let options = host.log_dir.options();
-    // Any two consecutive runs hold more than `run_bytes`. The rounds are bounded because
-    // concurrent appends could otherwise keep this running forever.
-    let rounds = 1 + 2 * host.log_dir.log.bytes() / options.max_run_bytes.max(1);
-    for _ in 0..rounds {
-        let ids = host.log_dir.groups.ids();
-        let before = host.log_dir.log.bytes();
-        let round = seal(host, ids, SealScope::All, urgent)?;
-        if round.groups == 0 || (round.shortened == 0 && host.log_dir.log.bytes() >= before) {
-            break;
-        }
-    }
-    Ok(())
-}
-
-/// The result of a sealing round. Both counts are zero if nothing could be sealed.
-pub(super) struct SealRound {
-    groups: u64,
-    pub shortened: u64,
-    /// The groups whose remaining entries, if any, cannot be sealed.
-    pub stuck: Vec<GroupId>,
-}
-
-/// Releases unneeded log segments, letting the log thread run after each.
-pub(super) fn release_segments(host: &LogDirHost) -> Result<(), storage::Error> {
-    let needed = host.log_dir.first_needed_segment();
-    // This fails only if the log has failed, after which nothing can be written.
-    let next = || {
-        let released = host.log_dir.log.release_before(needed);
-        released.inspect_err(|error| host.log_thread.mark_failed(error))
-    };
-    while next()? {
-        std::thread::sleep(SEGMENT_RELEASE_PAUSE);
-    }
-    Ok(())
-}
-
-/// Seals one run of each group.
-pub(super) fn seal(
-    host: &LogDirHost,
-    ids: Vec<GroupId>,
-    reach: SealScope,
-    urgent: &AtomicBool,
-) -> Result<SealRound, NoProgress> {
-    let checkpoints = host.checkpoints(ids);
-    let bytes = seal::max_bytes(&host.log_dir, checkpoints.len(), reach);
-    let mut throttle = IoThrottle::new(&host.log_dir, urgent, bytes);
-    let sealed = seal::throttled(&host.log_dir, &checkpoints, reach, &mut |bytes| {
-        throttle.pause(bytes);
-        host.log_thread
-            .set_write_allowance(Some(throttle.allowance()));
-    });
-    host.log_thread.set_write_allowance(None);
-    for checkpoint in checkpoints.iter().filter(|it| !it.aborted.is_empty()) {
-        if let Ok(sealed_end) = host.log_dir.groups.sealed_end_offset(checkpoint.group) {
-            host.visit(vec![checkpoint.group], move |_, visit| {
-                visit.machine.release_aborted(sealed_end);
-            });
-        }
-    }
-    match sealed.and_then(|report| release_segments(host).map(|()| report)) {
-        Ok(SealReport {
-            groups,
-            truncated: shortened,
-            runs,
-            bytes,
-            busy,
-            corrupt,
-        }) => {
-            let stuck = checkpoints.iter();
-            let stuck =
-                stuck.filter(|checkpoint| host.log_dir.groups.has_nothing_to_seal(checkpoint));
-            let mut stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
-            for (group, error) in corrupt {
-                if !stuck.contains(&group) {
-                    stuck.push(group);
-                }
-                host.check_corruption(group, &error);
-            }
-            tracing::debug!(groups, runs, bytes, busy, "sealed");
-            Ok(SealRound {
-                groups,
-                shortened,
-                stuck,
-            })
-        }
-        Err(error) => {
-            host.report_fault("cannot seal records", &error);
-            Err(NoProgress)
-        }
+pub(super) fn run_retention(host: &LogDirHost) {
+    enforce_retention(host, &host.partitions());
+    if let Err(error) = host.log_dir.runs.reset_quarantined_families() {
+        host.report_fault("cannot recreate a packed column family", &error);
     }
 }
 
-pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
-    let mut led = host.partitions();
+fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
+    let mut led = partitions.to_vec();
     led.retain(|shared| shared.view.positions().role == Role::Leader);
     let mut timeout = LOG_START_TIMEOUT;
-    for slice in slices(host, &led, urgent) {
+    for slice in slices(host, &led) {
         let applied = propose_log_starts(host, slice, now_ms());
         timeout = wait_for_log_starts(&applied, timeout);
     }
     let local_start = |shared: &SharedPartition| shared.view.positions().local_start;
-    let partitions = host.partitions();
     let expired = partitions.iter().filter(|p| {
         host.log_dir
             .groups
@@ -455,27 +312,22 @@ pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
     });
     let expired: Vec<GroupId> = expired.map(|shared| shared.group).collect();
     for ids in expired.chunks(EXPIRE_STEP_GROUPS) {
-        expire_all(host, ids.to_vec(), urgent);
-    }
-    if let Err(error) = host.log_dir.runs.reset_quarantined_families() {
-        host.report_fault("cannot recreate a packed column family", &error);
+        expire_all(host, ids.to_vec());
     }
 }
 
 /// Drops expired records in steps, until none remain or the remaining partitions stay busy. The
 /// next round handles those.
-fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
-    // A step must drop at least as much as a sealing slice adds, or retention would never catch up.
-    let step_bytes = EXPIRE_STEP_BYTES.max(host.log_dir.options().log_limit_bytes);
+fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>) {
     let mut busy_steps = 0;
     while !ids.is_empty() && busy_steps < MAX_BUSY_EXPIRE_STEPS {
         // Take new checkpoints for each step, because sealing runs in between.
         let checkpoints = host.checkpoints(ids.clone());
-        match retention::expire_groups(&host.log_dir, &checkpoints, step_bytes) {
-            // Every remaining partition has log writes in flight.
+        match retention::expire_groups(&host.log_dir, &checkpoints, EXPIRE_STEP_BYTES) {
+            // Every remaining partition has log writes in flight, or was just sealed.
             Ok(0) => {
                 busy_steps += 1;
-                std::thread::sleep(POLL_INTERVAL);
+                std::thread::sleep(BUSY_EXPIRE_PAUSE);
             }
             Ok(_) => busy_steps = 0,
             Err(error) => {
@@ -483,8 +335,7 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
                 return;
             }
         }
-        // `seal_slice` logs its errors, and the maintenance loop retries it later.
-        let _ = seal_slice(host, urgent);
+        process_imports(host);
         let expired = |checkpoint: &Checkpoint| {
             host.log_dir
                 .groups
@@ -585,9 +436,8 @@ fn due_for_compaction<'a>(
 /// work that should continue without the backoff.
 fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool) -> bool {
     let mut has_backlog = false;
-    let mut sealed_at = Instant::now();
     let partitions = host.compacted_partitions();
-    let slices = slices(host, &partitions, urgent);
+    let slices = slices(host, &partitions);
     for shared in slices.flat_map(|slice| due_for_compaction(host, slice, options)) {
         let config = shared.config.read().clone();
         if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
@@ -605,22 +455,15 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         // Ignore errors: a failure is already logged, or the partition was deleted. The runs that
         // are already sealed can still be compacted.
         let mut seal_run = || {
-            seal(host, vec![group], SealScope::All, urgent).is_ok_and(|round| round.shortened > 0)
-                && !urgent.load(Ordering::Relaxed)
+            let round = Sealer::lock(host, urgent).seal(vec![group], SealScope::All);
+            round.is_ok_and(|round| round.shortened > 0) && !urgent.load(Ordering::Relaxed)
         };
         params.is_overdue =
             cleanup_plan::seal_tail_if_due(&host.log_dir, group, &config, &params, &mut seal_run)
                 .unwrap_or(false);
-        // Between steps, keep sealing because the log keeps filling, and check for shutdown so that
-        // it need not wait for a large partition.
+        // Check for shutdown between steps, so that it need not wait for a large partition.
         let mut should_continue = || {
-            // Rate-limit sealing, because there may be thousands of partitions with little to
-            // compact.
-            if sealed_at.elapsed() >= POLL_INTERVAL {
-                // `seal_slice` logs its errors, and the maintenance loop retries it later.
-                let _ = seal_slice(host, urgent);
-                sealed_at = Instant::now();
-            }
+            process_imports(host);
             !urgent.load(Ordering::Relaxed)
         };
         if !should_continue() {
@@ -666,8 +509,12 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
                     "compacted"
                 );
             }
-            // Nothing to compact, or the partition was deleted during the round.
-            Ok(None) | Err(compaction::Error::Storage(storage::Error::UnknownGroup(_))) => {}
+            // Nothing to compact, the partition was deleted, or an indexed run was copied out.
+            Ok(None)
+            | Err(compaction::Error::Storage(
+                storage::Error::UnknownGroup(_)
+                | storage::Error::Log(storage::log::Error::SegmentReleased { .. }),
+            )) => {}
             Err(error) => {
                 tracing::error!(group = %shared.group, %error, "cannot compact");
                 if let compaction::Error::Storage(error) = &error {

@@ -334,7 +334,7 @@ impl MoverState {
         check_free_space(&target.log_dir, 0)
     }
 
-    /// Seals one run on the directory's maintenance thread, which does all sealing.
+    /// Has the directory's maintenance thread seal the group's oldest records.
     fn seal(&self, endpoint: &MoveEndpoint, group: GroupId) -> Result<(), MoveError> {
         let (done, wait) = channel();
         let _ = endpoint

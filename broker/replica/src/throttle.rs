@@ -6,7 +6,7 @@
 //! producers may fill half of the headroom and are then limited to the round's rate. The throttle
 //! compares byte counts, so it needs no estimate of disk speed.
 
-use millrace_storage::log_dir::{LogDir, LogDirOptions};
+use millrace_storage::log_dir::{LogBounds, LogDir};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,10 @@ use std::time::{Duration, Instant};
 const MIN_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
 /// The minimum number of bytes moved for each byte appended.
 const MIN_MOVED_PER_WRITTEN: f64 = 1.25;
+
+/// While the whole log is far above its budget, producers get this part of the rate at which
+/// indexed runs are copied. They are not throttled between two copies, so it must be well below 1.
+const MAX_WRITTEN_PER_COPIED_OUT: f64 = 0.5;
 
 /// The number of bytes between pauses. It matches the size of RocksDB's writes to disk.
 const STEP_BYTES: u64 = 1 << 20;
@@ -38,10 +42,42 @@ impl<'a> IoThrottle<'a> {
     /// Creates a throttle for work that frees log space after moving about `bytes`. Pass 0 if the
     /// log does not depend on this work.
     pub fn new(log_dir: &'a LogDir, urgent: &'a AtomicBool, bytes: u64) -> IoThrottle<'a> {
+        IoThrottle::with_used(log_dir, urgent, bytes, log_dir.log.filled_bytes())
+    }
+
+    /// Creates a throttle for copying `bytes` of indexed runs. The whole log's excess over its
+    /// budget counts as if the replayed log had it. It is capped, because the budget can shrink
+    /// suddenly.
+    pub fn for_copy_out(log_dir: &'a LogDir, urgent: &'a AtomicBool, bytes: u64) -> IoThrottle<'a> {
+        let LogBounds {
+            budget_bytes,
+            limit_bytes,
+        } = log_dir.log.bounds();
+        let excess = log_dir
+            .log
+            .bytes()
+            .saturating_sub(log_dir.log_budget_bytes());
+        let midpoint = budget_bytes.midpoint(limit_bytes);
+        let used = (budget_bytes + excess).min(midpoint);
+        let mut throttle = IoThrottle::with_used(log_dir, urgent, bytes, used);
+        if used == midpoint {
+            let allowed = &mut throttle.rates.allowed_per_moved;
+            *allowed = allowed.min(MAX_WRITTEN_PER_COPIED_OUT);
+        }
+        throttle
+    }
+
+    fn with_used(
+        log_dir: &'a LogDir,
+        urgent: &'a AtomicBool,
+        bytes: u64,
+        used: u64,
+    ) -> IoThrottle<'a> {
+        let segment_bytes = log_dir.options().log.segment_bytes;
         IoThrottle {
             log_dir,
             urgent,
-            rates: ThrottleRates::new(log_dir.options(), log_dir.log.filled_bytes(), bytes),
+            rates: ThrottleRates::new(log_dir.log.bounds(), segment_bytes, used, bytes),
             written_before: log_dir.log.written_bytes(),
             moved: 0,
             since_pause: 0,
@@ -91,15 +127,15 @@ struct ThrottleRates {
 }
 
 impl ThrottleRates {
-    fn new(options: &LogDirOptions, used: u64, round_bytes: u64) -> ThrottleRates {
-        let (budget, limit) = (options.log_budget_bytes, options.log_limit_bytes);
-        let headroom = limit.saturating_sub(used).max(options.log.segment_bytes);
+    fn new(bounds: LogBounds, segment_bytes: u64, used: u64, round_bytes: u64) -> ThrottleRates {
+        let (budget, limit) = (bounds.budget_bytes, bounds.limit_bytes);
+        let headroom = limit.saturating_sub(used).max(segment_bytes);
         let unthrottled = budget.midpoint(limit).saturating_sub(used).min(headroom);
         let round = round_bytes.max(1) as f64;
         ThrottleRates {
             backlog: match round_bytes {
                 0 => 0,
-                _ => used.saturating_sub(budget + options.log.segment_bytes),
+                _ => used.saturating_sub(budget + segment_bytes),
             },
             unthrottled,
             required_per_written: MIN_MOVED_PER_WRITTEN * (round / headroom as f64).max(1.0),
@@ -124,7 +160,11 @@ mod tests {
 
     /// Returns the rates for a budget of 1,024 MiB and a limit of 1,536 MiB.
     fn rates(used_mib: u64, round_mib: u64) -> ThrottleRates {
-        ThrottleRates::new(&LogDirOptions::default(), used_mib * MIB, round_mib * MIB)
+        let bounds = LogBounds {
+            budget_bytes: 1024 * MIB,
+            limit_bytes: 1536 * MIB,
+        };
+        ThrottleRates::new(bounds, 64 * MIB, used_mib * MIB, round_mib * MIB)
     }
 
     #[test]

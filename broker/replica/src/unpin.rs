@@ -8,6 +8,7 @@ use millrace_partition::Partition;
 use millrace_storage as storage;
 use millrace_storage::log_dir::relocate;
 use millrace_storage::seal::Checkpoint;
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
 impl LogDirHost {
@@ -54,8 +55,17 @@ impl LogDirHost {
                  offline"
             );
         }
+        Ok(replicas + self.quarantine_unreadable(report.corrupt)?)
+    }
+
+    /// Takes replicas with an unreadable entry offline, and salvages their records once they have
+    /// stopped. Returns the number of replicas that no longer pin any segment.
+    pub(super) fn quarantine_unreadable(
+        &self,
+        corrupt: Vec<(GroupId, storage::Error)>,
+    ) -> Result<u64, storage::Error> {
         let mut quarantined = 0;
-        for (group, error) in report.corrupt {
+        for (group, error) in BTreeMap::from_iter(corrupt) {
             // The replica may have been deleted or rebuilt while other tails were copied.
             if !self.log_dir.groups.has_unreadable_tail(group) {
                 continue;
@@ -72,6 +82,6 @@ impl LogDirHost {
                 quarantined += 1;
             }
         }
-        Ok(replicas + quarantined)
+        Ok(quarantined)
     }
 }

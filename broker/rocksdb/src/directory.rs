@@ -9,9 +9,10 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_storage::column_families::{self, ColumnFamily};
-use millrace_storage::keys;
+use millrace_storage::log::inspect::open_reader;
 pub use millrace_storage::log::inspect::{Corruption, OpenError, SegmentFile, SegmentFindings};
-use millrace_storage::rows::{GroupRow, SealedRun};
+use millrace_storage::rows::{GroupRow, SealedRun, decode_replay_start};
+use millrace_storage::{Error, indexed, keys};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,6 +26,7 @@ pub struct ReadOnlyLogDir {
     pub runs: BTreeMap<GroupId, Vec<SealedRun>>,
     /// A description of each metadata row that could not be decoded.
     pub corrupt_rows: Vec<String>,
+    replay_start: u64,
 }
 
 /// Receives a sealed entry's group, base offset and record batches. Returns false to stop the scan.
@@ -44,6 +46,7 @@ impl ReadOnlyLogDir {
             groups: BTreeMap::new(),
             runs: BTreeMap::new(),
             corrupt_rows: Vec::new(),
+            replay_start: 0,
         };
         directory.read_rows()?;
         Ok(directory)
@@ -74,6 +77,12 @@ impl ReadOnlyLogDir {
                 }
                 true
             })?;
+        let (from, replay_start) = (keys::REPLAY_START_KEY, &mut self.replay_start);
+        self.column_families
+            .scan(rows, from, &[from, &[0]].concat(), &mut |_, value| {
+                *replay_start = decode_replay_start(value);
+                false
+            })?;
         for runs in runs.values_mut() {
             runs.sort_by_key(|run| run.base_offset);
         }
@@ -94,15 +103,31 @@ impl ReadOnlyLogDir {
         Ok(found)
     }
 
+    /// Like [`ReadOnlyLogDir::segments`], without those that only indexed runs need.
+    pub fn replayed_segments(&self) -> io::Result<Vec<PathBuf>> {
+        let number = |path: &PathBuf| path.file_stem()?.to_str()?.parse::<u64>().ok();
+        let mut found = self.segments()?;
+        found.retain(|path| number(path).is_none_or(|number| number >= self.replay_start));
+        Ok(found)
+    }
+
     /// Visits the entries of a run until `visit` returns false.
     pub fn scan_run(
         &self,
         group: GroupId,
         run: &SealedRun,
         visit: EntryVisitor<'_>,
-    ) -> Result<(), column_families::Error> {
-        let (from, to) = keys::record_range(group, run);
-        self.scan_records(keys::column_family(group, run), &from, &to, visit)
+    ) -> Result<(), Error> {
+        if let Some(family) = keys::column_family(group, run) {
+            let (from, to) = keys::record_range(group, run);
+            self.scan_records(family, &from, &to, visit)?;
+        } else if let Some(index) = run.index_location() {
+            let segments = index.first_segment..=index.record.position.segment;
+            let reader = open_reader(&self.path.join("log"), segments)?;
+            let mut visit = |base, data: &[u8]| visit(group, base, Bytes::copy_from_slice(data));
+            indexed::scan(&reader, group, run, run.base_offset, &mut visit)?;
+        }
+        Ok(())
     }
 
     /// Describes an SST file under `families/`. Returns `None` if the file does not belong to the

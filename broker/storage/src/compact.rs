@@ -8,7 +8,7 @@ use super::column_families::RowChange;
 use super::error::Error;
 use super::keys;
 use super::log_dir::{GroupStorage, LogDir, PackedRows};
-use super::rows::{GroupRow, SealedRun};
+use super::rows::{GroupRow, Placement, SealedRun};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -59,6 +59,7 @@ pub(super) fn replace_runs_of_groups(
     log_dir: &LogDir,
     mut replacements: Vec<RunReplacement>,
 ) -> Result<Vec<GroupId>, Error> {
+    let _updates = log_dir.runs.lock_updates();
     let _placement = log_dir.runs.lock_placement();
     drop(log_dir.rows.lock()?);
     let mut packed_rows = PackedRows::new();
@@ -108,24 +109,21 @@ fn write_generation(
             .map(|(.., timestamp)| *timestamp)
             .max()
             .unwrap_or(-1);
-        let packed = log_dir.runs.choose_placement(id, bytes, &excluded)?;
+        let placement = log_dir.runs.choose_placement(id, bytes, &excluded)?;
         let run = SealedRun {
             generation,
             base_offset: base,
             next_offset: next,
             bytes,
             max_timestamp_ms,
-            packed_family: packed,
+            placement,
         };
         let rows = chunk
             .into_iter()
             .map(|(base, data, _)| (keys::record(id, generation, base), data));
-        let family = keys::column_family(id, &run);
-        if packed.is_some() {
-            packed_rows.entry(family).or_default().extend(rows);
-        } else {
-            log_dir.runs.ingest(family, rows, &mut |_| ())?;
-        }
+        log_dir
+            .runs
+            .ingest_or_pack((id, placement), rows, packed_rows, &mut |_| ())?;
         added.push(run);
         base = next;
     }
@@ -136,7 +134,7 @@ fn write_generation(
             next_offset: last.next_offset,
             bytes: 0,
             max_timestamp_ms: -1,
-            packed_family: None,
+            placement: Placement::Dedicated,
         });
     }
     Ok(added)

@@ -119,7 +119,7 @@ fn export_run(
     let mut found = empty_batch(from);
     found.next_offset = run.next_offset.min(upto);
     let mut bytes = 0;
-    runs.scan_from(id, run, from, READAHEAD_BYTES, &mut |base, value| {
+    let scanned = runs.scan_from(id, run, from, READAHEAD_BYTES, &mut |base, value| {
         if base < from && end_offset_of(value).is_some_and(|end| end <= from) {
             return true;
         }
@@ -134,12 +134,8 @@ fn export_run(
         }
         found.entries.push((base, Bytes::copy_from_slice(value)));
         true
-    })?;
-    // A run is removed from memory before its records are dropped, so if it is still listed,
-    // the scan was complete. Otherwise entries may be missing, and the receiver would not
-    // notice.
-    let still_exists = group.lock_unless_deleted()?.runs.contains(run);
-    Ok(still_exists.then_some(found))
+    });
+    group.if_still_listed(run, scanned.map(|()| found))
 }
 
 fn export_tail(

@@ -59,9 +59,6 @@ pub fn is_unfinished(log_dir: &LogDir, group: GroupId) -> Result<bool, Error> {
 /// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
 /// and returns false if all of them are. The source may have removed tombstones or transaction
 /// markers below `purged_to`.
-///
-/// Must not run concurrently with sealing or compaction of the same group. A single task
-/// performs all maintenance of a group.
 pub fn import_run(
     log_dir: &LogDir,
     id: GroupId,
@@ -69,6 +66,7 @@ pub fn import_run(
     purged_to: Option<Offset>,
 ) -> Result<bool, Error> {
     let group = log_dir.groups.get(id)?;
+    let _updates = log_dir.runs.lock_updates();
     let _placement = log_dir.runs.lock_placement();
     let sealed_to = group.sealed.lock().sealed_end_offset();
     if import.next_offset <= sealed_to {
@@ -117,11 +115,10 @@ pub fn import_run(
         next_offset: import.next_offset,
         bytes,
         max_timestamp_ms,
-        packed_family: log_dir.runs.choose_placement(id, bytes, &excluded)?,
+        placement: log_dir.runs.choose_placement(id, bytes, &excluded)?,
     };
-    if !rows.is_empty() {
+    if let Some(family) = keys::column_family(id, &run).filter(|_| !rows.is_empty()) {
         group.sealed.lock().swept = false;
-        let family = keys::column_family(id, &run);
         log_dir.runs.ingest(family, rows, &mut |_| ())?;
     }
     let mut rows = log_dir.rows.lock()?;

@@ -11,15 +11,17 @@
 //! | rows | `m` group u64 | [`super::rows::MoveId`]: the group is arriving from another directory |
 //! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
 //! | rows | `e` | the time of the oldest removal that is not erased yet |
+//! | rows | `s` | the first segment of the shared log that a restart replays |
 //! | rows | `v` | the format version of the log directory |
 
 use super::column_families::{ColumnFamily, PACKED_FAMILIES, RECORD_FAMILIES};
-use super::rows::SealedRun;
+use super::rows::{Placement, SealedRun};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 
 pub const FORMAT_VERSION_KEY: &[u8] = b"v";
 pub const ERASURE_KEY: &[u8] = b"e";
+pub const REPLAY_START_KEY: &[u8] = b"s";
 const GROUP: u8 = b'g';
 const RUN: u8 = b'r';
 const ABORTED: u8 = b'a';
@@ -135,10 +137,13 @@ pub fn parse_group(key: &[u8]) -> Option<GroupId> {
     Some(GroupId(u64::from_be_bytes(key.get(1..)?.try_into().ok()?)))
 }
 
-/// Returns the column family that holds a run.
-pub fn column_family(group: GroupId, run: &SealedRun) -> ColumnFamily {
-    run.packed_family
-        .map_or(record_family(group), ColumnFamily::Packed)
+/// Returns the column family that holds a run, or `None` for an indexed run.
+pub fn column_family(group: GroupId, run: &SealedRun) -> Option<ColumnFamily> {
+    match run.placement {
+        Placement::Dedicated => Some(record_family(group)),
+        Placement::Packed(n) => Some(ColumnFamily::Packed(n)),
+        Placement::Indexed(_) => None,
+    }
 }
 
 pub fn record_family(group: GroupId) -> ColumnFamily {

@@ -7,6 +7,7 @@
 //! it is called a *sealed run*, so that log segments can be recycled.
 //!
 //! - [`seal`] moves committed entries from the log into sealed runs.
+//! - [`indexed`] describes the runs of short-lived records, which are not copied.
 //! - [`read`] finds records in either place.
 //! - [`aborted`] stores the index of aborted transactions for sealed runs.
 //! - [`retention`] and [`compact`] reclaim space, by the sizes and ages in [`spans`].
@@ -30,6 +31,7 @@ pub mod error;
 pub mod export;
 pub mod group_log;
 pub mod import;
+pub mod indexed;
 pub mod keys;
 pub mod log;
 pub mod log_dir;

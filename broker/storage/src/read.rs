@@ -92,7 +92,7 @@ pub fn check_no_hole(log_dir: &LogDir, id: GroupId, from: Offset) -> Result<(), 
     Ok(())
 }
 
-/// Returns whether the record at `offset` has left the shared log. Never waits for the disk.
+/// Returns whether the record at `offset` has left the raft log. Never waits for the disk.
 pub fn is_sealed(log_dir: &LogDir, group: GroupId, offset: Offset) -> bool {
     log_dir
         .groups
@@ -117,7 +117,9 @@ pub fn by_timestamp(
         let may_match =
             |run: &&SealedRun| run.max_timestamp_ms >= timestamp_ms && run.next_offset > range.from;
         for run in runs.iter().filter(may_match) {
-            base = find_timestamp_in_run(&log_dir.runs, group, run, timestamp_ms, range.from)?;
+            let scanned =
+                find_timestamp_in_run(&log_dir.runs, group, run, timestamp_ms, range.from);
+            base = found.if_still_listed(run, scanned)?.flatten();
             if base.is_some() {
                 break;
             }
@@ -280,12 +282,10 @@ fn read_sealed(
             let rest = ReadRange { from, ..range };
             return read_after_runs(group, collector, rest);
         };
-        let more = read_run(&log_dir.runs, id, &run, from, &mut collector)?;
-        // A run is removed from memory before its records are dropped, so if it is still
-        // listed, the scan was complete.
-        if !group.lock_unless_deleted()?.runs.contains(&run) {
+        let scanned = read_run(&log_dir.runs, id, &run, from, &mut collector);
+        let Some(more) = group.if_still_listed(&run, scanned)? else {
             return Ok(None);
-        }
+        };
         from = run.next_offset;
         if !more {
             return Ok(Some(collector.into_bytes()));

@@ -67,6 +67,7 @@ pub fn expire_groups(
     checkpoints: &[Checkpoint],
     max_bytes: u64,
 ) -> Result<u64, Error> {
+    let _updates = log_dir.runs.lock_updates();
     let mut bytes = 0;
     let mut updates = Vec::new();
     let mut expired = Vec::new();

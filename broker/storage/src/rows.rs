@@ -4,7 +4,7 @@
 //! log positions from which replay continues. Every row ends with a CRC32C of its preceding bytes.
 
 use super::column_families::PACKED_FAMILIES;
-use super::log::Position;
+use super::log::{Position, RecordLocation};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
@@ -13,6 +13,10 @@ use raft::eraftpb::{ConfState, HardState};
 
 /// The row format version, stored as the first byte of each row.
 pub(crate) const VERSION: u8 = 1;
+
+/// The placement byte of an indexed run. It is 0 for a dedicated file, and 1 + n for the packed
+/// column family n.
+const INDEXED_PLACEMENT: u8 = u8::MAX;
 
 /// The state from which a group starts before its log is replayed.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,7 +45,7 @@ pub struct GroupRow {
     pub state_machine: Bytes,
 }
 
-/// A sealed run: a range of a partition's committed entries, stored in one column family.
+/// A sealed run: a range of a partition's committed entries that has left its raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SealedRun {
     pub generation: u32,
@@ -50,9 +54,27 @@ pub struct SealedRun {
     pub next_offset: Offset,
     pub bytes: u64,
     pub max_timestamp_ms: i64,
-    /// The packed column family that holds the run, or `None` if the run has a dedicated file in
-    /// its group's record column family.
-    pub packed_family: Option<u8>,
+    pub placement: Placement,
+}
+
+/// The location of a run's records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// The run has its own file in its group's record column family.
+    Dedicated,
+    /// The run shares files in the packed column family with this number.
+    Packed(u8),
+    /// The records are still in the shared log. See [`crate::indexed`].
+    Indexed(IndexLocation),
+}
+
+/// The part of the shared log that an indexed run needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IndexLocation {
+    /// The segment with the run's first entry.
+    pub first_segment: u64,
+    /// The run index, which follows the run's last entry.
+    pub record: RecordLocation,
 }
 
 /// Identifies one attempt to move a replica between log directories. It is random, so that
@@ -140,6 +162,14 @@ impl GroupRow {
 }
 
 impl SealedRun {
+    /// Returns the location of the run's index, if its records are in the shared log.
+    pub fn index_location(&self) -> Option<IndexLocation> {
+        match self.placement {
+            Placement::Indexed(location) => Some(location),
+            Placement::Dedicated | Placement::Packed(_) => None,
+        }
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let mut out = BytesMut::with_capacity(48);
         out.put_u8(VERSION);
@@ -148,7 +178,16 @@ impl SealedRun {
         out.put_i64(self.next_offset.0);
         out.put_u64(self.bytes);
         out.put_i64(self.max_timestamp_ms);
-        out.put_u8(self.packed_family.map_or(0, |n| n + 1));
+        match self.placement {
+            Placement::Dedicated => out.put_u8(0),
+            Placement::Packed(n) => out.put_u8(n + 1),
+            Placement::Indexed(location) => {
+                out.put_u8(INDEXED_PLACEMENT);
+                out.put_u64(location.first_segment);
+                put_position(&mut out, location.record.position);
+                out.put_u32(location.record.len);
+            }
+        }
         append_checksum(out)
     }
 
@@ -161,13 +200,20 @@ impl SealedRun {
             next_offset: Offset(get_u64(row)? as i64),
             bytes: get_u64(row)?,
             max_timestamp_ms: get_u64(row)? as i64,
-            packed_family: match row {
-                [0] => None,
-                [n] if *n <= PACKED_FAMILIES => Some(n - 1),
+            placement: match row.try_get_u8() {
+                Ok(0) => Placement::Dedicated,
+                Ok(n) if n <= PACKED_FAMILIES => Placement::Packed(n - 1),
+                Ok(INDEXED_PLACEMENT) => Placement::Indexed(IndexLocation {
+                    first_segment: get_u64(row)?,
+                    record: RecordLocation {
+                        position: get_position(row)?,
+                        len: get_u32(row)?,
+                    },
+                }),
                 _ => return Err(RowError::Malformed),
             },
         };
-        if run.next_offset < run.base_offset {
+        if run.next_offset < run.base_offset || !row.is_empty() {
             Err(RowError::Malformed)
         } else {
             Ok(run)
@@ -205,15 +251,21 @@ pub(crate) fn decode_aborted(row: &[u8]) -> Result<Vec<AbortedTransaction>, RowE
     AbortedTransaction::decode_all(verify_row(row)?).ok_or(RowError::Malformed)
 }
 
-pub(crate) fn encode_timestamp(timestamp_ms: i64) -> Vec<u8> {
+/// Encodes a row that holds one number, such as a timestamp.
+pub(crate) fn encode_number(number: i64) -> Vec<u8> {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);
-    out.put_i64(timestamp_ms);
+    out.put_i64(number);
     append_checksum(out)
 }
 
-pub(crate) fn decode_timestamp(row: &[u8]) -> Result<i64, RowError> {
+pub(crate) fn decode_number(row: &[u8]) -> Result<i64, RowError> {
     Ok(get_u64(&mut verify_row(row)?)? as i64)
+}
+
+/// Returns the first segment to replay. Replaying more is always safe, so a bad row counts as none.
+pub fn decode_replay_start(row: &[u8]) -> u64 {
+    decode_number(row).map_or(0, i64::cast_unsigned)
 }
 
 pub(crate) fn append_checksum(mut out: BytesMut) -> Vec<u8> {
@@ -307,6 +359,20 @@ mod tests {
             })
     }
 
+    fn any_placement() -> impl Strategy<Value = Placement> {
+        let indexed =
+            any::<(u64, u64, u32, u32)>().prop_map(|(first_segment, segment, offset, len)| {
+                let position = Position { segment, offset };
+                let record = RecordLocation { position, len };
+                Placement::Indexed(IndexLocation {
+                    first_segment,
+                    record,
+                })
+            });
+        let packed = (0..PACKED_FAMILIES).prop_map(Placement::Packed);
+        prop_oneof![Just(Placement::Dedicated), packed, indexed]
+    }
+
     proptest! {
         #[test]
         fn group_row_round_trips(row in any_row()) {
@@ -314,8 +380,8 @@ mod tests {
         }
 
         #[test]
-        fn run_row_round_trips(generation: u32, base in 0i64..1 << 60, len in 0i64..1 << 30, bytes: u64, ts: i64, packed in prop::option::of(0..PACKED_FAMILIES)) {
-            let run = SealedRun { generation, base_offset: Offset(base), next_offset: Offset(base + len), bytes, max_timestamp_ms: ts, packed_family: packed };
+        fn run_row_round_trips(generation: u32, base in 0i64..1 << 60, len in 0i64..1 << 30, bytes: u64, ts: i64, placement in any_placement()) {
+            let run = SealedRun { generation, base_offset: Offset(base), next_offset: Offset(base + len), bytes, max_timestamp_ms: ts, placement };
             prop_assert_eq!(SealedRun::decode(&run.encode()), Ok(run));
         }
 

@@ -225,17 +225,18 @@ impl LogSpans<'_> {
         let store = &self.log_dir.runs;
         let mut more = true;
         // Most scans stop at the first batch, so they request no readahead.
-        store.scan_from(self.group, run, self.from, 0, &mut |_, entry| {
+        let scanned = store.scan_from(self.group, run, self.from, 0, &mut |_, entry| {
             more = headers(entry).all(|batch| {
                 let (base, next) = (Offset(batch.base_offset), Offset(batch.next_offset()));
                 let span = self.span(base, next, batch.size_bytes as u64, batch.max_timestamp_ms);
                 next <= self.from || (next <= self.upto && visit(span))
             });
             more
-        })?;
-        // A run is removed from memory before its records are dropped, so if it is still listed,
-        // the scan skipped nothing.
-        let listed = self.log_dir.groups.sealed_runs(self.group);
-        Ok(more && listed.is_ok_and(|(runs, _)| runs.contains(run)))
+        });
+        let group = self.log_dir.groups.get(self.group);
+        match group.and_then(|group| group.if_still_listed(run, scanned)) {
+            Err(Error::UnknownGroup(_)) => Ok(false),
+            listed => Ok(listed?.is_some() && more),
+        }
     }
 }

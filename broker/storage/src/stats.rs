@@ -13,6 +13,7 @@ pub(super) struct Counters {
     stall_times: Histogram,
     sealed_bytes: AtomicU64,
     sealed_runs: AtomicU64,
+    indexed_bytes: AtomicU64,
     column_family_bytes: AtomicU64,
     expired_bytes: AtomicU64,
     relocated_bytes: AtomicU64,
@@ -28,13 +29,16 @@ pub struct LogDirStats {
     pub sync_times: HistogramSnapshot,
     /// Durations of write stalls, in which a write waited for sealing.
     pub stall_times: HistogramSnapshot,
-    /// Bytes of records sealed, and the number of runs created.
+    /// Bytes of records copied from the shared log to column families, and the number of their
+    /// runs.
     pub sealed_bytes: u64,
     pub sealed_runs: u64,
+    /// Bytes of records that became indexed runs.
+    pub indexed_bytes: u64,
     /// Bytes ingested into column families: sealed, compacted, imported and moved runs, including
     /// their indexes.
     pub column_family_bytes: u64,
-    /// Bytes of records that retention dropped from column families.
+    /// Bytes of records that retention dropped from sealed runs.
     pub expired_bytes: u64,
     /// Bytes written to the shared log by relocation. They are not included in `log_bytes`.
     pub relocated_bytes: u64,
@@ -66,6 +70,10 @@ impl Counters {
         self.sealed_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    pub fn indexed(&self, bytes: u64) {
+        self.indexed_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
     pub fn ingested(&self, bytes: u64) {
         self.column_family_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -87,6 +95,7 @@ impl Counters {
             stall_times: self.stall_times.read(),
             sealed_bytes: get(&self.sealed_bytes),
             sealed_runs: get(&self.sealed_runs),
+            indexed_bytes: get(&self.indexed_bytes),
             column_family_bytes: get(&self.column_family_bytes),
             expired_bytes: get(&self.expired_bytes),
             relocated_bytes: get(&self.relocated_bytes),

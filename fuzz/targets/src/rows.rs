@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_storage::log::Position;
-use millrace_storage::rows::{GroupRow, SealedRun};
+use millrace_storage::log::{Position, RecordLocation};
+use millrace_storage::rows::{GroupRow, IndexLocation, Placement, SealedRun};
 use raft::eraftpb::{ConfState, HardState};
 
 /// The row format version, which is the first byte of each row.
@@ -45,7 +45,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         next_offset: Offset(2_000),
         bytes: 1 << 20,
         max_timestamp_ms: 1_700_000_000_000,
-        packed_family: Some(0),
+        placement: Placement::Packed(0),
     };
     let header = EntryHeader {
         kind: EntryKind::Batches,
@@ -59,7 +59,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         strip_envelope(run.encode()),
         strip_envelope(
             SealedRun {
-                packed_family: None,
+                placement: Placement::Indexed(IndexLocation {
+                    first_segment: 2,
+                    record: RecordLocation { position, len: 80 },
+                }),
                 ..run
             }
             .encode(),

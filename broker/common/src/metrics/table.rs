@@ -192,6 +192,8 @@ metrics! {
         "0 while new records are rejected because the disk is nearly full, and 1 otherwise.",
     LOG_SIZE: Gauge "millrace_log_size_bytes" ["directory"]
         "Bytes in use in the shared log (see millrace.log.budget.bytes).",
+    LOG_BUDGET: Gauge "millrace_log_budget_bytes" ["directory"]
+        "The size to which the shared log may grow now. By default it follows the free space.",
     COLUMN_FAMILY_SIZE: Gauge "millrace_column_family_size_bytes" ["directory"]
         "Size of the RocksDB column family files."
         ; "kafka.log:type=Log,name=Size",
@@ -208,6 +210,9 @@ metrics! {
     LOG_RELOCATED: Counter "millrace_log_relocated_bytes" ["directory"]
         "Bytes copied to the head of the shared log because they cannot be sealed. If this \
          increases, a partition has no quorum or a replica is offline.",
+    INDEXED_BYTES: Counter "millrace_indexed_bytes" ["directory"]
+        "Bytes of records left in the shared log as indexed runs. Those that do not expire there \
+         are sealed later.",
     SEALED_BYTES: Counter "millrace_sealed_bytes" ["directory"]
         "Bytes of records sealed, that is, moved from the shared log into column families.",
     SEALED_RUNS: Counter "millrace_sealed_runs" ["directory"]

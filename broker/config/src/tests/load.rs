@@ -279,13 +279,13 @@ fn invalid_listeners_are_rejected() {
 #[test]
 fn conflicting_settings_are_rejected() {
     check(
-        "node.id=1\ngroup.consumer.session.timeout.ms=70000\nqueued.max.request.bytes=5\nmillrace.log.limit.bytes=134217728\nlog.cleaner.min.compaction.lag.ms=5\nlog.cleaner.max.compaction.lag.ms=4",
+        "node.id=1\ngroup.consumer.session.timeout.ms=70000\nqueued.max.request.bytes=5\nmillrace.log.limit.bytes=134217728\nlog.cleaner.min.compaction.lag.ms=5\nlog.cleaner.max.compaction.lag.ms=4\nmillrace.log.budget.bytes=1073741824",
         &[],
         &[],
         expect![[r#"
             server.properties:2: group.consumer.session.timeout.ms=70000: group.consumer.session.timeout.ms (70000) must not exceed group.consumer.max.session.timeout.ms (60000)
             server.properties:5: log.cleaner.min.compaction.lag.ms=5: log.cleaner.min.compaction.lag.ms (5) must not exceed log.cleaner.max.compaction.lag.ms (4)
-            server.properties:4: millrace.log.limit.bytes=134217728: millrace.log.budget.bytes (1073741824) must not exceed millrace.log.limit.bytes (134217728)
+            server.properties:7: millrace.log.budget.bytes=1073741824: millrace.log.budget.bytes (1073741824) must not exceed millrace.log.limit.bytes (134217728)
             server.properties:3: queued.max.request.bytes=5: must be large enough for one request of 104857600 bytes (socket.request.max.bytes)
         "#]],
     );

@@ -374,6 +374,10 @@ impl StateMachine for Partition {
         self.set_role(term, role, None);
     }
 
+    fn awaits_commits(&self) -> bool {
+        self.view.has_had_waiter()
+    }
+
     fn apply(&mut self, entry: &Entry) -> Result<(), PartitionFault> {
         let changes = self.committed.apply(entry)?;
         if let Some(tail) = &mut self.tail {

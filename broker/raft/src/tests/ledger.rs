@@ -20,6 +20,7 @@ pub(super) struct Rejected;
 
 #[derive(Default)]
 pub(super) struct Ledger {
+    pub(super) has_no_reader: bool,
     pub(super) applied: Vec<(u64, String)>,
     pub(super) proposed: Vec<(u64, u64)>,
     /// The current term, if this replica is the leader.
@@ -135,6 +136,10 @@ impl StateMachine for Ledger {
             .iter()
             .map(|entry| (entry.index, entry.data.len()))
             .collect();
+    }
+
+    fn awaits_commits(&self) -> bool {
+        !self.has_no_reader
     }
 
     fn become_follower(&mut self, _term: u64, leader: PeerId) {

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod commit_broadcast;
 mod faults;
 mod learners;
 mod ledger;

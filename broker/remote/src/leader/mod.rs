@@ -1,8 +1,8 @@
 //! The work for the partitions that this broker leads.
 //!
-//! Once in each `remote.log.manager.task.interval.ms`, a scan starts a *pass* for every such
-//! partition that uses the bucket. A partition has at most one pass at a time, which belongs to one
-//! term. A pass that fails is repeated by the next scan.
+//! Once in each `remote.log.manager.task.interval.ms`, and sooner if the shared log fills fast,
+//! a scan starts a *pass* for every such partition that uses the bucket. A partition has at most
+//! one pass at a time, which belongs to one term. A pass that fails is repeated by the next scan.
 //!
 //! - `upload` uploads records, and commits each object.
 //! - `deletion` enforces retention on the objects, and deletes those that are no longer needed.
@@ -127,12 +127,16 @@ impl RemoteStorage {
     pub(crate) async fn run_leaders(self: Arc<Self>) {
         let mut states = StatesByTerm::new();
         let mut scanned_at: Option<Instant> = None;
+        let mut scanned_growth = 0;
         loop {
             let is_restoring = || {
                 let image = self.metadata.image();
                 image.topics.values().any(|topic| topic.restore().is_some())
             };
-            if scanned_at.is_none_or(|at| at.elapsed() >= self.task_interval()) || is_restoring() {
+            let growth = self.replicas.engine().log_growth_steps();
+            let is_due = scanned_at.is_none_or(|at| at.elapsed() >= self.task_interval());
+            if is_due || growth != scanned_growth || is_restoring() {
+                scanned_growth = growth;
                 states = self.scan(states).await;
                 scanned_at = Some(Instant::now());
             }

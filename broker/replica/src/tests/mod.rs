@@ -3,6 +3,7 @@
 mod cleanup;
 mod deferred_read;
 mod idle;
+mod indexed;
 mod isolation;
 mod moves;
 mod replication;

@@ -328,6 +328,9 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::LOG_SIZE, |directory| {
             Some(MetricValue::Integer(directory.log_bytes))
         }),
+        each(&table::LOG_BUDGET, |directory| {
+            Some(MetricValue::Integer(directory.log_budget_bytes))
+        }),
         each(&table::COLUMN_FAMILY_SIZE, |directory| {
             directory.column_family_bytes.map(MetricValue::Integer)
         }),
@@ -347,6 +350,9 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         }),
         each(&table::LOG_RELOCATED, |directory| {
             Some(MetricValue::Integer(directory.stats.relocated_bytes))
+        }),
+        each(&table::INDEXED_BYTES, |directory| {
+            Some(MetricValue::Integer(directory.stats.indexed_bytes))
         }),
         each(&table::SEALED_BYTES, |directory| {
             Some(MetricValue::Integer(directory.stats.sealed_bytes))

@@ -10,9 +10,18 @@ use millrace_common::memory_plan::MemoryHolder;
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
+use millrace_storage::log_dir::LogDirOptions;
+use millrace_wire::features::{MILLRACE_VERSION, MillraceVersion};
+use std::num::NonZero;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
+
+/// Each segment of 64 MiB takes a file descriptor, and a read of its header at startup.
+const MAX_DEFAULT_LOG_BUDGET_BYTES: u64 = 64 << 30;
+
+/// With this many sealing threads, the log thread is a directory's slowest stage.
+const MAX_SEAL_THREADS: usize = 4;
 
 pub(super) async fn open_engine(
     config: &Arc<BrokerConfig>,
@@ -59,7 +68,8 @@ pub(super) async fn close_engine(engine: Arc<Engine>) {
     }
 }
 
-/// Passes the dynamic broker settings on to the maintenance threads, now and after each change.
+/// Passes the dynamic broker settings and the feature level on to the maintenance threads, now and
+/// after each change.
 pub(super) async fn follow_maintenance_settings(broker: Arc<Broker>, stop: CancellationToken) {
     let mut images = broker.metadata.watch();
     let mut applied: Option<Arc<BrokerConfig>> = None;
@@ -73,6 +83,11 @@ pub(super) async fn follow_maintenance_settings(broker: Arc<Broker>, stop: Cance
             broker.replicas.engine().set_maintenance_options(&options);
             applied = Some(config);
         }
+        if broker.metadata.image().level(MILLRACE_VERSION.name)
+            >= MillraceVersion::IndexedRuns.level()
+        {
+            broker.replicas.engine().allow_indexed_runs();
+        }
         tokio::select! {
             Ok(()) = images.changed() => {}
             () = stop.cancelled() => return,
@@ -85,15 +100,15 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     options.metadata_directory = config.log_dirs.first().cloned();
     options.metadata_limits = metadata::MetadataLimits::from_config(config);
     options.metadata_observer = millrace_security::audit_commit;
+    let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     options.workers = match config.raft_workers {
         // Leave cores for the log writers, connections and background work.
-        0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4)),
+        0 => cores.div_ceil(4),
         workers => workers,
     };
     options.tick = Duration::from_millis(config.raft_tick_ms);
-    options
-        .log_dir
-        .set_log_bounds(config.log_budget_bytes, config.log_limit_bytes);
+    set_log_bounds(config, &mut options.log_dir);
+    options.log_dir.seal_threads = (cores / 4).clamp(2, MAX_SEAL_THREADS).min(cores);
     options.log_dir.min_free_bytes = config.min_free_bytes;
     let plan = memory::local_plan(config);
     let share_per_directory = |holder| plan.share(holder) / config.log_dirs.len();
@@ -103,8 +118,9 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     options.column_families.block_cache_bytes = share_per_directory(MemoryHolder::BlockCache);
     options.column_families.max_open_files = config.max_open_files;
     // One sealing round may move the whole shared log.
-    options.column_families.low_space_bytes =
-        config.min_free_bytes.saturating_add(config.log_limit_bytes);
+    options.column_families.low_space_bytes = config
+        .min_free_bytes
+        .saturating_add(options.log_dir.log_limit_bytes);
     let ms = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let maintenance = &mut options.maintenance;
     maintenance.initial_delay = ms(config.log_initial_task_delay_ms);
@@ -117,6 +133,31 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());
     options
+}
+
+/// Applies `millrace.log.budget.bytes` and `millrace.log.limit.bytes`, each of which may be -1.
+fn set_log_bounds(config: &BrokerConfig, options: &mut LogDirOptions) {
+    let (default_budget, default_limit) = (options.log_budget_bytes, options.log_limit_bytes);
+    let given = |bytes: i64| u64::try_from(bytes).ok();
+    let (budget, limit) = match (
+        given(config.log_budget_bytes),
+        given(config.log_limit_bytes),
+    ) {
+        (Some(budget), Some(limit)) => (budget, limit),
+        (Some(budget), None) => (
+            budget,
+            default_limit + budget.saturating_sub(default_budget),
+        ),
+        (None, Some(limit)) => (
+            (limit / 3 * 2).clamp(2 * options.log.segment_bytes, default_budget),
+            limit,
+        ),
+        (None, None) => {
+            options.max_log_budget_bytes = MAX_DEFAULT_LOG_BUDGET_BYTES;
+            (default_budget, default_limit)
+        }
+    };
+    options.set_log_bounds(budget, limit);
 }
 
 #[cfg(test)]

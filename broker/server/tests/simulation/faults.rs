@@ -75,13 +75,14 @@ impl World {
         });
     }
 
-    /// Returns whether the column families rejected a write because the disk is full. Nothing was
-    /// changed, so the caller may retry.
+    /// Returns whether the column families rejected a write, or the log a run index, because the
+    /// disk is full. Nothing was changed, so the caller may retry.
     fn is_disk_full_error(&self, broker: usize, error: &Error) -> bool {
         self.brokers[broker].is_full
             && matches!(
                 error,
                 Error::ColumnFamilies(column_families::Error::Full { .. })
+                    | Error::Log(millrace_storage::log::Error::Full { .. })
             )
     }
 

@@ -8,8 +8,8 @@ use millrace_partition::cleaner::LastProducerBatch;
 use millrace_replica::compaction::{self, CompactionParams};
 use millrace_storage::Error;
 use millrace_storage::log_dir::relocate;
-use millrace_storage::retention;
-use millrace_storage::seal::{self, Checkpoint, SealScope};
+use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
+use millrace_storage::{indexed, retention};
 use rand::Rng;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -88,11 +88,21 @@ impl World {
         } else {
             SealScope::OlderHalf
         };
-        let sealed = seal::throttled(&log_dir, &checkpoints, reach, &mut |_| ());
-        let mut result = sealed.and_then(|report| match report.corrupt.into_iter().next() {
+        let sealed = if self.rng.random_bool(self.plan.indexing_probability) {
+            seal::in_place(&log_dir, &checkpoints, reach)
+        } else {
+            seal::throttled(&log_dir, &checkpoints, reach, &mut |_| ())
+        };
+        let first_corruption = |report: SealReport| match report.corrupt.into_iter().next() {
             Some((_, error)) => Err(error),
             None => Ok(()),
-        });
+        };
+        let mut result = sealed.and_then(first_corruption);
+        if result.is_ok() && self.rng.random_bool(0.4) {
+            let scope = [SealScope::All, SealScope::OldestSegment][self.rng.random_range(0..2)];
+            result =
+                indexed::copy_out_oldest(&log_dir, scope, &mut |_| ()).and_then(first_corruption);
+        }
         for checkpoint in &checkpoints {
             if let Ok(sealed_end) = log_dir.groups.sealed_end_offset(checkpoint.group) {
                 self.running(broker)

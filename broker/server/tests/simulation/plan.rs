@@ -157,6 +157,8 @@ pub struct Plan {
     pub log_dir: LogDirOptions,
     pub batches_in_flight: usize,
     pub small_batches_in_flight: usize,
+    /// The probability that a sealing round creates indexed runs.
+    pub indexing_probability: f64,
     pub quiet_ticks: u32,
     /// How many groups a worker ticks at once, and how many elections it runs at once.
     pub worker_limit: usize,
@@ -349,6 +351,7 @@ impl Plan {
                 max_run_bytes: run_kib << 10,
                 packed_below_bytes: [0, 1 << 10, 1 << 20][rng.random_range(0..3)],
                 min_free_bytes: [0, 1, 2][rng.random_range(0..3)] * (segment_kib << 10),
+                ..LogDirOptions::default()
             },
             batches_in_flight: rng.random_range(1..=4),
             small_batches_in_flight: [0, 8][rng.random_range(0..2)],
@@ -361,6 +364,7 @@ impl Plan {
                 max_moves_per_broker: [2, 8][rng.random_range(0..2)],
                 dead_after_steps: [100, 400, usize::MAX][rng.random_range(0..3)],
             }),
+            indexing_probability: [0.0, 0.5, 1.0][rng.random_range(0..3)],
             injected_bug,
         }
     }

@@ -241,6 +241,11 @@ impl StateMachine for ObservedStateMachine {
         Ok(())
     }
 
+    fn awaits_commits(&self) -> bool {
+        // Half of the partitions behave as if a consumer read from their followers.
+        matches!(self.state, State::Metadata(_)) || self.group.0.is_multiple_of(2)
+    }
+
     fn persisted(&mut self, index: u64) {
         match &mut self.state {
             State::Partition(partition) => partition.persisted(index),

@@ -5,9 +5,9 @@ use crate::oracle::{CheckResult, violation};
 use crate::plan::InjectedBug;
 use crate::world::World;
 use millrace_common::ports::GroupId;
-use millrace_storage::Error;
 use millrace_storage::log_dir::relocate;
 use millrace_storage::seal::{self, Checkpoint, SealScope};
+use millrace_storage::{Error, indexed};
 use rand::Rng;
 
 /// The number of batches produced between two rounds of maintenance.
@@ -57,7 +57,7 @@ impl World {
         violation(format!("healthy groups wrote only {written} bytes"))
     }
 
-    /// Shrinks the log as the maintenance thread does, and checks its size.
+    /// Shrinks the log as the sealing thread does, and checks its size.
     fn maintain_log(&mut self, broker: usize) -> CheckResult {
         let relocates = !self.plan.has_bug(InjectedBug::PinnedSegment);
         let running = self.running(broker);
@@ -73,12 +73,14 @@ impl World {
             let stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
             relocate::tails(&log_dir, &stuck, &mut |_| ())?;
             let mut has_progressed = sealed.truncated > 0;
+            has_progressed |=
+                indexed::copy_out_oldest(&log_dir, SealScope::All, &mut |_| ())?.runs > 0;
             while log_dir.release_oldest_segment()? {
                 has_progressed = true;
             }
             Ok(has_progressed)
         };
-        while log_dir.log.over_budget() {
+        while log_dir.log.over_budget() || log_dir.log.has_indexed_segments() {
             match round() {
                 Ok(true) => {}
                 Ok(false) => break,

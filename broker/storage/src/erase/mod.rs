@@ -18,7 +18,7 @@ mod trim;
 use crate::column_families::RowChange;
 use crate::error::Error;
 use crate::log_dir::LogDir;
-use crate::rows::{decode_timestamp, encode_timestamp};
+use crate::rows::{decode_number, encode_number};
 use crate::seal::Checkpoint;
 use crate::{import, keys};
 use millrace_common::ids::Offset;
@@ -43,8 +43,8 @@ pub trait ErasureHost {
     /// replica has started with one above zero.
     fn take_log_start_moved(&self) -> bool;
     fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint>;
-    /// Seals or relocates entries of the oldest segment, and releases unneeded segments. Returns
-    /// whether any entries left the segment.
+    /// Copies the oldest segment's entries to the column families or relocates them, and releases
+    /// unneeded segments. Returns whether any entries left the segment.
     fn vacate_oldest_segment(&self) -> bool;
     /// Removes dropped rows from the files of the column families. Unless `is_urgent` is set, it
     /// may return false instead, to wait for files that are being deleted gradually.
@@ -76,8 +76,9 @@ impl ErasureStatus {
 pub struct ErasureSignals {
     /// Set by any thread that removes records.
     removed: AtomicBool,
-    /// Set when run rows are deleted. Only the eraser's thread does that to a group that continues
-    /// to exist, so the eraser can disregard its own deletions without missing any other.
+    /// Set when run rows are deleted. The eraser disregards its own deletions. In a group that
+    /// continues to exist, other threads delete only runs below the log start offset, whose move
+    /// is signaled separately.
     runs_removed: AtomicBool,
     /// The time of the oldest removal that a replica may have brought from another directory.
     inherited_ms: Mutex<Option<i64>>,
@@ -139,7 +140,7 @@ fn count_importing(log_dir: &LogDir, host: &dyn ErasureHost) -> usize {
 }
 
 /// Notices removals in one log directory and schedules passes. It must run on the thread that
-/// seals, imports and compacts.
+/// imports and compacts.
 pub struct Eraser {
     delay_ms: i64,
     started_ms: i64,
@@ -163,7 +164,7 @@ impl Eraser {
         // An unreadable row makes a pass due at once, and the pass replaces the row.
         let overdue_ms = (now_ms - delay_ms).max(0);
         let stored_ms = match log_dir.rows.get(keys::ERASURE_KEY) {
-            Ok(row) => row.map(|row| decode_timestamp(&row).unwrap_or(overdue_ms)),
+            Ok(row) => row.map(|row| decode_number(&row).unwrap_or(overdue_ms)),
             Err(_) => Some(overdue_ms),
         };
         let importing = log_dir.groups.ids().into_iter();
@@ -214,8 +215,11 @@ impl Eraser {
             return false;
         };
         let since_ms = *since_ms;
-        let is_urgent = now_ms - since_ms >= self.delay_ms / 3 * 2;
-        match pass.step(log_dir, host, is_urgent) {
+        match pass.step(
+            log_dir,
+            host,
+            (self.delay_ms / 3 * 2).saturating_sub(now_ms - since_ms),
+        ) {
             PassProgress::Advanced => return true,
             PassProgress::Waiting => return false,
             PassProgress::Finished => {
@@ -298,7 +302,7 @@ impl Eraser {
         if oldest_ms == self.stored_ms {
             return;
         }
-        let change = (keys::ERASURE_KEY.to_vec(), oldest_ms.map(encode_timestamp));
+        let change = (keys::ERASURE_KEY.to_vec(), oldest_ms.map(encode_number));
         let rows = log_dir.rows.lock();
         match rows.and_then(|mut rows| rows.commit(&[change])) {
             Ok(()) => self.stored_ms = oldest_ms,

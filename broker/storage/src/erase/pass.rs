@@ -14,6 +14,9 @@ use std::sync::atomic::Ordering;
 /// A pass abandons a segment or a group after this many consecutive steps without progress.
 const MAX_STALLED_STEPS: u32 = 16;
 
+/// The rate of sealing on an otherwise idle broker, 64 MiB/s.
+const MIN_COPIED_BYTES_PER_MS: u64 = 64 << 10;
+
 /// The number of groups that one step sweeps and trims, unless their runs are large.
 const MAX_GROUPS_PER_STEP: usize = 64;
 
@@ -57,24 +60,25 @@ pub(super) struct ErasurePass {
 }
 
 impl ErasurePass {
+    /// `max_wait_ms` is how much longer the pass may wait for records to go away by themselves.
     pub fn step(
         &mut self,
         log_dir: &LogDir,
         host: &dyn ErasureHost,
-        is_urgent: bool,
+        max_wait_ms: i64,
     ) -> PassProgress {
         if !log_dir.space.has_free_space() {
             return PassProgress::Failed(ErasureError::DiskFull);
         }
         let progress = match self.stage {
             PassStage::Roll => self.roll(log_dir),
-            PassStage::Vacate(below) => self.vacate(log_dir, host, below),
+            PassStage::Vacate(below) => self.vacate(log_dir, host, below, max_wait_ms),
             PassStage::Runs(from) => {
                 let progress = self.clean_runs(log_dir, host, from);
                 log_dir.erasure.runs_removed.store(false, Ordering::SeqCst);
                 progress
             }
-            PassStage::Purge => self.purge(host, is_urgent),
+            PassStage::Purge => self.purge(host, max_wait_ms <= 0),
         };
         progress.unwrap_or_else(|error| PassProgress::Failed(error.into()))
     }
@@ -94,10 +98,16 @@ impl ErasurePass {
         log_dir: &LogDir,
         host: &dyn ErasureHost,
         below: u64,
+        max_wait_ms: i64,
     ) -> Result<PassProgress, Error> {
         let oldest_segment = || log_dir.log.lock().oldest_segment();
         let oldest = oldest_segment();
         if oldest < below {
+            // Indexed runs are expected to expire soon, which saves copying them.
+            let copy_ms = (log_dir.log.bytes() / MIN_COPIED_BYTES_PER_MS).cast_signed();
+            if copy_ms < max_wait_ms && log_dir.log.has_indexed_segments() {
+                return Ok(PassProgress::Waiting);
+            }
             if host.vacate_oldest_segment() || oldest_segment() > oldest {
                 self.stalled_steps = 0;
                 return Ok(PassProgress::Advanced);
@@ -119,6 +129,7 @@ impl ErasurePass {
         from: GroupId,
     ) -> Result<PassProgress, Error> {
         let (mut checkpoints, mut bytes, mut next) = (Vec::new(), 0, Some(from));
+        let updates = log_dir.runs.lock_updates();
         for _ in 0..MAX_GROUPS_PER_STEP {
             let Some(at) = next.filter(|_| bytes < MAX_SEAL_BATCH_BYTES) else {
                 break;
@@ -133,6 +144,7 @@ impl ErasurePass {
                 checkpoints.push(checkpoint);
             }
         }
+        drop(updates);
         if let Some(busy) = self.trim(log_dir, &checkpoints).into_iter().min() {
             if busy != from {
                 self.enter(PassStage::Runs(busy));

@@ -12,7 +12,8 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 
 /// Returns the first group at or after `from`. Drops its orphans, and the records of deleted
-/// groups before it. Calls `failed` for each column family that cannot be swept.
+/// groups before it. Calls `failed` for each column family that cannot be swept. The caller holds
+/// the update lock.
 pub(super) fn sweep_through_next_group(
     log_dir: &LogDir,
     from: GroupId,

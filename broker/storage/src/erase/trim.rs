@@ -52,14 +52,20 @@ pub(super) fn trim_runs(
         };
         if run.next_offset <= log_start {
             busy.push(id);
-        } else if let Some(entries) = trim_run(&log_dir.runs, id, &run, log_start)? {
-            replacements.push(RunReplacement {
+            continue;
+        }
+        match group.if_still_listed(&run, trim_run(&log_dir.runs, id, &run, log_start)) {
+            Ok(Some(Some(entries))) => replacements.push(RunReplacement {
                 group,
                 old: vec![run],
                 entries,
                 cleaned_to,
                 purged_to: None,
-            });
+            }),
+            Ok(Some(None)) | Err(Error::UnknownGroup(_)) => {}
+            // Sealing has copied or expired the run in the meantime.
+            Ok(None) => busy.push(id),
+            Err(error) => return Err(error),
         }
     }
     busy.extend(compact::replace_runs_of_groups(log_dir, replacements)?);

@@ -19,7 +19,7 @@ mod slots;
 mod storage;
 mod tail;
 
-pub(super) use queries::{EntryData, EntryRef, SealableEntries, TruncationPoint};
+pub(super) use queries::{EntryData, EntryRef, EntryRefs, SealBounds, TruncationPoint};
 pub(super) use tail::TailVersion;
 
 use self::slots::Slots;

@@ -35,6 +35,16 @@ impl EntryRef {
         bytes >= LARGE_ENTRY_BYTES * entries.len() as u64
     }
 
+    /// Returns the entry's raft index and location, unless it refers to cached data.
+    pub(crate) fn on_disk(&self) -> Option<(u64, RecordLocation)> {
+        match self {
+            EntryRef::Cached(_) => None,
+            EntryRef::OnDisk {
+                index, location, ..
+            } => Some((*index, *location)),
+        }
+    }
+
     /// Returns an upper bound on the size of the entry's data.
     pub(crate) fn len(&self) -> u64 {
         match self {
@@ -77,6 +87,20 @@ pub(crate) struct SealableEntries {
     pub bytes: u64,
 }
 
+/// The limits on the entries of one run.
+#[derive(Clone, Copy)]
+pub(crate) struct SealBounds {
+    pub applied: u64,
+    /// Entries entirely below this offset are skipped.
+    pub log_start: Offset,
+    pub last_segment: u64,
+    /// The first entry is included even if it is larger.
+    pub max_bytes: u64,
+    pub max_entries: u64,
+    /// Whether to return the location of an entry even if its data is cached.
+    pub needs_locations: bool,
+}
+
 /// A point at which a group's log can be truncated, with the values for its group row.
 pub(crate) struct TruncationPoint {
     pub through: u64,
@@ -113,7 +137,7 @@ impl GroupLog {
         let first = slots.count_ending_by(from);
         // Include an entry that ends above `upto`, because some of its batches may be in range.
         let mut base = slots.next_offset_at(slots.truncated_index + first as u64);
-        let found = collect(slots, first, max_bytes, |_, slot| {
+        let found = collect(slots, first, max_bytes, entry_ref, |_, slot| {
             std::mem::replace(&mut base, slot.next_offset) < upto
         });
         Some(found.refs)
@@ -158,30 +182,30 @@ impl GroupLog {
         bytes
     }
 
-    /// Returns the oldest entries that can be sealed, or `None` if there are none. They are
-    /// committed, persisted, at or below `applied`, and in segments up to `last_segment`. They
-    /// total at most `max_bytes`, unless the first alone is larger. Entries entirely below
-    /// `log_start` are skipped.
-    pub(crate) fn sealable(
-        &self,
-        applied: u64,
-        log_start: Offset,
-        max_bytes: u64,
-        last_segment: u64,
-    ) -> Option<SealableEntries> {
+    /// Returns the entries after index `after` that can be sealed, or `None` if there are none.
+    /// They are committed, persisted and within `bounds`.
+    pub(crate) fn sealable(&self, after: u64, bounds: SealBounds) -> Option<SealableEntries> {
         let inner = self.shared.inner.lock();
-        let (slots, limit) = (&inner.slots, applied.min(inner.hard_state.commit));
-        let mut found = collect(slots, 0, max_bytes, |index, slot| {
-            let is_in_scope = |at: RecordLocation| at.position.segment <= last_segment;
+        let slots = &inner.slots;
+        let first = after.checked_sub(slots.truncated_index)? as usize;
+        let committed = bounds.applied.min(inner.hard_state.commit);
+        let limit = committed.min(after.saturating_add(bounds.max_entries));
+        let to_ref = if bounds.needs_locations {
+            location_ref
+        } else {
+            entry_ref
+        };
+        let mut found = collect(slots, first, bounds.max_bytes, to_ref, |index, slot| {
+            let is_in_scope = |at: RecordLocation| at.position.segment <= bounds.last_segment;
             index <= limit && slot.location().is_some_and(is_in_scope)
         });
         found.refs.entries.retain(|(base, _)| {
-            *base >= log_start || {
+            *base >= bounds.log_start || {
                 let at = slots.truncated_index + 1 + slots.count_ending_by(*base) as u64;
-                slots.next_offset_at(at) > log_start
+                slots.next_offset_at(at) > bounds.log_start
             }
         });
-        (found.through_index > slots.truncated_index).then_some(found)
+        (found.through_index > after).then_some(found)
     }
 
     /// Computes the truncation point after entry `through`: its term, its end offset, and the
@@ -271,13 +295,7 @@ impl GroupLog {
                 }
                 continue;
             }
-            let on_disk = |(_, entry): &(Offset, EntryRef)| match entry {
-                EntryRef::Cached(_) => None,
-                EntryRef::OnDisk {
-                    index, location, ..
-                } => Some((*index, *location)),
-            };
-            let run: Vec<(u64, RecordLocation)> = rest.iter().map_while(on_disk).collect();
+            let run = Vec::from_iter(rest.iter().map_while(|(_, entry)| entry.on_disk()));
             rest = &rest[run.len()..];
             let mut more = true;
             self.reader().read_entries(&run, self.id(), &mut |data| {
@@ -301,25 +319,30 @@ fn between(slots: &Slots, from: Offset, upto: Offset) -> impl Iterator<Item = (u
 }
 
 fn entry_ref(slots: &Slots, index: u64) -> Option<(Offset, EntryRef)> {
-    let base = slots.next_offset_at(index - 1);
-    let entry = match slots.data(index) {
-        Some(data) => EntryRef::Cached(data.clone()),
-        None => {
-            let slot = slots.get(index)?;
-            EntryRef::OnDisk {
-                index,
-                location: slot.location()?,
-                data_len: slot.data_len,
-            }
-        }
+    match slots.data(index) {
+        Some(data) => Some((
+            slots.next_offset_at(index - 1),
+            EntryRef::Cached(data.clone()),
+        )),
+        None => location_ref(slots, index),
+    }
+}
+
+fn location_ref(slots: &Slots, index: u64) -> Option<(Offset, EntryRef)> {
+    let slot = slots.get(index)?;
+    let entry = EntryRef::OnDisk {
+        index,
+        location: slot.location()?,
+        data_len: slot.data_len,
     };
-    Some((base, entry))
+    Some((slots.next_offset_at(index - 1), entry))
 }
 
 fn collect(
     slots: &Slots,
     first: usize,
     max_bytes: u64,
+    to_ref: fn(&Slots, u64) -> Option<(Offset, EntryRef)>,
     mut accept: impl FnMut(u64, &Slot) -> bool,
 ) -> SealableEntries {
     let before = slots.truncated_index + first as u64;
@@ -341,7 +364,7 @@ fn collect(
         found.through_index += 1;
         if slot.has_records {
             found.bytes += size;
-            found.refs.entries.extend(entry_ref(slots, index));
+            found.refs.entries.extend(to_ref(slots, index));
             found.refs.next_offset = slot.next_offset;
             found.refs.max_timestamp_ms = found.refs.max_timestamp_ms.max(slot.max_timestamp_ms);
         }

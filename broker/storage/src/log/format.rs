@@ -7,6 +7,7 @@
 //! record   crc 4 | length 4 | kind 1 | group v | then by kind, `length` bytes in total
 //! entry        index v | term v | context length v | context bytes | data bytes
 //! hard state   term v | vote v | commit v
+//! run index    data bytes
 //! ```
 //!
 //! `v` is a [`varint`] of one to ten bytes, which keeps the overhead low for small batches. An
@@ -38,13 +39,14 @@ const SEGMENT_MAGIC: [u8; 8] = *b"mrlogseg";
 const BLOCK_MAGIC: [u8; 4] = *b"mrbk";
 /// The size of the checksum and length that start each record.
 const RECORD_PREFIX_LEN: usize = 8;
-/// The shortest possible record: prefix, kind and four one-byte varints.
+/// The shortest possible entry or hard state: prefix, kind and four one-byte varints.
 const RECORD_MIN_LEN: usize = RECORD_PREFIX_LEN + 1 + 4;
 
 const KIND_ENTRY: u8 = 1;
 const KIND_HARD_STATE: u8 = 2;
 const KIND_CONF_CHANGE: u8 = 3;
 const KIND_CONF_CHANGE_V2: u8 = 4;
+const KIND_RUN_INDEX: u8 = 5;
 
 pub(super) fn align(offset: u64) -> u64 {
     offset.next_multiple_of(ALIGNMENT)
@@ -198,6 +200,9 @@ pub(super) fn record_len(record: RecordRef<'_>) -> u64 {
         RecordRef::HardState { group, state } => {
             ([group.0, state.term, state.vote, state.commit], 0)
         }
+        RecordRef::RunIndex { group, data } => {
+            return (RECORD_PREFIX_LEN + 1 + varint::len(group.0) + data.len()) as u64;
+        }
     };
     let numbers: usize = numbers.into_iter().map(varint::len).sum();
     (RECORD_PREFIX_LEN + 1 + numbers) as u64 + bytes
@@ -224,6 +229,11 @@ pub(super) fn encode_record(record: RecordRef<'_>, len: u32, seed: u32, out: &mu
             varint::put(out, state.term);
             varint::put(out, state.vote);
             varint::put(out, state.commit);
+        }
+        RecordRef::RunIndex { group, data } => {
+            out.put_u8(KIND_RUN_INDEX);
+            varint::put(out, group.0);
+            out.put_slice(data);
         }
     }
     debug_assert_eq!(out.len() - start, len as usize);
@@ -265,6 +275,11 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
         KIND_CONF_CHANGE => Some(EntryType::EntryConfChange),
         KIND_CONF_CHANGE_V2 => Some(EntryType::EntryConfChangeV2),
         KIND_HARD_STATE => None,
+        KIND_RUN_INDEX => {
+            let group = GroupId(varint::get(&mut rest).ok_or(truncated)?);
+            let data = bytes.slice(bytes.len() - rest.len()..);
+            return Ok(Record::RunIndex { group, data });
+        }
         kind => return Err(RecordError::UnknownKind(kind)),
     };
     let mut number = || varint::get(&mut rest).ok_or(truncated);

@@ -6,11 +6,12 @@ use super::format::{
     self, SEGMENT_HEADER_LEN, SEGMENT_HEADER_USED, SegmentHeader, SegmentHeaderError,
 };
 use super::recovery::{read, scan_block_headers};
-use super::segment::{self, FileName, Segment};
-use super::{Error, Position, Record, RecordLocation, end_marker};
+use super::segment::{self, FileName, LiveSegments, Segment};
+use super::{Error, LogReader, Position, Record, RecordLocation, end_marker};
 use crate::disk::DiskFile;
 use std::fs::File;
 use std::io;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -240,6 +241,20 @@ impl SegmentFile {
             .and_then(|range| format::decode_checked(&bytes.slice(range)))
             .map_err(|fault| super::blocks::record_error(&self.segment.name, offset, fault))
     }
+}
+
+/// Returns a reader for the segments `numbers` of the log in `directory`.
+pub fn open_reader(directory: &Path, numbers: RangeInclusive<u64>) -> Result<LogReader, Error> {
+    let live = LiveSegments::default();
+    for number in numbers {
+        let name = segment::name(number);
+        let file = SegmentFile::open(&directory.join(&name)).map_err(|error| match error {
+            OpenError::Log(error) => error,
+            error => Error::corrupt(&name, 0, error.to_string()),
+        })?;
+        live.write().insert(number, Arc::new(file.segment));
+    }
+    Ok(LogReader::new(live))
 }
 
 impl SegmentFindings {

@@ -48,6 +48,7 @@ pub use reader::LogReader;
 pub use recovery::ACCEPT_LOSS_FILE;
 pub use writer::{PendingSync, ReleasedSegment, SharedLog};
 
+use bytes::Bytes;
 use millrace_common::ports::GroupId;
 use raft::eraftpb::{Entry, HardState};
 
@@ -103,6 +104,11 @@ pub enum Record {
         group: GroupId,
         state: HardState,
     },
+    /// The locations of the entries of an [indexed run](crate::indexed). Replay ignores it.
+    RunIndex {
+        group: GroupId,
+        data: Bytes,
+    },
 }
 
 /// A borrowed [`Record`], so that appending does not need to copy it.
@@ -116,12 +122,18 @@ pub enum RecordRef<'a> {
         group: GroupId,
         state: &'a HardState,
     },
+    RunIndex {
+        group: GroupId,
+        data: &'a [u8],
+    },
 }
 
 impl Record {
     pub fn group(&self) -> GroupId {
         match self {
-            Record::Entry { group, .. } | Record::HardState { group, .. } => *group,
+            Record::Entry { group, .. }
+            | Record::HardState { group, .. }
+            | Record::RunIndex { group, .. } => *group,
         }
     }
 
@@ -134,6 +146,10 @@ impl Record {
             Record::HardState { group, state } => RecordRef::HardState {
                 group: *group,
                 state,
+            },
+            Record::RunIndex { group, data } => RecordRef::RunIndex {
+                group: *group,
+                data,
             },
         }
     }

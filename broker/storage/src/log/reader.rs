@@ -1,9 +1,10 @@
 //! Reads entries by location, concurrently with the writer.
 
-use super::blocks::record_error;
+use super::blocks::{BlockRead, BlockReader, record_error};
 use super::format::{self, RecordError};
+use super::recovery::scan_block_headers;
 use super::segment::{LiveSegments, Segment};
-use super::{Error, Record, RecordLocation};
+use super::{Error, Position, Record, RecordLocation};
 use bytes::{Bytes, BytesMut};
 use millrace_common::ports::GroupId;
 use raft::eraftpb::Entry;
@@ -27,9 +28,64 @@ impl LogReader {
         LogReader { live }
     }
 
-    /// Returns the total size of the segment files, without waiting for the writer.
-    pub fn bytes_in_use(&self) -> u64 {
-        self.live.bytes()
+    /// Returns the total size of the segment files from `segment` on, without waiting for the
+    /// writer.
+    pub fn bytes_from(&self, segment: u64) -> u64 {
+        self.live.bytes_from(segment)
+    }
+
+    /// Returns the number of the oldest segment, without waiting for the writer.
+    pub fn oldest_segment(&self) -> Option<u64> {
+        self.live.read().keys().next().copied()
+    }
+
+    /// Returns whether `location` is before the valid end of its segment, without reading it.
+    pub fn contains(&self, location: RecordLocation) -> bool {
+        let (live, Position { segment, offset }) = (self.live.read(), location.position);
+        let valid_end = match live.get(&(segment + 1)) {
+            Some(next) => Some(u64::from(next.header.previous_end)),
+            None => live.get(&segment).map(|newest| newest.len),
+        };
+        live.contains_key(&segment)
+            && Some(u64::from(offset) + u64::from(location.len)) <= valid_end
+    }
+
+    /// Visits the records of a segment's intact blocks.
+    pub fn scan_segment(&self, number: u64, visit: &mut dyn FnMut(RecordLocation, Record)) {
+        let Some(segment) = self.live.get(number) else {
+            return;
+        };
+        let blocks = BlockReader {
+            file: &segment.name,
+            header: segment.header,
+            limit: segment.len,
+            read: &|offset, len| self.bytes(&segment, offset, len as u32),
+        };
+        let (from, salt) = (format::SEGMENT_HEADER_LEN, Some(segment.header.salt));
+        let scanned = scan_block_headers(&segment, from, salt, &mut |header| {
+            if let Ok(BlockRead::Block(block)) = blocks.at(u64::from(header.offset)) {
+                for (offset, len, record) in block.records {
+                    let position = Position {
+                        segment: number,
+                        offset,
+                    };
+                    visit(RecordLocation { position, len }, record);
+                }
+            }
+        });
+        if let Err(error) = scanned {
+            tracing::warn!(%error, "skipping the unreadable rest of a log segment");
+        }
+    }
+
+    /// Reads the data of the run index at `location`, which must belong to `group`.
+    pub fn read_run_index(&self, location: RecordLocation, group: GroupId) -> Result<Bytes, Error> {
+        let segment = self.segment(location)?;
+        let bytes = self.bytes(&segment, u64::from(location.position.offset), location.len)?;
+        self.record(&segment, location, &bytes, 0, |record| match record {
+            Record::RunIndex { group: owner, data } if owner == group => Some(data),
+            _ => None,
+        })
     }
 
     /// Reads the entry at `location`, which must be entry `index` of `group`.
@@ -160,6 +216,22 @@ impl LogReader {
         group: GroupId,
         index: u64,
     ) -> Result<Entry, Error> {
+        self.record(segment, location, bytes, at, |record| match record {
+            Record::Entry { group: g, entry } if g == group && entry.index == index => Some(entry),
+            _ => None,
+        })
+    }
+
+    /// Verifies and decodes the record at offset `at` in `bytes`. `expect` returns `None` if it is
+    /// not the requested record.
+    fn record<T>(
+        &self,
+        segment: &Segment,
+        location: RecordLocation,
+        bytes: &Bytes,
+        at: usize,
+        expect: impl FnOnce(Record) -> Option<T>,
+    ) -> Result<T, Error> {
         let record = format::check_record(bytes, at, segment.header.record_seed())
             .and_then(|range| {
                 if range.len() == location.len as usize {
@@ -168,13 +240,10 @@ impl LogReader {
                     Err(RecordError::Invalid("the record has an unexpected length"))
                 }
             })
-            .and_then(|record| match record {
-                Record::Entry { group: g, entry } if g == group && entry.index == index => {
-                    Ok(entry)
-                }
-                _ => Err(RecordError::Invalid(
+            .and_then(|record| {
+                expect(record).ok_or(RecordError::Invalid(
                     "the record is not the requested entry",
-                )),
+                ))
             });
         let offset = u64::from(location.position.offset);
         record.map_err(|fault| {

@@ -85,6 +85,7 @@ pub(super) fn recover<E: Display>(
     disk: &Arc<dyn Disk>,
     options: &LogOptions,
     referenced: Position,
+    replay_start: u64,
     replay: Replay<'_, E>,
 ) -> Result<RecoveredLog, Error> {
     let (numbers, spares) = list(disk, options)?;
@@ -112,7 +113,9 @@ pub(super) fn recover<E: Display>(
         next_number = next_number.max(referenced.segment + 1);
     }
     for pair in segments.windows(2) {
-        replay_closed(&pair[0], pair[1].header.previous_end, replay)?;
+        if pair[0].header.number >= replay_start {
+            replay_closed(&pair[0], pair[1].header.previous_end, replay)?;
+        }
     }
     let mut previous_end = 0;
     if let Some(last) = segments.last() {

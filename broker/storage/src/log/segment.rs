@@ -91,9 +91,13 @@ impl LiveSegments {
         self.read().get(&number).cloned()
     }
 
-    /// Returns the total size of the segment files.
-    pub(super) fn bytes(&self) -> u64 {
-        self.read().values().map(|segment| segment.len).sum()
+    /// Returns the total size of the segment files whose number is at least `first`.
+    pub(super) fn bytes_from(&self, first: u64) -> u64 {
+        let segments = self.read();
+        segments
+            .range(first..)
+            .map(|(_, segment)| segment.len)
+            .sum()
     }
 }
 
@@ -179,14 +183,20 @@ impl SpareSegments {
         Ok(())
     }
 
-    /// Removes spares until at most `keep` remain.
-    pub(super) fn trim(&mut self, keep: usize) -> Result<(), Error> {
-        while self.count() > keep
-            && let Some(number) = self.numbers.pop_last()
-        {
-            remove(&*self.disk, &spare_name(number))?;
+    /// Removes one spare if there are more than `keep`. Its space is freed when the returned file
+    /// is closed.
+    pub(super) fn remove_excess(
+        &mut self,
+        keep: usize,
+    ) -> Result<Option<Arc<dyn DiskFile>>, Error> {
+        if self.count() <= keep {
+            return Ok(None);
         }
-        Ok(())
+        let name = spare_name(self.numbers.pop_last().unwrap_or_default());
+        let file = self.disk.open(&name);
+        let file = file.map_err(|error| Error::io("open", &name, &error))?;
+        remove(&*self.disk, &name)?;
+        Ok(Some(file))
     }
 
     /// Returns the disk's free space, or 0 if it is unknown.

@@ -6,7 +6,7 @@ use super::format::{self, BLOCK_HEADER_LEN, BlockHeader, SEGMENT_HEADER_LEN, Seg
 use super::recovery::{ACCEPT_LOSS_FILE, RecoveredLog, recover};
 use super::segment::{self, LiveSegments, Segment, SpareSegments};
 use super::{Error, LogOptions, LogReader, Position, Record, RecordLocation, RecordRef};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl PendingSync {
 /// Keeps the file of a released segment open. Closing the last handle to a removed file frees its
 /// space, which takes tens of milliseconds, so drop this outside the log's lock.
 pub struct ReleasedSegment {
-    _segment: Arc<Segment>,
+    _file: Arc<dyn DiskFile>,
 }
 
 /// A block to write: its records, their total length, and whether it starts a new segment.
@@ -89,6 +89,19 @@ impl SharedLog {
         referenced: Position,
         replay: &mut dyn FnMut(RecordLocation, Record) -> Result<(), E>,
     ) -> Result<SharedLog, Error> {
+        SharedLog::open_from(disk, options, salt_seed, referenced, 0, replay)
+    }
+
+    /// Like [`SharedLog::open`], but reads only the headers of the segments before `replay_start`.
+    /// The newest segment is always replayed.
+    pub fn open_from<E: Display>(
+        disk: Arc<dyn Disk>,
+        options: LogOptions,
+        salt_seed: u64,
+        referenced: Position,
+        replay_start: u64,
+        replay: &mut dyn FnMut(RecordLocation, Record) -> Result<(), E>,
+    ) -> Result<SharedLog, Error> {
         let segment_bytes = options.segment_bytes;
         if !segment_bytes.is_multiple_of(SEGMENT_HEADER_LEN)
             || segment_bytes < 2 * SEGMENT_HEADER_LEN
@@ -102,7 +115,7 @@ impl SharedLog {
             next_number,
             previous_end,
             accepts_loss,
-        } = recover(&disk, &options, referenced, replay)?;
+        } = recover(&disk, &options, referenced, replay_start, replay)?;
         let mut log = SharedLog {
             options,
             salt_seed,
@@ -258,7 +271,12 @@ impl SharedLog {
 
     /// Returns the total size of the segment files, excluding spares.
     pub fn bytes_in_use(&self) -> u64 {
-        self.live.bytes()
+        self.live.bytes_from(0)
+    }
+
+    /// Changes [`LogOptions::max_retained_bytes`].
+    pub fn set_max_retained_bytes(&mut self, bytes: u64) {
+        self.options.max_retained_bytes = bytes;
     }
 
     /// Ensures that a spare file exists, so that the next roll does not depend on free space.
@@ -278,10 +296,13 @@ impl SharedLog {
         self.check_poison()?;
         self.erase_below = self.next_number;
         let remaining = self.spares.count().saturating_sub(1);
-        let rolled = self.spares.trim(remaining).and_then(|()| match remaining {
-            0 => self.roll().map(|()| Some(self.erase_below)),
-            _ => Ok(None),
-        });
+        let rolled = self
+            .spares
+            .remove_excess(remaining)
+            .and_then(|_| match remaining {
+                0 => self.roll().map(|()| Some(self.erase_below)),
+                _ => Ok(None),
+            });
         self.poison_on_failure(rolled)
     }
 
@@ -294,6 +315,7 @@ impl SharedLog {
     #[cfg(test)]
     pub fn release_below(&mut self, segment: u64) -> Result<(), Error> {
         while self.release_next(segment)?.is_some() {}
+        while self.remove_excess_spare()?.is_some() {}
         Ok(())
     }
 
@@ -315,7 +337,6 @@ impl SharedLog {
                 .cloned()
         };
         let Some(oldest) = oldest else {
-            self.spares.trim(self.spares_to_keep())?;
             return Ok(None);
         };
         // Hide the segment from readers first, because a spare file can become another segment.
@@ -326,7 +347,18 @@ impl SharedLog {
             self.spares_to_keep()
         };
         self.spares.recycle(&oldest, keep)?;
-        Ok(Some(ReleasedSegment { _segment: oldest }))
+        Ok(Some(ReleasedSegment {
+            _file: oldest.file.clone(),
+        }))
+    }
+
+    /// Removes one spare if there are more than the options and the free space allow.
+    pub fn remove_excess_spare(&mut self) -> Result<Option<ReleasedSegment>, Error> {
+        if self.poisoned || self.spares.count() <= 1 {
+            return Ok(None);
+        }
+        let removed = self.spares.remove_excess(self.spares_to_keep());
+        self.poison_on_failure(removed.map(|file| file.map(|file| ReleasedSegment { _file: file })))
     }
 
     fn spares_to_keep(&self) -> usize {

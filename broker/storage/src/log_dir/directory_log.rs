@@ -1,5 +1,9 @@
 //! The shared log as the threads of a log directory use it: behind a lock that syncs do not hold,
 //! and measured against a budget from which relocated entries are exempt.
+//!
+//! The *replay start* divides the log. Raft logs need the segments from there on, which make up the
+//! *replayed log*. The earlier, *indexed* segments are kept only for indexed runs. Without such
+//! runs, the replay start is the oldest segment.
 
 use super::{GroupStorage, LogDirOptions};
 use crate::error::Error;
@@ -8,6 +12,7 @@ use crate::stats::Counters;
 use millrace_common::ports::GroupWrite;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// An upper bound on the combined size of the segment, block, record and entry headers.
@@ -19,21 +24,42 @@ pub struct DirectoryLog {
     reader: Arc<OnceLock<LogReader>>,
     /// The bytes that relocated entries occupy in each segment. Lock order: after all others.
     relocated: Mutex<BTreeMap<u64, u64>>,
+    /// The value of the metadata row. The replay start is never below the oldest segment.
+    stored_replay_start: AtomicU64,
+    may_index: AtomicBool,
+    /// Set once the replayed log has fit its own limit. It may be far larger when indexing is first
+    /// allowed, and writes must not stall until all of it is indexed.
+    is_limit_lowered: AtomicBool,
+    /// Set once the whole log has fit a fixed limit. It may be far larger after a restart with a
+    /// lower limit, and writes must not stall until the excess has been copied out.
+    has_fit_limit: AtomicBool,
     options: LogDirOptions,
     counters: Arc<Counters>,
+}
+
+/// The size above which the replayed log is sealed, and the size above which writes stall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogBounds {
+    pub budget_bytes: u64,
+    pub limit_bytes: u64,
 }
 
 impl DirectoryLog {
     pub(super) fn new(
         log: SharedLog,
         reader: Arc<OnceLock<LogReader>>,
+        stored_replay_start: u64,
         options: &LogDirOptions,
         counters: Arc<Counters>,
     ) -> Self {
         DirectoryLog {
+            has_fit_limit: (log.bytes_in_use() <= options.log_limit_bytes).into(),
             log: Mutex::new(log),
             reader,
             relocated: Mutex::default(),
+            stored_replay_start: stored_replay_start.into(),
+            may_index: false.into(),
+            is_limit_lowered: false.into(),
             options: options.clone(),
             counters,
         }
@@ -64,13 +90,7 @@ impl DirectoryLog {
             let state = write.hard_state.iter();
             records.extend(state.map(|state| RecordRef::HardState { group, state }));
         }
-        let locations = log.append_borrowed(&records)?;
-        self.counters.appended(
-            locations
-                .iter()
-                .map(|locations| u64::from(locations.len))
-                .sum(),
-        );
+        let locations = self.append_records(log, &records)?;
         // Record the locations under the log's lock, so that any holder of that lock sees a
         // location for every written entry.
         let mut locations = &locations[..];
@@ -81,6 +101,17 @@ impl DirectoryLog {
             locations = rest;
         }
         Ok(())
+    }
+
+    pub(crate) fn append_records(
+        &self,
+        log: &mut SharedLog,
+        records: &[RecordRef<'_>],
+    ) -> Result<Vec<RecordLocation>, Error> {
+        let locations = log.append_borrowed(records)?;
+        let bytes = locations.iter().map(|location| u64::from(location.len));
+        self.counters.appended(bytes.sum());
+        Ok(locations)
     }
 
     /// Makes all earlier appends durable. Other threads can append concurrently.
@@ -111,18 +142,85 @@ impl DirectoryLog {
     /// Returns the size of the log's segment files. Does not lock the log, because sealing calls
     /// this while the log may be waiting for the column families.
     pub fn bytes(&self) -> u64 {
-        self.reader.get().map_or(0, LogReader::bytes_in_use)
+        self.reader.get().map_or(0, |reader| reader.bytes_from(0))
     }
 
-    /// Returns the size of the log without relocated entries. The budget and limit apply to this.
+    /// Returns the first segment that a restart would replay.
+    pub fn replay_start(&self) -> u64 {
+        let stored = self.stored_replay_start.load(Ordering::Relaxed);
+        stored.max(self.oldest_segment().unwrap_or(0))
+    }
+
+    pub fn oldest_segment(&self) -> Option<u64> {
+        self.reader.get()?.oldest_segment()
+    }
+
+    pub fn has_indexed_segments(&self) -> bool {
+        self.oldest_segment()
+            .is_some_and(|oldest| oldest < self.replay_start())
+    }
+
+    /// Moves the replay start, once its row is durable.
+    pub(super) fn set_replay_start(&self, segment: u64) {
+        self.stored_replay_start
+            .fetch_max(segment, Ordering::Relaxed);
+        self.forget_relocated();
+    }
+
+    fn forget_relocated(&self) {
+        let replay_start = self.replay_start();
+        self.relocated
+            .lock()
+            .retain(|segment, _| *segment >= replay_start);
+    }
+
+    /// Returns the size of the replayed log.
+    pub fn replayed_bytes(&self) -> u64 {
+        let stored = self.stored_replay_start.load(Ordering::Relaxed);
+        self.reader
+            .get()
+            .map_or(0, |reader| reader.bytes_from(stored))
+    }
+
+    /// Permits indexed runs, which older releases cannot read.
+    pub fn allow_indexing(&self) {
+        self.may_index.store(true, Ordering::Relaxed);
+    }
+
+    pub fn may_index(&self) -> bool {
+        self.may_index.load(Ordering::Relaxed)
+    }
+
+    /// Returns the bounds of the replayed log. They are the configured ones, unless those leave
+    /// room for indexed segments.
+    pub fn bounds(&self) -> LogBounds {
+        let (budget, limit) = (self.options.log_budget_bytes, self.options.log_limit_bytes);
+        let replayed = self.options.max_replayed_bytes;
+        if !self.may_index() || budget / 2 < replayed {
+            return LogBounds {
+                budget_bytes: budget,
+                limit_bytes: limit,
+            };
+        }
+        let lower_limit = replayed + limit.saturating_sub(budget).min(replayed / 2);
+        let is_lowered =
+            self.is_limit_lowered.load(Ordering::Relaxed) || self.budgeted_bytes() <= lower_limit;
+        self.is_limit_lowered.store(is_lowered, Ordering::Relaxed);
+        LogBounds {
+            budget_bytes: replayed,
+            limit_bytes: if is_lowered { lower_limit } else { limit },
+        }
+    }
+
+    /// Returns the size of the replayed log without relocated entries. The bounds apply to this.
     pub fn budgeted_bytes(&self) -> u64 {
-        self.bytes().saturating_sub(self.relocated_bytes())
+        self.replayed_bytes().saturating_sub(self.relocated_bytes())
     }
 
     /// Like `DirectoryLog::budgeted_bytes`, but excludes the unused part of the active segment.
     pub fn filled_bytes(&self) -> u64 {
         let log = self.lock();
-        let with_newest = log.bytes_in_use() + u64::from(log.position().offset);
+        let with_newest = self.replayed_bytes() + u64::from(log.position().offset);
         with_newest.saturating_sub(self.options.log.segment_bytes + self.relocated_bytes())
     }
 
@@ -131,7 +229,23 @@ impl DirectoryLog {
     }
 
     pub fn over_budget(&self) -> bool {
-        self.budgeted_bytes() > self.options.log_budget_bytes
+        self.budgeted_bytes() > self.bounds().budget_bytes
+    }
+
+    /// Returns true if the replayed log exceeds its limit, or the whole log a fixed limit. A budget
+    /// that follows the free space has no such limit, because it can shrink suddenly.
+    pub(crate) fn over_limit(&self) -> bool {
+        let is_fixed = self.options.max_log_budget_bytes <= self.options.log_budget_bytes;
+        self.budgeted_bytes() > self.bounds().limit_bytes || (is_fixed && self.has_outgrown_limit())
+    }
+
+    fn has_outgrown_limit(&self) -> bool {
+        let whole_bytes = || self.bytes().saturating_sub(self.relocated_bytes());
+        if self.has_indexed_segments() && whole_bytes() > self.options.log_limit_bytes {
+            return self.has_fit_limit.load(Ordering::Relaxed);
+        }
+        self.has_fit_limit.store(true, Ordering::Relaxed);
+        false
     }
 
     /// Returns true if the log has segments other than the one being written.
@@ -146,14 +260,14 @@ impl DirectoryLog {
         (self.options.log.segment_bytes as usize).saturating_sub(ENTRY_OVERHEAD_BYTES)
     }
 
-    /// Returns the oldest segment, unless relocating its entries is useless or premature.
+    /// Returns the replay start, unless relocating its entries is useless or premature.
     pub(crate) fn segment_to_vacate(&self) -> Option<u64> {
         // At startup no replica is running or knows its commit index, so every tail looks stuck.
         // Waiting is harmless until new writes need the space.
-        let is_needed = self.written_bytes() >= self.options.log.segment_bytes / 4
-            || self.budgeted_bytes() > self.options.log_limit_bytes;
+        let is_needed =
+            self.written_bytes() >= self.options.log.segment_bytes / 4 || self.over_limit();
         let log = self.lock();
-        let oldest = log.oldest_segment();
+        let oldest = self.replay_start();
         let is_needed = is_needed || log.is_being_erased(oldest);
         (is_needed && oldest < log.active_segment()).then_some(oldest)
     }
@@ -178,16 +292,13 @@ impl DirectoryLog {
         Ok((locations, used))
     }
 
-    /// Recycles the oldest segment if it precedes `needed`, which must be a result of
-    /// [`super::LogDir::first_needed_segment`]. Returns whether it did. Blocks appends while it
-    /// runs, which can take a while on a busy disk.
-    pub fn release_before(&self, needed: u64) -> Result<bool, Error> {
-        let mut log = self.lock();
-        // This syncs first, so the writes that made the segment unneeded are durable.
-        let released = log.release_next(needed)?;
-        let oldest = log.oldest_segment();
-        let mut relocated = self.relocated.lock();
-        relocated.retain(|segment, _| *segment >= oldest);
+    /// Recycles the oldest segment if it precedes `needed`, and returns whether it did.
+    /// Blocks appends while it runs, which can take a while on a busy disk.
+    pub(super) fn release_before(&self, needed: u64) -> Result<bool, Error> {
+        // This syncs first, so the writes that made the segment unneeded are durable. The file is
+        // closed after the log is unlocked.
+        let released = self.lock().release_next(needed)?;
+        self.forget_relocated();
         Ok(released.is_some())
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct SealedState {
     pub deleted: bool,
     /// Set while another directory takes the group over. Its rows and runs must not change.
     pub frozen: bool,
-    /// Set when a relocation finds an unreadable entry, so that the copy is not attempted again.
+    /// Set when an entry that must leave its segment is unreadable, so that it is not read again.
     pub unreadable: Option<Box<Error>>,
 }
 
@@ -67,6 +67,18 @@ impl GroupStorage {
         Ok(sealed)
     }
 
+    /// Returns the result of a scan of `run`, or `None` if the run no longer exists. A run leaves
+    /// the list before its records are dropped, so only the scan of a listed run is complete, and
+    /// only its error is real.
+    pub(crate) fn if_still_listed<T>(
+        &self,
+        run: &SealedRun,
+        scanned: Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        let is_listed = self.lock_unless_deleted()?.runs.contains(run);
+        is_listed.then_some(scanned).transpose()
+    }
+
     /// Even a new group starts unswept. A deleted group may have had the same ID, and a crash can
     /// restore its dropped records.
     pub(crate) fn new(log: GroupLog, row: GroupRow, runs: Vec<SealedRun>) -> GroupStorage {
@@ -85,9 +97,19 @@ impl GroupStorage {
         }
     }
 
-    /// Returns the oldest position in the shared log that this group still needs.
+    /// Returns the oldest position in the shared log that this group's raft log still needs.
     pub(crate) fn oldest_needed(&self) -> Option<Position> {
         self.log.oldest_needed(&self.sealed.lock().row)
+    }
+
+    /// Returns the oldest segment that an indexed run still needs. Call it after
+    /// [`GroupStorage::oldest_needed`], because entries move from the raft log to the runs.
+    pub(crate) fn oldest_indexed_segment(&self) -> Option<u64> {
+        let sealed = self.sealed.lock();
+        let indexes = sealed.runs.iter().filter_map(SealedRun::index_location);
+        let oldest = indexes.map(|index| index.first_segment).min();
+        // `SalvageFiles` keeps the segments of a quarantined group.
+        oldest.filter(|_| !sealed.row.is_quarantined())
     }
 
     pub(super) fn stored_checkpoint(&self) -> Checkpoint {

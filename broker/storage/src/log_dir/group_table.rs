@@ -205,11 +205,16 @@ impl GroupTable {
         group.is_ok_and(|group| group.log.first_index() > checkpoint.applied)
     }
 
-    /// Returns true if an earlier relocation found an unreadable entry in this group. A replica
+    /// Returns true if an entry of this group was unreadable when it had to be copied. A replica
     /// that has since been deleted or rebuilt has none.
     pub fn has_unreadable_tail(&self, id: GroupId) -> bool {
         let group = self.get(id);
         group.is_ok_and(|group| group.sealed.lock().unreadable.is_some())
+    }
+
+    pub fn has_indexed_runs(&self, id: GroupId) -> bool {
+        self.get(id)
+            .is_ok_and(|group| group.oldest_indexed_segment().is_some())
     }
 
     /// Returns true if the group has a run entirely below `log_start`.

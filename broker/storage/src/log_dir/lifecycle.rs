@@ -72,6 +72,7 @@ impl LogDir {
             ..sealed.row.clone()
         };
         rows.commit(&[(keys::group(id), Some(row.encode()))])?;
+        self.salvage.keep_runs(id, sealed.runs.clone());
         sealed.row = row;
         Ok(())
     }

@@ -13,12 +13,13 @@
 //! - [`DiskSpace`]: detecting a full disk, and using the space reserve.
 //! - `SalvageFiles`: the records of corrupt groups, preserved outside the log.
 //!
-//! `LogDir` itself opens the parts, appends raft's writes (`append.rs`), and creates and deletes
-//! groups (`lifecycle.rs`). The other procedures have no state of their own, and are functions in
-//! modules such as [`super::seal`], [`super::read`], [`relocate`] and [`rewrite`].
+//! `LogDir` itself opens the parts, appends raft's writes (`append.rs`), creates and deletes groups
+//! (`lifecycle.rs`), and releases segments (`release.rs`). The other procedures have no state of
+//! their own, and are functions in modules such as [`super::seal`], [`super::read`], [`relocate`]
+//! and [`rewrite`].
 //!
-//! **Lock order:** placement (`RunStore::lock_placement`), the log, the rows, a group's sealed
-//! state, and last the maps in `GroupTable`.
+//! **Lock order:** updates (`RunStore::lock_updates`), placement (`RunStore::lock_placement`), the
+//! log, the rows, a group's sealed state, and last the maps in `GroupTable`.
 
 mod append;
 mod directory_log;
@@ -28,17 +29,19 @@ mod group_table;
 mod labels;
 mod lifecycle;
 mod opening;
+mod release;
 pub mod relocate;
 pub mod rewrite;
 mod row_store;
 mod run_store;
 mod salvage;
 
-pub use directory_log::DirectoryLog;
+pub use directory_log::{DirectoryLog, LogBounds};
 pub use free_space::DiskSpace;
 pub use group::{GroupStartState, GroupStorage};
 pub use group_table::GroupTable;
 pub use labels::ReplicaLabel;
+pub use release::NeededSegments;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
 pub(crate) use row_store::RowStore;
@@ -51,11 +54,14 @@ use super::disk::Disk;
 use super::erase::ErasureSignals;
 use super::error::Error;
 use super::group_log::GroupLog;
-use super::log::{LogOptions, Record, RecordLocation, SharedLog};
+use super::log::{LogOptions, Position, Record, RecordLocation, SharedLog};
 use super::reserve::SpaceReserve;
+use super::rows::SealedRun;
 use super::stats::{Counters, LogDirStats};
 use millrace_common::ports::GroupId;
-use opening::{check_format, finish_deletions, read_rows, read_runs};
+use opening::{
+    check_format, check_indexed_runs, finish_deletions, read_replay_start, read_rows, read_runs,
+};
 use salvage::SalvageFiles;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -67,6 +73,13 @@ pub struct LogDirOptions {
     pub log_budget_bytes: u64,
     /// Above this log size, the log thread stalls to let sealing catch up.
     pub log_limit_bytes: u64,
+    /// If this exceeds `log_budget_bytes`, the budget follows the free space, up to this size.
+    pub max_log_budget_bytes: u64,
+    /// A budget of at least twice this size applies to the whole log, and this size to the part
+    /// that is indexed in memory and replayed at startup.
+    pub max_replayed_bytes: u64,
+    /// The number of threads that copy records into runs. It is at least 1.
+    pub seal_threads: usize,
     /// The size of the cache of the newest persisted entries.
     pub cache_bytes: usize,
     /// The maximum size of a sealed run, unless a single entry is larger.
@@ -84,6 +97,9 @@ impl Default for LogDirOptions {
             log: LogOptions::default(),
             log_budget_bytes: 1 << 30,
             log_limit_bytes: 3 << 29,
+            max_log_budget_bytes: 0,
+            max_replayed_bytes: 1 << 30,
+            seal_threads: 1,
             cache_bytes: 32 << 20,
             max_run_bytes: 32 << 20,
             packed_below_bytes: 1 << 20,
@@ -127,30 +143,57 @@ impl LogDir {
     ) -> Result<LogDir, Error> {
         check_format(&*column_families)?;
         let counters = Arc::new(Counters::default());
-        let run_store = RunStore::new(column_families.clone(), &options, counters.clone());
+        let reader = Arc::new(OnceLock::new());
+        let run_store = RunStore::new(
+            column_families.clone(),
+            reader.clone(),
+            &options,
+            counters.clone(),
+        );
         finish_deletions(&*column_families, &run_store)?;
         let mut corrupt_groups = BTreeMap::new();
         let rows = read_rows(&*column_families, &mut corrupt_groups)?;
         let mut runs = read_runs(&*column_families, &rows, &mut corrupt_groups)?;
+        let replay_start = read_replay_start(&*column_families)?;
         let positions = rows
             .values()
             .map(|row| row.entries_from.max(row.hard_state_from));
-        let referenced = positions.max().unwrap_or_default();
+        let indexes = runs
+            .values()
+            .flatten()
+            .filter_map(SealedRun::index_location);
+        let referenced = positions
+            .chain(indexes.map(|index| index.record.position))
+            .fold(
+                Position {
+                    segment: replay_start,
+                    offset: 0,
+                },
+                Position::max,
+            );
         let labels = labels::read_labels(&*column_families)?;
-        let reader = Arc::new(OnceLock::new());
         let mut groups: BTreeMap<GroupId, Arc<GroupStorage>> = BTreeMap::new();
         for (id, row) in rows {
             let log = GroupLog::from_row(id, &row, reader.clone());
-            let runs = runs.remove(&id).unwrap_or_default();
+            let runs = runs.get(&id).cloned().unwrap_or_default();
             groups.insert(id, Arc::new(GroupStorage::new(log, row, runs)));
         }
         // The entries of corrupt groups that their logs have not accepted.
         let mut rejected: BTreeMap<GroupId, Vec<(u64, RecordLocation)>> = BTreeMap::new();
-        let log = SharedLog::open(
+        let log_options = LogOptions {
+            // Removing many spares would delay the start. They are removed one by one afterward.
+            max_retained_bytes: options
+                .log
+                .max_retained_bytes
+                .max(options.max_log_budget_bytes),
+            ..options.log.clone()
+        };
+        let log = SharedLog::open_from(
             disk.clone(),
-            options.log.clone(),
+            log_options,
             salt_seed,
             referenced,
+            replay_start,
             &mut |located, record| {
                 if let Record::Entry { group, entry } = &record
                     && corrupt_groups.contains_key(group)
@@ -173,7 +216,8 @@ impl LogDir {
         let _ = reader.set(log.reader());
         for (id, group) in &groups {
             let applied = group.sealed.lock().row.applied;
-            if let Err(reason) = group.log.check_replayed(applied) {
+            let replayed = group.log.check_replayed(applied);
+            if let Err(reason) = replayed.and(check_indexed_runs(group, &log)) {
                 corrupt_groups
                     .entry(*id)
                     .or_insert(Error::Group { group: *id, reason });
@@ -195,7 +239,7 @@ impl LogDir {
         let log_dir = LogDir {
             groups: GroupTable::new(groups, corrupt_groups, labels),
             salvage: SalvageFiles::new(disk, log.reader()),
-            log: DirectoryLog::new(log, reader, &options, counters.clone()),
+            log: DirectoryLog::new(log, reader, replay_start, &options, counters.clone()),
             rows: RowStore::new(column_families, space.clone(), erasure.clone()),
             runs: run_store,
             cache: TailCache::new(options.cache_bytes),
@@ -207,6 +251,11 @@ impl LogDir {
         for (id, entries) in rejected {
             log_dir.salvage.write_once(id, &entries);
         }
+        for id in log_dir.groups.corrupt().into_keys() {
+            log_dir
+                .salvage
+                .keep_runs(id, runs.remove(&id).unwrap_or_default());
+        }
         log_dir.space.refresh();
         Ok(log_dir)
     }
@@ -216,24 +265,6 @@ impl LogDir {
         self.space.set_reserve(reserve);
         self.space.restore_reserve();
         self
-    }
-
-    /// Returns a segment number below which no group needs the log, now or later. It looks at every
-    /// group, so it does not block appends meanwhile.
-    pub fn first_needed_segment(&self) -> u64 {
-        // Every entry in an earlier segment has a known location by now, so none is missed.
-        let active = self.log.lock().active_segment();
-        // List the incoming groups first. A completed move adds the group before it removes the
-        // incoming copy, so this order cannot miss it.
-        let mut groups = self.groups.incoming_groups();
-        groups.extend(self.groups.all());
-        let needed = groups.iter().filter_map(|group| group.oldest_needed());
-        needed.map(|at| at.segment).fold(active, u64::min)
-    }
-
-    /// Recycles the oldest segment if no group needs it, and returns whether it did.
-    pub fn release_oldest_segment(&self) -> Result<bool, Error> {
-        self.log.release_before(self.first_needed_segment())
     }
 
     /// Returns the activity counters since the directory was opened.

@@ -1,11 +1,12 @@
 //! Loading a log directory: checks the format version, finishes interrupted deletions, and reads
 //! the metadata rows.
 
-use super::RunStore;
+use super::{GroupStorage, RunStore};
 use crate::column_families::{ColumnFamilies, ColumnFamily};
 use crate::error::Error;
 use crate::keys;
-use crate::rows::{GroupRow, SealedRun};
+use crate::log::SharedLog;
+use crate::rows::{GroupRow, SealedRun, decode_replay_start};
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
 
@@ -91,7 +92,38 @@ pub(super) fn read_rows(
     Ok(rows)
 }
 
-/// Reads the sealed runs of each group, oldest first.
+pub(super) fn read_replay_start(column_families: &dyn ColumnFamilies) -> Result<u64, Error> {
+    let row = column_families.get(ColumnFamily::Rows, keys::REPLAY_START_KEY)?;
+    Ok(row.map_or(0, |row| decode_replay_start(&row)))
+}
+
+/// Fails if an indexed run of `group` needs a segment that is missing, or if its index was
+/// discarded with a corrupt end of the log.
+pub(super) fn check_indexed_runs(group: &GroupStorage, log: &SharedLog) -> Result<(), String> {
+    let oldest = log.oldest_segment();
+    if let Some(needed) = group
+        .oldest_indexed_segment()
+        .filter(|needed| *needed < oldest)
+    {
+        return Err(format!(
+            "it has records in segment {needed}, but the shared log starts at {oldest}"
+        ));
+    }
+    let (reader, sealed) = (log.reader(), group.sealed.lock());
+    let is_lost = |run: &&SealedRun| {
+        run.index_location()
+            .is_some_and(|index| !reader.contains(index.record))
+    };
+    match sealed.runs.iter().find(is_lost) {
+        Some(run) => Err(format!(
+            "the index of its run at offset {} is beyond the valid end of its segment",
+            run.base_offset
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Reads the sealed runs of each group, oldest first, including those of corrupt groups.
 pub(super) fn read_runs(
     column_families: &dyn ColumnFamilies,
     rows: &BTreeMap<GroupId, GroupRow>,
@@ -105,8 +137,8 @@ pub(super) fn read_runs(
         &to,
         READAHEAD_BYTES,
         &mut |key, value| {
-            let Some((id, ..)) = keys::parse_run(key).filter(|(id, ..)| rows.contains_key(id))
-            else {
+            let exists = |id: &GroupId| rows.contains_key(id) || corrupt.contains_key(id);
+            let Some((id, ..)) = keys::parse_run(key).filter(|(id, ..)| exists(id)) else {
                 return true;
             };
             match SealedRun::decode(value) {

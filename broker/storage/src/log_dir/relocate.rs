@@ -35,15 +35,14 @@ pub struct RelocationReport {
     pub corrupt: Vec<(GroupId, Error)>,
 }
 
-/// Relocates the tails of those of `ids` that start in the oldest segment. A busy group is left
+/// Relocates the tails of those of `ids` that start at the replay start. A busy group is left
 /// for a later call. Calls `throttle`, which may block, with the size of each chunk.
-///
-/// Must not run concurrently with sealing or retention.
 pub fn tails(
     log_dir: &LogDir,
     ids: &[GroupId],
     throttle: &mut dyn FnMut(u64),
 ) -> Result<RelocationReport, Error> {
+    let _updates = log_dir.runs.lock_updates();
     let mut report = RelocationReport::default();
     let Some(oldest) = log_dir.log.segment_to_vacate() else {
         return Ok(report);

@@ -9,15 +9,16 @@
 use super::LogDirOptions;
 use crate::column_families::{ColumnFamilies, ColumnFamily, PACKED_FAMILIES};
 use crate::error::Error;
-use crate::keys;
-use crate::rows::SealedRun;
+use crate::log::LogReader;
+use crate::rows::{Placement, SealedRun};
 use crate::stats::Counters;
+use crate::{indexed, keys};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// An entry's key and record batches.
 pub(crate) type Row = (Vec<u8>, Bytes);
@@ -25,9 +26,12 @@ pub(crate) type Row = (Vec<u8>, Bytes);
 /// The records of small runs that will share files.
 pub(crate) type PackedRows = BTreeMap<ColumnFamily, Vec<Row>>;
 
-/// The column families that hold records.
+/// The column families that hold records, and the shared log for those of indexed runs.
 pub struct RunStore {
     column_families: Arc<dyn ColumnFamilies>,
+    /// Set once the shared log is open, before any read.
+    log_reader: Arc<OnceLock<LogReader>>,
+    update_lock: Mutex<()>,
     /// Write-locked while a column family is reset.
     placement_lock: RwLock<()>,
     packed_below_bytes: u64,
@@ -37,15 +41,25 @@ pub struct RunStore {
 impl RunStore {
     pub(super) fn new(
         column_families: Arc<dyn ColumnFamilies>,
+        log_reader: Arc<OnceLock<LogReader>>,
         options: &LogDirOptions,
         counters: Arc<Counters>,
     ) -> Self {
         RunStore {
             column_families,
+            log_reader,
+            update_lock: Mutex::new(()),
             placement_lock: RwLock::new(()),
             packed_below_bytes: options.packed_below_bytes,
             counters,
         }
+    }
+
+    /// Excludes the other threads that seal, import, compact, expire or relocate records. Hold it
+    /// from selecting the records until their rows are written. Otherwise an older group row could
+    /// replace a newer one, or a sweep could take a file that awaits its row for an orphan.
+    pub(crate) fn lock_updates(&self) -> MutexGuard<'_, ()> {
+        self.update_lock.lock()
     }
 
     /// Keeps column families from being reset. Hold it from placing a run until its row is written.
@@ -53,21 +67,21 @@ impl RunStore {
         self.placement_lock.read()
     }
 
-    /// Chooses where to store a run of `bytes` bytes. Returns the number of a packed column family,
-    /// or `None` for a dedicated file.
+    /// Chooses a packed column family or a dedicated file for a run of `bytes` bytes.
     pub(crate) fn choose_placement(
         &self,
         id: GroupId,
         bytes: u64,
         excluded: &[ColumnFamily],
-    ) -> Result<Option<u8>, Error> {
+    ) -> Result<Placement, Error> {
         let usable = |family: &ColumnFamily| !excluded.contains(family);
-        let dedicated = usable(&keys::record_family(id)).then_some(None);
+        let dedicated = usable(&keys::record_family(id)).then_some(Placement::Dedicated);
         let packed = |accepts_runs: bool| {
-            keys::packed_families(id).map(Some).find(|n| {
-                let family = n.map_or(ColumnFamily::Rows, ColumnFamily::Packed);
+            let found = keys::packed_families(id).find(|n| {
+                let family = ColumnFamily::Packed(*n);
                 usable(&family) && self.column_families.accepts_runs(family) == accepts_runs
-            })
+            });
+            found.map(Placement::Packed)
         };
         let choose_placement = if bytes < self.packed_below_bytes {
             packed(true).or(dedicated)
@@ -93,6 +107,24 @@ impl RunStore {
         let mut rows = rows.inspect(|(_, data)| throttle(data.len() as u64));
         let bytes = self.column_families.ingest(family, &mut rows)?;
         self.counters.ingested(bytes);
+        Ok(())
+    }
+
+    /// Ingests the `rows` of a run with a dedicated file. Adds those of a packed run to `packed`.
+    pub(crate) fn ingest_or_pack(
+        &self,
+        (id, placement): (GroupId, Placement),
+        rows: impl IntoIterator<Item = Row>,
+        packed: &mut PackedRows,
+        throttle: &mut dyn FnMut(u64),
+    ) -> Result<(), Error> {
+        let Placement::Packed(n) = placement else {
+            return self.ingest(keys::record_family(id), rows, throttle);
+        };
+        packed
+            .entry(ColumnFamily::Packed(n))
+            .or_default()
+            .extend(rows);
         Ok(())
     }
 
@@ -128,7 +160,10 @@ impl RunStore {
         readahead_bytes: usize,
         visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
     ) -> Result<(), Error> {
-        let (families, family) = (&self.column_families, keys::column_family(id, run));
+        let Some(family) = keys::column_family(id, run) else {
+            return indexed::scan(self.log_reader(), id, run, from, visit);
+        };
+        let families = &self.column_families;
         let (mut start, end) = keys::record_range(id, run);
         if from > run.base_offset {
             let at = keys::record(id, run.generation, from);
@@ -139,6 +174,11 @@ impl RunStore {
             keys::parse_record(key).is_none_or(|(_, _, base)| visit(base, value))
         })?;
         Ok(())
+    }
+
+    pub(crate) fn log_reader(&self) -> &LogReader {
+        let reader = self.log_reader.get();
+        reader.expect("the shared log is opened before any read")
     }
 
     /// Drops all records of a group.
@@ -159,7 +199,10 @@ impl RunStore {
 
     /// Drops the records of a run whose row was deleted.
     pub(crate) fn drop_run(&self, id: GroupId, run: &SealedRun) -> Result<(), Error> {
-        let (family, (from, to)) = (keys::column_family(id, run), keys::record_range(id, run));
+        let Some(family) = keys::column_family(id, run) else {
+            return Ok(());
+        };
+        let (from, to) = keys::record_range(id, run);
         Ok(self.column_families.drop_range(family, &from, &to)?)
     }
 
@@ -167,8 +210,11 @@ impl RunStore {
     pub(crate) fn drop_runs(&self, id: GroupId, removed: &[SealedRun]) -> Result<(), Error> {
         let mut ends: BTreeMap<(ColumnFamily, u32), Offset> = BTreeMap::new();
         for run in removed {
+            let Some(family) = keys::column_family(id, run) else {
+                continue;
+            };
             let end = ends
-                .entry((keys::column_family(id, run), run.generation))
+                .entry((family, run.generation))
                 .or_insert(run.next_offset);
             *end = run.next_offset.max(*end);
         }
@@ -183,8 +229,8 @@ impl RunStore {
     }
 
     /// Drops a group's records that are not covered by `runs`. A crash leaves such records between
-    /// ingesting a file and writing its row, or between deleting a row and dropping its files. Only
-    /// one caller at a time seals or compacts a group, so no ingestion is in progress.
+    /// ingesting a file and writing its row, or between deleting a row and dropping its files. The
+    /// caller holds the update lock or owns an incoming copy, so no ingestion is in progress.
     ///
     /// Returns the column families that could not be checked because of corruption. No records of
     /// this group may be added to them.
@@ -220,7 +266,7 @@ impl RunStore {
         runs: &[SealedRun],
     ) -> Result<(), Error> {
         let end = keys::record(GroupId(id.0 + 1), 0, Offset(0));
-        let is_in_family = |run: &&SealedRun| keys::column_family(id, run) == family;
+        let is_in_family = |run: &&SealedRun| keys::column_family(id, run) == Some(family);
         let mut referenced: Vec<&SealedRun> = runs.iter().filter(is_in_family).collect();
         referenced.sort_by_key(|run| (run.generation, run.base_offset));
         let referenced = referenced
@@ -298,8 +344,8 @@ impl RunStore {
         self.column_families
             .scan(ColumnFamily::Rows, &from, &to, 0, &mut |_, row| {
                 // Assume that an undecodable row refers to this column family.
-                referenced =
-                    SealedRun::decode(row).map_or(true, |run| run.packed_family == Some(packed));
+                referenced = SealedRun::decode(row)
+                    .map_or(true, |run| run.placement == Placement::Packed(packed));
                 !referenced
             })?;
         Ok(referenced)

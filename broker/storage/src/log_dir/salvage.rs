@@ -1,40 +1,93 @@
-//! Salvage: preserves the unsealed records of a corrupt group, which may be their only copy, so
-//! that the shared log can recycle its segments.
+//! Salvage: preserves the records that a corrupt group has in the shared log, which may be their
+//! only copy, so that the log can recycle its segments.
 //!
-//! The readable record batches are concatenated in `group-<id>.salvaged` next to the segments,
-//! which is the format of a Kafka log segment. The file is removed together with the group.
+//! The readable record batches of its raft log are concatenated in `group-<id>.salvaged` next to
+//! the segments, which is the format of a Kafka log segment. Each indexed run gets such a file too,
+//! `group-<id>.<offset>.salvaged`. The runs may be large, so each keeps its segments until the log
+//! needs them, and is salvaged only then. The files are removed together with the group.
 
 use crate::disk::Disk;
 use crate::error::Error;
+use crate::indexed;
 use crate::log::{self, LogReader, RecordLocation};
+use crate::rows::SealedRun;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::GroupId;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-fn file_name(id: GroupId) -> String {
-    format!("group-{}.salvaged", id.0)
+/// Returns the name of the file for a run, or else for the raft log, without its extension.
+fn file_stem(id: GroupId, run: Option<&SealedRun>) -> String {
+    match run {
+        Some(run) => format!("group-{}.{:020}", id.0, run.base_offset.0),
+        None => format!("group-{}", id.0),
+    }
 }
 
-fn partial_file_name(id: GroupId) -> String {
-    format!("group-{}.salvaging", id.0)
+fn first_segment(run: &SealedRun) -> Option<u64> {
+    run.index_location().map(|index| index.first_segment)
 }
 
 /// The salvage files of one log directory.
 pub(crate) struct SalvageFiles {
     disk: Arc<dyn Disk>,
     reader: LogReader,
+    /// The indexed runs of corrupt groups that have no file yet. Locked while one is written.
+    pending_runs: Mutex<BTreeMap<GroupId, Vec<SealedRun>>>,
 }
 
 impl SalvageFiles {
     pub(super) fn new(disk: Arc<dyn Disk>, reader: LogReader) -> Self {
-        SalvageFiles { disk, reader }
+        SalvageFiles {
+            disk,
+            reader,
+            pending_runs: Mutex::default(),
+        }
+    }
+
+    fn exists(&self, id: GroupId, run: Option<&SealedRun>) -> bool {
+        self.disk
+            .open(&format!("{}.salvaged", file_stem(id, run)))
+            .is_ok()
+    }
+
+    /// Keeps the segments of a corrupt group's indexed runs, until each run has been salvaged.
+    pub(crate) fn keep_runs(&self, id: GroupId, mut runs: Vec<SealedRun>) {
+        runs.retain(|run| run.index_location().is_some() && !self.exists(id, Some(run)));
+        self.pending_runs.lock().insert(id, runs);
+    }
+
+    /// Returns the oldest segment with a run that has not been salvaged.
+    pub(crate) fn oldest_needed_segment(&self) -> Option<u64> {
+        self.pending_runs
+            .lock()
+            .values()
+            .flatten()
+            .filter_map(first_segment)
+            .min()
+    }
+
+    /// Salvages one run that starts at or before `segment`. Returns its size, if there is one.
+    pub(crate) fn write_next_run(&self, segment: u64) -> Result<Option<u64>, Error> {
+        for (id, runs) in &mut *self.pending_runs.lock() {
+            if let Some(at) = runs
+                .iter()
+                .position(|run| first_segment(run) <= Some(segment))
+            {
+                let entries = indexed::locate_for_salvage(&self.reader, *id, &runs[at]);
+                self.write_file(*id, Some(&runs[at]), &entries)?;
+                return Ok(Some(runs.remove(at).bytes));
+            }
+        }
+        Ok(None)
     }
 
     /// Salvages the entries of a group that was found corrupt at startup, unless an earlier
     /// salvage, which had at least as many entries, has done so.
     pub(crate) fn write_once(&self, id: GroupId, entries: &[(u64, RecordLocation)]) {
-        if self.disk.open(&file_name(id)).is_err()
+        if !self.exists(id, None)
             && let Err(error) = self.write(id, entries)
         {
             tracing::error!(group = %id, %error, "cannot salvage the records of a corrupt replica");
@@ -49,7 +102,17 @@ impl SalvageFiles {
         if entries.is_empty() {
             return Ok(());
         }
-        let (name, partial) = (file_name(id), partial_file_name(id));
+        self.write_file(id, None, entries)
+    }
+
+    fn write_file(
+        &self,
+        id: GroupId,
+        run: Option<&SealedRun>,
+        entries: &[(u64, RecordLocation)],
+    ) -> Result<(), Error> {
+        let stem = file_stem(id, run);
+        let (name, partial) = (format!("{stem}.salvaged"), format!("{stem}.salvaging"));
         let io = |error| Error::from(log::Error::io("write", &partial, &error));
         self.remove_file(&partial)?;
         let max_bytes = entries.iter().map(|(_, at)| u64::from(at.len)).sum();
@@ -64,7 +127,9 @@ impl SalvageFiles {
                         bytes += entry.data.len() as u64;
                     }
                 }
-                Err(log::Error::Corrupt { .. }) => unreadable += 1,
+                Err(log::Error::Corrupt { .. } | log::Error::SegmentReleased { .. }) => {
+                    unreadable += 1
+                }
                 Err(error) => return Err(error.into()),
             }
         }
@@ -88,8 +153,12 @@ impl SalvageFiles {
     }
 
     pub(crate) fn remove(&self, id: GroupId) -> Result<(), Error> {
-        self.remove_file(&partial_file_name(id))?;
-        self.remove_file(&file_name(id))
+        self.pending_runs.lock().remove(&id);
+        let names = self.disk.list();
+        let names = names.map_err(|error| log::Error::io("list", "the salvage files", &error))?;
+        let prefix = format!("{}.", file_stem(id, None));
+        let mut own = names.iter().filter(|name| name.starts_with(&prefix));
+        own.try_for_each(|name| self.remove_file(name))
     }
 
     fn remove_file(&self, name: &str) -> Result<(), Error> {

@@ -4,7 +4,7 @@
 use crate::column_families::{ColumnFamily, RowChange};
 use crate::error::Error;
 use crate::log_dir::{GroupStorage, LogDir, PackedRows};
-use crate::rows::{MoveId, SealedRun};
+use crate::rows::{MoveId, Placement, SealedRun};
 use crate::{aborted, keys};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
@@ -125,12 +125,14 @@ fn read_whole_run(
         entries.push((base, Bytes::copy_from_slice(data)));
         true
     });
-    // A run is removed from memory before its records are dropped, so if it is still listed,
-    // the scan was complete.
-    if !log_dir.groups.sealed_runs(id)?.0.contains(run) {
+    if log_dir
+        .groups
+        .get(id)?
+        .if_still_listed(run, scanned)?
+        .is_none()
+    {
         return Ok(None);
     }
-    scanned?;
     if bytes == run.bytes {
         Ok(Some(entries))
     } else {
@@ -161,20 +163,13 @@ fn store_runs(
     let mut packs = PackedRows::new();
     let mut added = Vec::with_capacity(step.len());
     for (run, entries) in step {
-        let packed = log_dir.runs.choose_placement(id, run.bytes, &excluded)?;
-        let run = SealedRun {
-            packed_family: packed,
-            ..run
-        };
+        let placement = log_dir.runs.choose_placement(id, run.bytes, &excluded)?;
+        let run = SealedRun { placement, ..run };
         let key = |base| keys::record(id, run.generation, base);
         let rows = entries.into_iter().map(|(base, data)| (key(base), data));
-        let family = keys::column_family(id, &run);
-        if packed.is_some() {
-            packs.entry(family).or_default().extend(rows);
-        } else {
-            // Use a dedicated file, so that the run can be dropped by unlinking it.
-            log_dir.runs.ingest(family, rows, throttle)?;
-        }
+        log_dir
+            .runs
+            .ingest_or_pack((id, placement), rows, &mut packs, throttle)?;
         added.push(run);
     }
     log_dir.runs.ingest_packed(packs, throttle)?;
@@ -223,7 +218,7 @@ fn sweep_incoming(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
 /// Returns true if two runs of a group are equal apart from their placement.
 fn is_same(a: &SealedRun, b: &SealedRun) -> bool {
     let without_placement = |run: &SealedRun| SealedRun {
-        packed_family: None,
+        placement: Placement::Dedicated,
         ..*run
     };
     without_placement(a) == without_placement(b)

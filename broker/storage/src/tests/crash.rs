@@ -2,7 +2,8 @@
 
 use super::harness::{Harness, group};
 use crate::Error;
-use crate::{compact, retention, seal};
+use crate::seal::{self, SealScope};
+use crate::{compact, retention};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use std::collections::BTreeMap;
@@ -16,8 +17,13 @@ struct Acknowledged {
 }
 
 /// Exercises each kind of operation, and stops at the first failure. Group 3 is deleted along the
-/// way.
-fn script(harness: &mut Harness, acked: &mut Acknowledged) -> Result<(), Error> {
+/// way. With `indexes`, records become indexed runs first.
+fn script(harness: &mut Harness, acked: &mut Acknowledged, indexes: bool) -> Result<(), Error> {
+    let seal = if indexes {
+        Harness::index
+    } else {
+        Harness::seal
+    };
     for round in 0..6 {
         for _ in 0..4 {
             for id in [1, 2, 3] {
@@ -30,9 +36,9 @@ fn script(harness: &mut Harness, acked: &mut Acknowledged) -> Result<(), Error> 
             }
         }
         match round {
-            1 | 3 => harness.seal(&[1, 2])?,
+            1 | 3 => seal(harness, &[1, 2])?,
             2 => {
-                harness.seal(&[1])?;
+                seal(harness, &[1])?;
                 harness.log_start.insert(group(1), Offset(8));
                 acked.log_start.insert(1, Offset(8));
                 retention::expire(&harness.log_dir, &harness.checkpoint(1))?;
@@ -44,7 +50,11 @@ fn script(harness: &mut Harness, acked: &mut Acknowledged) -> Result<(), Error> 
                     .iter()
                     .map(|group| group.0)
                     .collect();
-                harness.seal(&ids)?;
+                seal(harness, &ids)?;
+            }
+            5 if indexes => {
+                harness.copy_out(SealScope::OldestSegment)?;
+                harness.copy_out(SealScope::All)?;
             }
             _ => {}
         }
@@ -101,7 +111,8 @@ fn prepared() -> Harness {
 
 /// Runs the script with a failure after `ops` operations on the disk or column families. Then
 /// crashes, verifies, and continues working. Returns true if the script completed.
-fn crash_after(ops: u64, in_families: bool, seed: u64) -> bool {
+fn crash_after(ops: u64, in_families: bool, indexes: bool) -> bool {
+    let seed = ops;
     let mut harness = prepared();
     let mut acked = Acknowledged::default();
     if in_families {
@@ -111,7 +122,7 @@ fn crash_after(ops: u64, in_families: bool, seed: u64) -> bool {
     } else {
         harness.disk.fail_after_ops(harness.disk.ops() + ops);
     }
-    let completed = script(&mut harness, &mut acked).is_ok();
+    let completed = script(&mut harness, &mut acked, indexes).is_ok();
     let harness = harness
         .crash(seed)
         .unwrap_or_else(|error| panic!("ops {ops}, seed {seed}: {error}"));
@@ -130,6 +141,7 @@ fn crash_after(ops: u64, in_families: bool, seed: u64) -> bool {
         acked.log_end.insert(id, base + 2);
     }
     harness.seal(&[1, 2]).expect("seal");
+    harness.copy_out(SealScope::All).expect("copy out");
     check(&harness, &acked);
     let harness = harness.crash(seed + 1).expect("reopen");
     check(&harness, &acked);
@@ -139,7 +151,7 @@ fn crash_after(ops: u64, in_families: bool, seed: u64) -> bool {
 #[test]
 fn log_crash_never_loses_synced_entries() {
     let completed = (0..)
-        .find(|ops| crash_after(*ops, false, *ops))
+        .find(|ops| crash_after(*ops, false, false))
         .expect("the script completes");
     assert!(completed > 60, "the script has only {completed} operations");
 }
@@ -147,9 +159,20 @@ fn log_crash_never_loses_synced_entries() {
 #[test]
 fn crash_during_sealing_never_loses_or_duplicates_records() {
     let completed = (0..)
-        .find(|ops| crash_after(*ops, true, *ops))
+        .find(|ops| crash_after(*ops, true, false))
         .expect("the script completes");
     assert!(completed > 15, "the script has only {completed} operations");
+}
+
+#[test]
+fn crash_while_indexing_or_copying_out_never_loses_or_duplicates_records() {
+    for in_families in [false, true] {
+        let completed = (0..).find(|ops| crash_after(*ops, in_families, true));
+        assert!(
+            completed > Some(15),
+            "the script has only {completed:?} operations"
+        );
+    }
 }
 
 #[test]

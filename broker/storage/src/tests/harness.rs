@@ -5,12 +5,12 @@ use crate::Error;
 use crate::column_families::ColumnFamilies as _;
 use crate::column_families::fake::FakeColumnFamilies;
 use crate::disk::{FakeDisk, UnsyncedWrites};
-use crate::keys;
 use crate::log::LogOptions;
 use crate::log_dir::{LogDir, LogDirOptions};
 use crate::read::{self, ReadRange};
 use crate::rows::SealedRun;
-use crate::seal::{self, Checkpoint};
+use crate::seal::{self, Checkpoint, SealReport, SealScope};
+use crate::{indexed, keys};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -44,6 +44,7 @@ pub(super) fn options() -> LogDirOptions {
         max_run_bytes: 16 << 10,
         packed_below_bytes: 4 << 10,
         min_free_bytes: 0,
+        ..LogDirOptions::default()
     }
 }
 
@@ -188,7 +189,21 @@ impl Harness {
 
     pub fn seal(&self, ids: &[u64]) -> Result<(), Error> {
         let checkpoints: Vec<_> = ids.iter().map(|id| self.checkpoint(*id)).collect();
-        let mut report = seal::committed(&self.log_dir, &checkpoints)?;
+        self.finish(seal::committed(&self.log_dir, &checkpoints)?)
+    }
+
+    /// Like [`Harness::seal`], but creates indexed runs.
+    pub fn index(&self, ids: &[u64]) -> Result<(), Error> {
+        let checkpoints: Vec<_> = ids.iter().map(|id| self.checkpoint(*id)).collect();
+        self.finish(seal::in_place(&self.log_dir, &checkpoints, SealScope::All)?)
+    }
+
+    pub fn copy_out(&self, scope: SealScope) -> Result<(), Error> {
+        self.finish(indexed::copy_out_oldest(&self.log_dir, scope, &mut |_| ())?)
+    }
+
+    /// Fails if a round has found corruption, and otherwise releases the unneeded segments.
+    fn finish(&self, mut report: SealReport) -> Result<(), Error> {
         if let Some((_, error)) = report.corrupt.pop() {
             return Err(error);
         }

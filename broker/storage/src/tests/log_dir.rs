@@ -9,6 +9,7 @@ use crate::keys;
 use crate::log_dir::LogDirOptions;
 use crate::read::{self, ReadRange};
 use crate::retention::{self, Retention};
+use crate::rows::Placement;
 use crate::seal::{self, SealScope};
 use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
@@ -28,12 +29,15 @@ fn records_are_readable_before_and_after_sealing() {
     harness.seal(&[1, 2]).expect("seal");
     let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert!(
-        runs.iter().any(|run| run.packed_family.is_none()),
+        runs.iter().any(|run| run.placement == Placement::Dedicated),
         "a large partition gets a dedicated file: {runs:?}"
     );
     let (small, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
     assert!(
-        small.iter().all(|run| run.packed_family.is_some()) && !small.is_empty(),
+        small
+            .iter()
+            .all(|run| matches!(run.placement, Placement::Packed(_)))
+            && !small.is_empty(),
         "a small partition shares a file: {small:?}"
     );
     for step in [1, 2000, 1 << 20] {
@@ -406,13 +410,13 @@ fn small_runs_avoid_a_quarantined_family_until_it_is_reset() {
         harness.append(2, 1, 100).expect("append");
         harness.seal(&[2]).expect("seal");
         let (runs, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
-        runs.last().expect("a run").packed_family
+        runs.last().expect("a run").placement
     };
-    assert_eq!(seal_one(&harness), Some(0));
+    assert_eq!(seal_one(&harness), Placement::Packed(0));
     harness.column_families.quarantine(first);
-    assert_eq!(seal_one(&harness), Some(1));
+    assert_eq!(seal_one(&harness), Placement::Packed(1));
     harness.column_families.quarantine(second);
-    assert_eq!(seal_one(&harness), None);
+    assert_eq!(seal_one(&harness), Placement::Dedicated);
     // Each column family still holds a run, so neither may be reset.
     harness
         .log_dir
@@ -435,7 +439,7 @@ fn small_runs_avoid_a_quarantined_family_until_it_is_reset() {
         harness.column_families.accepts_runs(first)
             && !harness.column_families.accepts_runs(second)
     );
-    assert_eq!(seal_one(&harness), Some(0));
+    assert_eq!(seal_one(&harness), Placement::Packed(0));
     let harness = harness.crash(3).expect("reopen");
     harness.check_contiguous(2, Offset(1), 1 << 20);
 }
@@ -461,7 +465,7 @@ fn corrupt_orphan_redirects_new_runs_to_another_family() {
         harness.append(2, 1, 100).expect("append");
         harness.seal(&[2]).expect("seal");
         let (runs, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
-        assert_eq!(runs[n].packed_family, Some(1));
+        assert_eq!(runs[n].placement, Placement::Packed(1));
     }
     harness.check_contiguous(2, Offset(0), 1 << 20);
 }

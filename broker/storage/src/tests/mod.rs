@@ -6,6 +6,7 @@ mod concurrent_deletion;
 mod crash;
 mod erase;
 mod harness;
+mod indexed;
 mod log_dir;
 mod many_groups;
 mod moving;

@@ -452,9 +452,14 @@ fn import_into_a_deleted_group_keeps_the_records_of_its_successor() {
     let harness = std::sync::Arc::new(Harness::new());
     harness.create(&[1]);
     let shared = harness.clone();
-    let hook = move || recreate_with_records(&shared);
-    harness.column_families.after_next_ingest(hook);
+    harness.column_families.after_next_ingest(move || {
+        shared.log_dir.delete(group(1)).expect("delete");
+        shared.create(&[1]);
+        shared.append(1, 3, 100).expect("append");
+    });
     assert!(import::import_run(&harness.log_dir, group(1), import(0, 5), None).is_err());
+    // Sealing waits for the import, so it cannot run in the hook.
+    harness.seal(&[1]).expect("seal");
     harness.check_contiguous(1, Offset(0), 300);
 }
 

@@ -451,8 +451,7 @@ fn stall(shared: &Shared, bytes: usize) {
     // Writes without records, such as votes and term changes, are exempt from the allowance.
     let is_ahead =
         || bytes > 0 && log_dir.log.written_bytes() > shared.allowance.load(Ordering::Relaxed);
-    let must_wait =
-        || is_ahead() || log_dir.log.budgeted_bytes() > log_dir.options().log_limit_bytes;
+    let must_wait = || is_ahead() || log_dir.log.over_limit();
     if !must_wait() {
         return;
     }

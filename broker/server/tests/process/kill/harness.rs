@@ -39,6 +39,7 @@ fn options() -> LogDirOptions {
         max_run_bytes: 12 << 10,
         packed_below_bytes: 4 << 10,
         min_free_bytes: 0,
+        ..LogDirOptions::default()
     }
 }
 

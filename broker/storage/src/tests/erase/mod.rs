@@ -49,7 +49,8 @@ fn random_histories_erase_in_time_and_lose_nothing() {
                     model.host.harness.create(&[id]);
                 }
                 4 | 5 => model.advance_log_start(id, rng.random_range(1..12)),
-                6 | 7 => model.host.harness.seal(&[1, 2, 3]).expect("seal"),
+                6 | 7 if seed % 2 == 0 => model.host.harness.index(&[1, 2, 3]).expect("index"),
+                6..=8 => model.host.harness.seal(&[1, 2, 3]).expect("seal"),
                 _ => model.append(id, rng.random_range(1..4), rng.random_range(0..1000)),
             }
             if rng.random_bool(0.05) {

@@ -41,6 +41,9 @@ pub struct FakeHost {
 impl FakeHost {
     fn try_vacate(&self) -> Result<bool, Error> {
         let log_dir = &self.harness.log_dir;
+        if log_dir.log.has_indexed_segments() {
+            return self.harness.copy_out(SealScope::All).map(|()| true);
+        }
         let checkpoints = self.checkpoints(seal::groups_pinning_oldest_segment(log_dir));
         let sealed = seal::throttled(log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
         let stuck = checkpoints

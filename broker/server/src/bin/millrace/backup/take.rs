@@ -90,7 +90,10 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
 /// later ones.
 fn entries(directory: &ReadOnlyLogDir, row: &GroupRow) -> Result<BTreeMap<u64, Entry>, String> {
     let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
-    for path in directory.segments().map_err(|error| error.to_string())? {
+    for path in directory
+        .replayed_segments()
+        .map_err(|error| error.to_string())?
+    {
         // Spare segments hold no records.
         let Ok(file) = SegmentFile::open(&path) else {
             continue;

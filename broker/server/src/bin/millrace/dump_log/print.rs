@@ -169,6 +169,9 @@ impl<'a, W: Write> Printer<'a, W> {
                     "term: {term} vote: {vote} commit: {commit} position: {position} size: {len}"
                 ));
             }
+            LogRecord::RunIndex { .. } => {
+                return self.raft(format!("position: {position} size: {len} kind: runIndex"));
+            }
         };
         let header = EntryHeader::decode(&entry.context);
         let kind = match &header {

@@ -138,7 +138,7 @@ fn load_names(directory: &ReadOnlyLogDir, names: &mut PartitionNames) {
     let Some(row) = directory.groups.get(&GROUP) else {
         return;
     };
-    for path in directory.segments().unwrap_or_default() {
+    for path in directory.replayed_segments().unwrap_or_default() {
         if let Ok(file) = SegmentFile::open(&path)
             && file.number() >= row.entries_from.segment
         {
@@ -281,13 +281,13 @@ fn dump_sealed_runs<W: Write>(
     names: &PartitionNames,
     printer: &mut Printer<'_, W>,
 ) -> Result<(), DumpError> {
-    let families = path.join("families");
     for run in directory.runs.get(&group).into_iter().flatten() {
         if printer.limit_reached() {
             return Ok(());
         }
         let (base, last) = (run.base_offset, run.next_offset.0 - 1);
-        let source = format!("{} (sealed offsets {base} to {last})", families.display());
+        let holder = path.join(run.index_location().map_or("families", |_| "log"));
+        let source = format!("{} (sealed offsets {base} to {last})", holder.display());
         printer.section(source, names, group);
         let mut position = 0;
         let mut result = Ok(());

@@ -1,0 +1,168 @@
+//! The sealing thread of a log directory, which keeps the shared log within its budget.
+//!
+//! When the replayed log exceeds its budget, a round seals its older half. The records of a
+//! short-lived partition become indexed runs, and all others are copied to the column families.
+//! When the whole log exceeds its budget, the oldest indexed runs are copied too.
+//!
+//! - `sealer.rs`: the rounds, which the maintenance thread also runs on demand.
+//! - `lifetime.rs`: which partitions count as short-lived.
+
+mod lifetime;
+mod sealer;
+
+pub(super) use sealer::Sealer;
+
+use super::log_dir_host::LogDirHost;
+use lifetime::{LogPace, ShortLivedRule};
+use millrace_common::ports::GroupId;
+use millrace_storage::indexed;
+use millrace_storage::log_dir::LogDir;
+use millrace_storage::seal::{self, SealScope};
+use parking_lot::{Mutex, MutexGuard};
+use sealer::NoProgress;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+/// How often the log size is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The delay before sealing is retried after a failure. It limits a full disk to one log line per
+/// second.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+
+/// How often the thread looks for indexed segments whose runs have expired or were deleted.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Freeing many files at once would stall the disk's syncs.
+const MAX_SPARES_PER_INTERVAL: usize = 2;
+
+/// While the log has indexed segments, retention and uploads run at least this often for each
+/// budget written.
+const GROWTH_STEPS_PER_BUDGET: u64 = 8;
+
+/// The state that the sealing thread shares with the directory's other threads.
+#[derive(Default)]
+pub(super) struct SealingState {
+    round: Mutex<()>,
+    growth_steps: AtomicU64,
+}
+
+impl SealingState {
+    /// Waits for the current round, and keeps others from starting.
+    pub fn lock(&self) -> MutexGuard<'_, ()> {
+        self.round.lock()
+    }
+
+    /// Returns a number that changes when the log has grown enough that indexed runs should be
+    /// checked for expiry. Waiting for the regular intervals could mean that they have to be
+    /// copied.
+    pub fn growth_steps(&self) -> u64 {
+        self.growth_steps.load(Ordering::Relaxed)
+    }
+}
+
+/// Runs until the sender of `stop` is dropped.
+pub(super) fn run(
+    host: &LogDirHost,
+    erase_delay: Duration,
+    stop: &Receiver<()>,
+    urgent: &AtomicBool,
+) {
+    let (log_dir, mut wait) = (&host.log_dir, POLL_INTERVAL);
+    let mut pace = LogPace::new(log_dir.options(), Instant::now());
+    let (mut released_at, mut written_at_step) = (Instant::now(), 0);
+    while stop.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
+        wait = POLL_INTERVAL;
+        if host.log_thread.has_failed() {
+            continue;
+        }
+        let written = log_dir.log.written_bytes();
+        pace.record(Instant::now(), written);
+        let mut result = Ok(false);
+        if log_dir.log.over_budget() {
+            let rule = ShortLivedRule::new(log_dir, &pace, erase_delay, Instant::now());
+            result = seal_older_half(host, &rule, urgent);
+        }
+        if log_dir.log.has_indexed_segments() {
+            let budget = log_dir.log_budget_bytes();
+            // Expired records that stay in the log take new pages of the page cache.
+            let max_step_bytes = log_dir.options().max_replayed_bytes / 2;
+            if written - written_at_step >= max_step_bytes.min(budget / GROWTH_STEPS_PER_BUDGET) {
+                written_at_step = written;
+                host.sealing.growth_steps.fetch_add(1, Ordering::Relaxed);
+            }
+            if log_dir.log.bytes() > budget
+                && let Some(scope) = copy_out_scope(log_dir)
+            {
+                result = result
+                    .and(Sealer::lock(host, urgent).copy_out(scope))
+                    .map(|()| true);
+            }
+        }
+        if released_at.elapsed() >= RELEASE_INTERVAL {
+            released_at = Instant::now();
+            // Errors have been logged, and the next interval retries.
+            let _ = release_unused_files(&Sealer::lock(host, urgent), log_dir);
+        }
+        match result {
+            Ok(true) => wait = Duration::ZERO,
+            Ok(false) => {}
+            Err(NoProgress) => wait = RETRY_BACKOFF,
+        }
+    }
+}
+
+/// Returns how much of the oldest indexed runs to copy. Whole runs are copied only if that leaves
+/// the minimum free space. On a full disk, `reclaim_space` copies them instead.
+fn copy_out_scope(log_dir: &LogDir) -> Option<SealScope> {
+    let (_, bytes) = indexed::pinning_oldest_segment(log_dir);
+    let needed = bytes.saturating_add(log_dir.options().min_free_bytes);
+    if !log_dir.space.has_free_space() {
+        None
+    } else if log_dir.space.free_bytes() >= Some(needed) {
+        Some(SealScope::All)
+    } else {
+        Some(SealScope::OldestSegment)
+    }
+}
+
+fn release_unused_files(sealer: &Sealer<'_>, log_dir: &LogDir) -> Result<(), NoProgress> {
+    if log_dir.log.has_indexed_segments() {
+        sealer.release_segments()?;
+    }
+    for _ in 0..MAX_SPARES_PER_INTERVAL {
+        if !sealer.remove_excess_spare()? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Runs one round. Returns false if it found nothing to seal.
+fn seal_older_half(
+    host: &LogDirHost,
+    rule: &ShortLivedRule,
+    urgent: &AtomicBool,
+) -> Result<bool, NoProgress> {
+    let (sealer, log_dir) = (Sealer::lock(host, urgent), &host.log_dir);
+    let before = log_dir.log.replay_start();
+    let is_short_lived = |group: &GroupId| {
+        let tail_bytes = || log_dir.groups.tail_bytes(*group).unwrap_or(0);
+        let config = host.find(*group).map(|shared| shared.config.read().clone());
+        config.is_some_and(|config| rule.applies_to(&config, tail_bytes))
+    };
+    let ids = seal::groups_pinning_oldest_segment(log_dir).into_iter();
+    let (indexed, copied) = ids.partition(is_short_lived);
+    let round = sealer.seal_or_index(copied, indexed, SealScope::OlderHalf)?;
+    let unpinned = if log_dir.log.over_budget() {
+        sealer.unpin(&round.stuck)?
+    } else {
+        0
+    };
+    let has_advanced = log_dir.log.replay_start() > before;
+    if round.groups > 0 && round.shortened + unpinned == 0 && !has_advanced {
+        return Err(NoProgress);
+    }
+    Ok(round.groups + unpinned > 0)
+}

@@ -1,0 +1,121 @@
+//! The sealing thread with a budget that has room for indexed runs.
+
+use super::open_with_leader;
+use crate::test_util::{append, batch, contents, options, wait_until};
+use crate::{Engine, EngineOptions, PartitionHandle};
+use millrace_common::ids::Offset;
+use millrace_partition::TopicConfig;
+use std::path::Path;
+use std::time::Duration;
+
+const BUDGET_BYTES: u64 = 8 << 20;
+const RECORD_BYTES: usize = 64 << 10;
+
+fn large_budget(dir: &Path) -> EngineOptions {
+    let mut options = options(&[dir]);
+    options.log_dir.max_replayed_bytes = 1 << 20;
+    options
+        .log_dir
+        .set_log_bounds(BUDGET_BYTES, BUDGET_BYTES + (1 << 20));
+    options.log_dir.seal_threads = 2;
+    options
+}
+
+/// Appends `mib` MiB, and lets the sealing thread catch up after each one.
+fn write(engine: &Engine, handle: &PartitionHandle, mib: usize) {
+    let (batch, log) = (
+        batch("k", &[&"v".repeat(RECORD_BYTES)]),
+        &engine.log_dirs[0].host.log_dir.log,
+    );
+    for _ in 0..mib {
+        for _ in 0..(1 << 20) / RECORD_BYTES {
+            append(handle, batch.clone()).expect("append");
+        }
+        wait_until("sealing", || {
+            !log.over_budget() && log.bytes() <= BUDGET_BYTES
+        });
+    }
+}
+
+#[test]
+fn records_are_copied_only_when_the_whole_log_exceeds_its_budget() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let options = large_budget(dir.path());
+    let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
+    engine.allow_indexed_runs();
+    write(&engine, &handle, 5);
+    let stats = engine.stats()[0];
+    assert!(
+        stats.indexed_bytes > 3 << 20 && stats.sealed_bytes == 0,
+        "{stats:?}"
+    );
+    write(&engine, &handle, 7);
+    assert!(engine.stats()[0].sealed_bytes > 3 << 20);
+    drop((engine, handle));
+    let engine = Engine::open(&options, &|_| TopicConfig::default()).expect("open");
+    let handle = engine
+        .partition(millrace_common::ports::GroupId(1))
+        .expect("the partition");
+    wait_until("the high watermark", || {
+        handle.positions().high_watermark == Offset(192)
+    });
+    assert_eq!(contents(&handle).len(), 192);
+}
+
+#[test]
+fn nothing_is_indexed_until_the_cluster_allows_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (engine, handle) = open_with_leader(&large_budget(dir.path()), &TopicConfig::default());
+    write(&engine, &handle, 10);
+    let stats = engine.stats()[0];
+    assert!(
+        stats.indexed_bytes == 0 && stats.sealed_bytes > 0,
+        "{stats:?}"
+    );
+}
+
+#[test]
+fn growth_of_the_log_triggers_retention_only_after_the_initial_delay() {
+    for initial_delay in [Duration::ZERO, Duration::from_secs(300)] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut options = large_budget(dir.path());
+        options.maintenance.initial_delay = initial_delay;
+        let config = TopicConfig {
+            retention_ms: None,
+            retention_bytes: Some(2 << 20),
+            ..TopicConfig::default()
+        };
+        let (engine, handle) = open_with_leader(&options, &config);
+        engine.allow_indexed_runs();
+        // The second request is handled after the scheduled round, if that one is due.
+        (0..2).for_each(|_| engine.run_compaction());
+        write(&engine, &handle, 5);
+        if initial_delay.is_zero() {
+            wait_until("retention", || handle.positions().log_start > Offset(0));
+        } else {
+            (0..2).for_each(|_| engine.run_compaction());
+            assert_eq!(handle.positions().log_start, Offset(0));
+        }
+    }
+}
+
+#[test]
+fn default_budget_keeps_only_short_lived_records_in_the_log() {
+    for (retention_bytes, is_indexed) in [(Some(1 << 20), true), (None, false)] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut options = options(&[dir.path()]);
+        options.log_dir.max_log_budget_bytes = 64 << 20;
+        let config = TopicConfig {
+            retention_bytes,
+            ..TopicConfig::default()
+        };
+        let (engine, handle) = open_with_leader(&options, &config);
+        engine.allow_indexed_runs();
+        write(&engine, &handle, 4);
+        let stats = engine.stats()[0];
+        assert_eq!(
+            (stats.indexed_bytes > 0, stats.sealed_bytes == 0),
+            (is_indexed, is_indexed)
+        );
+    }
+}

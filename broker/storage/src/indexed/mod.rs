@@ -1,0 +1,148 @@
+//! Indexed runs: sealed runs whose records stay in the shared log. Records that expire or move to
+//! the bucket before the log needs their segment are thus written only once.
+//!
+//! Sealing appends a *run index*, which lists the locations of the run's entries, and the run's row
+//! refers to that index. The entries then leave the raft log as those of any other run do, so they
+//! take no memory and a restart does not replay them. See docs/design/indexed-runs.md.
+//!
+//! - `format.rs`: the encoding of a run index.
+//! - `copy_out.rs`: copying a run into the column families, when its segment is needed.
+//!
+//! **Invariants:** an index is durable before its row is written. A segment is not released while a
+//! listed run has entries in it, unless the run's records have been salvaged.
+
+mod copy_out;
+mod format;
+
+pub use copy_out::{copy_out_oldest, pinning_oldest_segment};
+
+use crate::error::Error;
+use crate::group_log::EntryRef;
+use crate::log::{LogReader, Record, RecordLocation, RecordRef};
+use crate::log_dir::{LogDir, LogDirOptions};
+use crate::rows::{IndexLocation, Placement, SealedRun};
+use crate::seal::PlannedRun;
+use millrace_common::entry::EntryHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use std::collections::BTreeMap;
+
+/// Each read of a run decodes its whole index, which this limit keeps at about 80 KiB.
+const MAX_ENTRIES_PER_RUN: u64 = 8192;
+
+/// Returns the most entries that an indexed run may have. Its index must fit in a segment.
+pub(crate) fn max_entries(options: &LogDirOptions) -> u64 {
+    MAX_ENTRIES_PER_RUN.min(options.log.segment_bytes / 4 / format::MAX_ENTRY_BYTES)
+}
+
+/// Durably appends an index for each of `runs`, and sets their placements.
+pub(crate) fn write_indexes(log_dir: &LogDir, runs: &mut [PlannedRun]) -> Result<(), Error> {
+    if runs.is_empty() {
+        return Ok(());
+    }
+    let encode = |planned: &PlannedRun| (planned.group.log.id(), format::encode(&planned.entries));
+    let indexes = Vec::from_iter(runs.iter().map(encode));
+    let records = indexes.iter().map(|(group, data)| RecordRef::RunIndex {
+        group: *group,
+        data,
+    });
+    let locations = log_dir
+        .log
+        .append_records(&mut log_dir.log.lock(), &Vec::from_iter(records))?;
+    log_dir.log.sync()?;
+    for (planned, record) in runs.iter_mut().zip(locations) {
+        let first_segment = first_segment(&planned.entries).unwrap_or(record.position.segment);
+        planned.run.placement = Placement::Indexed(IndexLocation {
+            first_segment,
+            record,
+        });
+    }
+    Ok(())
+}
+
+fn first_segment(entries: &[(Offset, EntryRef)]) -> Option<u64> {
+    let locations = entries.iter().filter_map(|(_, entry)| entry.on_disk());
+    locations
+        .map(|(_, location)| location.position.segment)
+        .min()
+}
+
+/// Returns the entries that a run has in the shared log. Only an indexed run has any.
+pub(crate) fn entries(
+    reader: &LogReader,
+    group: GroupId,
+    run: &SealedRun,
+) -> Result<Vec<(Offset, EntryRef)>, Error> {
+    let Some(index) = run.index_location() else {
+        return Ok(Vec::new());
+    };
+    let data = reader.read_run_index(index.record, group)?;
+    let mut entries = format::decode(&data).unwrap_or_default();
+    // The index also lists the entries of an earlier part of the run that was copied out.
+    entries.retain(|(base, _)| *base >= run.base_offset);
+    let bytes: u64 = entries.iter().map(|(_, entry)| entry.data_len()).sum();
+    if entries.first().map(|(base, _)| *base) != Some(run.base_offset) || bytes != run.bytes {
+        let reason = format!(
+            "the index of the run at offset {} does not match its row",
+            run.base_offset
+        );
+        return Err(Error::Group { group, reason });
+    }
+    Ok(entries)
+}
+
+/// Returns the raft index and location of each entry of an indexed run. If the run index is
+/// unreadable, it searches the run's segments for the entries.
+pub(crate) fn locate_for_salvage(
+    reader: &LogReader,
+    id: GroupId,
+    run: &SealedRun,
+) -> Vec<(u64, RecordLocation)> {
+    if let Ok(entries) = entries(reader, id, run) {
+        return entries
+            .iter()
+            .filter_map(|(_, entry)| entry.on_disk())
+            .collect();
+    }
+    let mut found = BTreeMap::new();
+    let segments = run
+        .index_location()
+        .map(|index| index.first_segment..=index.record.position.segment);
+    for segment in segments.into_iter().flatten() {
+        reader.scan_segment(segment, &mut |location, record| {
+            if let Record::Entry { group, entry } = record
+                && group == id
+            {
+                // A repeated index replaces only that entry, because it may be a relocated copy.
+                found.remove(&entry.index);
+                let header = EntryHeader::decode(&entry.context).ok().flatten();
+                let offsets = run.base_offset..run.next_offset;
+                if header.is_some_and(|header| offsets.contains(&header.base_offset)) {
+                    found.insert(entry.index, location);
+                }
+            }
+        });
+    }
+    found.into_iter().collect()
+}
+
+/// Visits the entries of an indexed run until `visit` returns false, starting with the last entry
+/// that begins at or before `from`.
+pub fn scan(
+    reader: &LogReader,
+    group: GroupId,
+    run: &SealedRun,
+    from: Offset,
+    visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
+) -> Result<(), Error> {
+    let entries = entries(reader, group, run)?;
+    let entries = &entries[entries
+        .partition_point(|(base, _)| *base <= from)
+        .saturating_sub(1)..];
+    let locations = Vec::from_iter(entries.iter().filter_map(|(_, entry)| entry.on_disk()));
+    let mut bases = entries.iter().map(|(base, _)| *base);
+    reader.read_entries(&locations, group, &mut |data| {
+        bases.next().is_some_and(|base| visit(base, &data))
+    })?;
+    Ok(())
+}

@@ -1,0 +1,269 @@
+//! Indexed runs: their records are read from the shared log, which a restart does not replay.
+
+use super::harness::{Harness, group, options};
+use crate::disk::Disk as _;
+use crate::log::ACCEPT_LOSS_FILE;
+use crate::log_dir::{LogBounds, LogDirOptions};
+use crate::rows::{Placement, SealedRun};
+use crate::seal::SealScope;
+use crate::{export, indexed, moving, retention};
+use millrace_common::ids::Offset;
+
+const OLDEST_SEGMENT: &str = "00000000000000000001.log";
+
+/// Returns a directory with about seven segments of indexed runs, for the groups 1 and 2.
+fn indexed_directory(options: LogDirOptions) -> Harness {
+    let harness = Harness::with(options);
+    harness.create(&[1, 2]);
+    for _ in 0..3 {
+        for _ in 0..10 {
+            harness.append(1, 2, 1000).expect("append");
+            harness.append(2, 2, 100).expect("append");
+        }
+        harness.index(&[1, 2]).expect("index");
+    }
+    harness
+}
+
+fn runs(harness: &Harness, id: u64) -> Vec<SealedRun> {
+    harness
+        .log_dir
+        .groups
+        .sealed_runs(group(id))
+        .expect("runs")
+        .0
+}
+
+fn check_all(harness: &Harness) {
+    for (id, step_bytes) in [(1, 1), (2, 1), (1, 5000), (2, 1 << 20)] {
+        assert_eq!(harness.log_end(id), Offset(60));
+        harness.check_contiguous(id, Offset(0), step_bytes);
+    }
+}
+
+#[test]
+fn records_that_expire_in_the_log_are_never_copied() {
+    let mut harness = indexed_directory(options());
+    check_all(&harness);
+    assert!(harness.log_dir.log.has_indexed_segments());
+    for id in [1, 2] {
+        harness.log_start.insert(group(id), Offset(60));
+        retention::expire(&harness.log_dir, &harness.checkpoint(id)).expect("expire");
+    }
+    while harness.log_dir.release_oldest_segment().expect("release") {}
+    assert_eq!(harness.log_dir.log.bytes(), 16 << 10);
+    assert_eq!(harness.log_dir.stats().column_family_bytes, 0);
+}
+
+#[test]
+fn restart_does_not_read_indexed_segments() {
+    let harness = indexed_directory(options());
+    assert_eq!(harness.log_dir.log.replayed_bytes(), 16 << 10);
+    // This is in the first block's header, which only a replay reads.
+    harness.disk.flip_bit(OLDEST_SEGMENT, 4096 + 10, 0);
+    let harness = harness.crash(1).expect("reopen");
+    check_all(&harness);
+    assert_eq!(
+        harness.log_dir.groups.tail_bytes(group(1)).expect("size"),
+        0
+    );
+}
+
+#[test]
+fn copying_out_frees_every_segment_and_changes_no_record() {
+    for (scope, seal_threads) in [
+        (SealScope::All, 1),
+        (SealScope::All, 3),
+        (SealScope::OldestSegment, 2),
+    ] {
+        let mut harness = indexed_directory(LogDirOptions {
+            seal_threads,
+            ..options()
+        });
+        for seed in 0.. {
+            assert!(seed < 20, "the segments are not released");
+            if !harness.log_dir.log.has_indexed_segments() {
+                break;
+            }
+            harness.copy_out(scope).expect("copy out");
+            harness = harness.crash(seed).expect("reopen");
+            check_all(&harness);
+        }
+        assert!(
+            runs(&harness, 1)
+                .iter()
+                .any(|run| run.placement == Placement::Dedicated)
+        );
+        harness.check_no_orphans(1);
+    }
+}
+
+#[test]
+fn full_disk_copies_only_the_oldest_segment() {
+    let harness = indexed_directory(LogDirOptions {
+        max_run_bytes: 1 << 20,
+        ..options()
+    });
+    let before = harness.log_dir.log.bytes();
+    assert!(runs(&harness, 1)[0].bytes > 16 << 10);
+    harness
+        .copy_out(SealScope::OldestSegment)
+        .expect("copy out");
+    assert!(harness.log_dir.stats().sealed_bytes <= 12 << 10);
+    assert_eq!(harness.log_dir.log.bytes(), before - (16 << 10));
+}
+
+#[test]
+fn indexed_runs_are_exported_and_moved() {
+    let (source, target) = (indexed_directory(options()), Harness::new());
+    let exported = export::entries(&source.log_dir, group(1), Offset(3), Offset(60), 1 << 20);
+    let exported = exported.expect("export").expect("the records exist");
+    assert_eq!(
+        (exported.base_offset, exported.entries.len()),
+        (Offset(2), 29)
+    );
+    moving::begin_incoming(&target.log_dir, group(1), crate::rows::MoveId(1)).expect("begin");
+    let copy = || moving::copy_runs(&target.log_dir, &source.log_dir, group(1), &mut |_| ());
+    while copy().expect("copy") != moving::CopyStep::Complete {
+        source.copy_out(SealScope::OldestSegment).expect("copy out");
+    }
+    moving::take_over(&target.log_dir, &source.log_dir, &source.checkpoint(1)).expect("take over");
+    target.check_contiguous(1, Offset(0), 5000);
+}
+
+/// Frees all indexed segments, and returns the total size of the salvage files of group 1.
+fn salvage_all(harness: &Harness) -> u64 {
+    for _ in 0..10 {
+        harness.copy_out(SealScope::All).expect("copy out");
+    }
+    assert!(!harness.log_dir.log.has_indexed_segments());
+    let names = harness.disk.list().expect("list");
+    let files = names.iter().filter(|name| name.starts_with("group-1."));
+    files
+        .map(|name| harness.disk.contents(name).expect("a file").len() as u64)
+        .sum()
+}
+
+#[test]
+fn corrupt_entry_is_reported_and_the_rest_is_salvaged() {
+    for restarts in [false, true] {
+        let mut harness = indexed_directory(options());
+        let bytes: u64 = runs(&harness, 1).iter().map(|run| run.bytes).sum();
+        harness.disk.flip_bit(OLDEST_SEGMENT, 4096 + 500, 0);
+        let read = harness.read(1, Offset(0), Offset(60), 1 << 20);
+        assert!(read.is_err_and(|error| error.is_corruption()));
+        let report = indexed::copy_out_oldest(&harness.log_dir, SealScope::All, &mut |_| ());
+        assert_eq!(report.expect("copy out").corrupt[0].0, group(1));
+        harness.log_dir.quarantine(group(1)).expect("quarantine");
+        if restarts {
+            harness = harness.crash(1).expect("reopen");
+        }
+        assert!(!harness.log_dir.release_oldest_segment().expect("release"));
+        assert_eq!(salvage_all(&harness), bytes / 30 * 29);
+        assert!(harness.read(1, Offset(4), Offset(60), 1).is_err());
+        harness.check_contiguous(2, Offset(0), 1);
+        harness.log_dir.delete(group(1)).expect("delete");
+        assert_eq!(salvage_all(&harness), 0);
+    }
+}
+
+#[test]
+fn entries_of_a_corrupt_run_index_are_salvaged() {
+    let harness = indexed_directory(options());
+    let runs = runs(&harness, 1);
+    let index = runs[0]
+        .index_location()
+        .expect("an indexed run")
+        .record
+        .position;
+    let name = format!("{:020}.log", index.segment);
+    harness
+        .disk
+        .flip_bit(&name, u64::from(index.offset) + 12, 0);
+    assert!(harness.copy_out(SealScope::All).is_err());
+    harness.log_dir.quarantine(group(1)).expect("quarantine");
+    assert_eq!(
+        salvage_all(&harness),
+        runs.iter().map(|run| run.bytes).sum::<u64>()
+    );
+}
+
+#[test]
+fn discarded_run_index_keeps_its_group_offline_at_every_start() {
+    let mut harness = indexed_directory(options());
+    let index = runs(&harness, 1).pop().and_then(|run| run.index_location());
+    let index = index.expect("an indexed run").record.position;
+    let name = format!("{:020}.log", index.segment);
+    harness.log_dir.log.sync_end_marker().expect("sync");
+    harness
+        .disk
+        .flip_bit(&name, u64::from(index.offset) + 12, 0);
+    harness.disk.create(ACCEPT_LOSS_FILE, 0).expect("accept");
+    for seed in 0..2 {
+        harness = harness.crash(seed).expect("reopen");
+        assert!(harness.read(1, Offset(0), Offset(2), 1).is_err());
+    }
+}
+
+#[test]
+fn missing_segment_takes_its_groups_offline() {
+    let harness = indexed_directory(options());
+    harness.disk.remove(OLDEST_SEGMENT).expect("remove");
+    let harness = harness.crash(1).expect("reopen");
+    assert_eq!(harness.log_dir.groups.corrupt().len(), 2);
+    assert!(salvage_all(&harness) > 40_000);
+}
+
+#[test]
+fn default_budget_follows_the_free_space() {
+    let harness = Harness::with(LogDirOptions {
+        max_log_budget_bytes: 1 << 20,
+        ..options()
+    });
+    let budget_with = |capacity| {
+        harness.disk.set_capacity(Some(capacity));
+        harness.log_dir.log_budget_bytes() >> 10
+    };
+    assert_eq!(budget_with(1 << 30), 1024);
+    assert!((240..=256).contains(&budget_with(1 << 20)));
+    assert_eq!(budget_with(100 << 10), 48);
+}
+
+#[test]
+fn fixed_limit_applies_to_the_whole_log() {
+    let over_limit = |max_log_budget_bytes| {
+        let options = LogDirOptions {
+            log_limit_bytes: 48 << 10,
+            max_log_budget_bytes,
+            ..options()
+        };
+        let harness = indexed_directory(options);
+        let before_restart = harness.log_dir.log.over_limit();
+        let harness = harness.crash(1).expect("reopen");
+        (before_restart, harness.log_dir.log.over_limit())
+    };
+    // After a restart, the excess may be due to a lowered limit.
+    assert_eq!(over_limit(0), (true, false));
+    assert_eq!(over_limit(1 << 20), (false, false));
+}
+
+#[test]
+fn large_budget_is_replayed_in_full_until_indexing_is_allowed_and_has_caught_up() {
+    let harness = Harness::with(LogDirOptions {
+        max_replayed_bytes: 16 << 10,
+        ..options()
+    });
+    let bounds = |budget_kib: u64, limit_kib: u64| LogBounds {
+        budget_bytes: budget_kib << 10,
+        limit_bytes: limit_kib << 10,
+    };
+    assert_eq!(harness.log_dir.log.bounds(), bounds(48, 96));
+    harness.create(&[1]);
+    for _ in 0..12 {
+        harness.append(1, 2, 1000).expect("append");
+    }
+    harness.log_dir.log.allow_indexing();
+    assert_eq!(harness.log_dir.log.bounds(), bounds(16, 96));
+    harness.index(&[1]).expect("index");
+    assert_eq!(harness.log_dir.log.bounds(), bounds(16, 24));
+}
