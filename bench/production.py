@@ -49,7 +49,7 @@ OPTIONS = [
     option("--cases", [*LOADS, SLOW_DISK], "the cases to run"),
     option("--disk-mib", 20, "each broker's write bandwidth in peak-slow-disk, in MiB/s"),
     option("--log-budget-mib", 256, "Millrace's millrace.log.budget.bytes"),
-    option("--max-warm-up-seconds", 600.0, "when to give up waiting for Kafka's compilers"),
+    option("--max-warm-up-seconds", 600.0, "the longest wait for Kafka's compilers"),
     option("--scale", 1.0, "multiplies the numbers of records; below 1, there is no steady state"),
     OUT,
 ]

@@ -27,7 +27,10 @@ def comparison(kafka_heap):
 
 WORK = "--work", {"type": Path, "help": "run in this directory on a disk, and keep the logs"}
 OUT = "--out", {"type": Path, "help": "store the results and their page in this directory"}
-BASELINE_OPTION = "--baseline", {"type": Path, "help": "also measure the binaries in this directory"}
+BASELINE_OPTION = (
+    "--baseline",
+    {"type": Path, "help": "also measure the binaries in this directory"},
+)
 NAMESPACES = (
     "--namespaces",
     {"action": "store_true", "help": "give each broker a network namespace (needs root)"},
