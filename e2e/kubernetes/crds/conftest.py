@@ -51,7 +51,8 @@ class ApiServer(Server):
         self.kubectl("get", "namespace", "default")
 
     def kubectl(self, *arguments, stdin=""):
-        return kubectl(*self._options, *arguments, stdin=stdin)
+        # kubectl 1.32 parses input that starts with a brace as JSON, even if it is YAML.
+        return kubectl(*self._options, *arguments, stdin=stdin and f"---\n{stdin}")
 
     def apply(self, manifest, *options):
         return self.kubectl("apply", "--filename=-", *options, stdin=manifest)
