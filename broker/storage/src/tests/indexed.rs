@@ -170,6 +170,12 @@ fn corrupt_entry_is_reported_and_the_rest_is_salvaged() {
 #[test]
 fn entries_of_a_corrupt_run_index_are_salvaged() {
     let harness = indexed_directory(options());
+    // The search for the entries must continue after this corrupt block of another group.
+    let reader = harness.log_dir.log.lock().reader();
+    let (_, other) = indexed::locate_for_salvage(&reader, group(2), &runs(&harness, 2)[0])[0];
+    let other_offset = u64::from(other.position.offset) + 12;
+    harness.disk.flip_bit(OLDEST_SEGMENT, other_offset, 0);
+    harness.log_dir.quarantine(group(2)).expect("quarantine");
     let runs = runs(&harness, 1);
     let index = runs[0]
         .index_location()
