@@ -19,17 +19,7 @@ impl World {
         self.heal()?;
         self.settle("before the quorum is lost")?;
         let stuck = self.random_partition_group();
-        let Some((leader, _)) = self.leader(stuck) else {
-            return violation(format!("group {stuck} has no leader"));
-        };
-        self.trace_event(format!("group {stuck} loses its quorum"));
-        self.network.blocked_group = Some(stuck);
-        let before = self.status(leader, stuck).map(|status| status.last_index);
-        while self.status(leader, stuck).map(|status| status.last_index) == before {
-            for _ in 0..self.rng.random_range(1..=20) {
-                self.produce_plain(stuck)?;
-            }
-        }
+        let leader = self.append_without_quorum(stuck)?;
         self.flush(leader)?;
         // Write twice the limit, as seen by the broker that has the tail.
         let (mut written, limit) = (0, self.plan.log_dir.log_limit_bytes);
@@ -55,6 +45,27 @@ impl World {
             }
         }
         violation(format!("healthy groups wrote only {written} bytes"))
+    }
+
+    /// Blocks the group's messages, and appends to its leader. Returns the leader's broker.
+    fn append_without_quorum(&mut self, group: GroupId) -> CheckResult<usize> {
+        for _ in 0..MAX_ROUNDS {
+            if let Some((leader, before)) = self.leader(group) {
+                self.network.blocked_group = Some(group);
+                for _ in 0..self.rng.random_range(1..=20) {
+                    self.produce_plain(group)?;
+                }
+                let after = self.status(leader, group);
+                if after.is_some_and(|after| after.last_index > before.last_index) {
+                    self.trace_event(format!("group {group} loses its quorum"));
+                    return Ok(leader);
+                }
+                self.network.blocked_group = None;
+            }
+            // A leader rejects records while it transfers its leadership, until that times out.
+            self.round()?;
+        }
+        violation(format!("group {group} accepts no records"))
     }
 
     /// Shrinks the log as the sealing thread does, and checks its size.

@@ -106,7 +106,10 @@ impl Administrator<'_> {
             let is_healthy = voters
                 .iter()
                 .all(|voter| self.host(*group, *voter).is_some());
-            let can_demote = is_healthy && voters.len() > 1 && self.world.leader(*group).is_some();
+            // A removal that is already proposed may leave this broker as the only voter.
+            let leader = self.world.leader(*group);
+            let is_settled = leader.is_some_and(|(_, status)| status.applied == status.last_index);
+            let can_demote = is_healthy && voters.len() > 1 && is_settled;
             *group != GROUP && (can_demote || self.has_majority_without(*group, Some(broker)))
         });
         self.world.brokers[broker].shutdown_at = Some(usize::MAX);
