@@ -13,8 +13,9 @@ use millrace_common::ports::{GroupLog, PeerId};
 /// The `raft` crate does not use the context of an append response.
 const NOT_WAITING_MARKER: &[u8] = b"l";
 
-/// For more new bytes than this, the messages cost less than reading the entries back from disk,
-/// which is necessary if they leave the tail cache before they are applied.
+/// A follower that has just received more entry bytes than this asks for the commit index at once.
+/// Otherwise the entries could leave the tail cache before they are applied, and reading them back
+/// from disk would cost more than the extra messages.
 const MAX_DEFERRED_BYTES: usize = 64 << 10;
 
 /// Marks the append responses that raft has queued on a follower that does not wait for commits.

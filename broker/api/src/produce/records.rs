@@ -191,8 +191,8 @@ fn validate_inline(
         Ok(Compression::None) => (payload.len() <= MAX_INLINE_BYTES)
             .then(|| batch.validate_produced_records(&policy.rules)),
         Ok(codec) => {
-            // Zstd is decompressed in one call, which needs no separate window buffer. The buffer
-            // of lz4 is never larger than the output limit.
+            // The output limit already bounds the memory of these two decoders: zstd decompresses
+            // straight into the output, and lz4's block buffer is no larger than that limit.
             let has_small_decoder = matches!(codec, Compression::Zstd | Compression::Lz4)
                 || decoder_memory_bytes(codec, &payload) <= MAX_INLINE_DECODER_BYTES;
             if payload.len() > MAX_INLINE_COMPRESSED_BYTES || !has_small_decoder {

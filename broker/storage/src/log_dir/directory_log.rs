@@ -295,8 +295,8 @@ impl DirectoryLog {
     /// Recycles the oldest segment if it precedes `needed`, and returns whether it did.
     /// Blocks appends while it runs, which can take a while on a busy disk.
     pub(super) fn release_before(&self, needed: u64) -> Result<bool, Error> {
-        // This syncs first, so the writes that made the segment unneeded are durable. The file is
-        // closed after the log is unlocked.
+        // `release_next` syncs the log first, so the writes that replace the segment's records are
+        // durable. Closing the segment's file is slow, so `released` outlives the log's lock.
         let released = self.lock().release_next(needed)?;
         self.forget_relocated();
         Ok(released.is_some())

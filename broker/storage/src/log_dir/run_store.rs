@@ -110,7 +110,8 @@ impl RunStore {
         Ok(())
     }
 
-    /// Ingests the `rows` of a run with a dedicated file. Adds those of a packed run to `packed`.
+    /// Stores the `rows` of one run. A run with an SST file of its own is ingested now. A small run
+    /// shares a file with others, so its rows are added to `packed`, for the caller to ingest.
     pub(crate) fn ingest_or_pack(
         &self,
         (id, placement): (GroupId, Placement),

@@ -1,4 +1,5 @@
-//! The row update that stores a group's checkpoint, its truncation point and changes to its runs.
+//! Writes the result of sealing or retention to the metadata rows in RocksDB. One atomic update has
+//! each group's state machine checkpoint, its raft log's new start, and its added or removed runs.
 
 use super::{Checkpoint, SealReport};
 use crate::column_families::RowChange;
