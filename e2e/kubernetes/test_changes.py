@@ -11,6 +11,7 @@ from .support.images import image_name
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster
 from .support.kind import NODE_STOPPED, ZONE_LABEL
 from .support.load import under_load
+from .support.operator import OPERATOR_KILLED
 from .support.wait import wait_for, wait_for_value
 
 pytestmark = pytest.mark.timeout(600)
@@ -67,7 +68,7 @@ def test_dynamic_setting_restarts_no_broker(kafka):
         kafka.wait_until_ready()
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.expect_warnings(*BROKER_DOWN, *OPERATOR_KILLED)
 def test_static_setting_rolls_one_broker_at_a_time_even_if_the_operator_dies(operator, kafka):
     before = kafka.incarnations()
     with under_load(kafka, "rolled"):
@@ -93,6 +94,7 @@ def test_operator_upgrade_restarts_no_broker_and_finds_a_new_crd(
         kafka.wait_until_ready()
 
 
+@pytest.mark.expect_warnings(*OPERATOR_KILLED)
 def test_disabled_pod_monitor_and_network_policy_are_deleted(operator, kafka, pod_monitor_crd):
     def existence():
         return [

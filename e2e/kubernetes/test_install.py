@@ -7,6 +7,7 @@ from harness.faults import BROKER_DOWN
 
 from .support.kafka import KafkaCluster
 from .support.load import under_load
+from .support.operator import OPERATOR_KILLED
 from .support.tools import numbers, pod_clients
 from .support.wait import wait_for
 
@@ -48,6 +49,7 @@ def test_killed_broker_restarts_without_a_failed_write(kafka):
         kafka.replace_pod(1, "--grace-period=0", "--force")
 
 
+@pytest.mark.expect_warnings(*OPERATOR_KILLED)
 def test_killed_operator_is_replaced_and_reconciles(operator, kafka):
     with kafka.no_restarts():
         operator.force_delete_pod()

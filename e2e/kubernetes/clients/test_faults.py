@@ -10,6 +10,7 @@ from harness.program import Program
 from ..support.commands import run
 from ..support.kafka import NO_REBALANCE_DELAY, KafkaCluster
 from ..support.kind import NODE_STOPPED
+from ..support.operator import OPERATOR_KILLED
 from ..support.wait import wait_for
 
 pytestmark = pytest.mark.timeout(600)
@@ -45,8 +46,7 @@ def test_broker_is_killed(kafka):
     kafka.replace_pod(1, "--grace-period=0", "--force")
 
 
-# The token of a deleted pod is invalid at once, while its process may run for another moment.
-@pytest.mark.expect_warnings(*BROKER_DOWN, "ApiError: Unauthorized")
+@pytest.mark.expect_warnings(*BROKER_DOWN, *OPERATOR_KILLED)
 def test_operator_is_killed_during_a_rolling_restart(operator, kafka):
     before = kafka.incarnations()
     kafka.change_static_setting()

@@ -29,6 +29,8 @@ VALUES = {
 }
 # Helm deletes the operator's roles and service account before the operator has stopped.
 ACCESS_REVOKED = ("code: 40[13]",)
+# The token of a deleted pod is invalid at once, while its process may run for another moment.
+OPERATOR_KILLED = ("ApiError: Unauthorized",)
 # The operator has finished reacting to a change when it has not written for this long.
 SETTLE_S = 3
 
