@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
-from harness.topic_data import committed, write
+from harness.topic_data import commit, committed, write
 
 from .rest_proxy import V2, Instance, b64, create_instance, media_type, partitions, post_values
 
@@ -125,6 +125,24 @@ def test_assigned_instance_seeks(rest, cluster, topic):
     assert instance.values(1) == [5]
     instance.commit()
     assert committed(cluster, topic, topic) == 6
+
+
+def test_position_survives_assignments_without_a_fetch_between_them(rest, topic):
+    post_values(rest, topic, [0, 1])
+    instance = Instance(rest, topic).assign(topic, 0)
+    instance.read(2)
+    instance.assign(topic, 0).assign(topic, 0)
+    post_values(rest, topic, [2])
+    assert instance.values(1) == [2]
+
+
+def test_instance_that_never_fetched_commits_nothing(rest, cluster, topic):
+    post_values(rest, topic, [0, 1])
+    commit(cluster, topic, topic, 2)
+    instance = Instance(rest, topic, settings={"auto.commit.enable": "true"}).assign(topic, 0)
+    commit(cluster, topic, topic, 1)
+    instance.delete()
+    assert committed(cluster, topic, topic) == 1
 
 
 def test_subscribed_instance_seeks(rest, topic):

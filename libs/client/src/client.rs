@@ -10,7 +10,9 @@ use crate::connection::{Connection, ConnectionSlot};
 use crate::metadata::{Metadata, Topic};
 use crate::wire::messages::metadata_request::MetadataRequestTopic;
 use crate::wire::messages::traits::Request;
-use crate::wire::messages::{MetadataRequest, StrBytes, TopicName, TransactionalId};
+use crate::wire::messages::{
+    MetadataRequest, MetadataResponse, StrBytes, TopicName, TransactionalId,
+};
 use crate::{ClientConfig, Error, TopicPartition};
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
@@ -42,9 +44,9 @@ struct Shared {
     brokers: tokio::sync::Mutex<BTreeMap<i32, Arc<tokio::sync::Mutex<ConnectionSlot>>>>,
     /// The connection to the first reachable bootstrap server.
     bootstrap: tokio::sync::Mutex<ConnectionSlot>,
-    /// The broker to which that connection moves at its next use.
+    /// The broker to which `bootstrap` moves at its next use.
     preferred: Mutex<Option<Address>>,
-    /// Whether that connection is checked at its next use, because a broker has timed out.
+    /// Whether `bootstrap` is checked at its next use, because a broker has timed out.
     may_be_silent: AtomicBool,
 }
 
@@ -88,9 +90,7 @@ impl Client {
         allow_auto_create: bool,
     ) -> Result<Arc<Metadata>, Error> {
         let connection = self.any_broker().await?;
-        let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
-        let request = metadata_request(topics, allow_auto_create, version);
-        let response = connection.send_version(version, &request).await?;
+        let response = request_metadata(&connection, topics, allow_auto_create).await?;
         Error::check(response.error_code, None)?;
         let newer = Metadata::from_response(&response)?;
         let mut cached = self.shared.metadata.lock();
@@ -126,9 +126,7 @@ impl Client {
     pub async fn topics(&self, topics: TopicSelection<'_>) -> Result<Vec<Topic>, Error> {
         self.retry("listing topics", || async {
             let connection = self.any_broker().await?;
-            let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
-            let request = metadata_request(topics, false, version);
-            let response = connection.send_version(version, &request).await?;
+            let response = request_metadata(&connection, topics, false).await?;
             Error::check(response.error_code, None)?;
             Ok(response.topics.iter().map(Topic::from_response).collect())
         })
@@ -328,6 +326,16 @@ impl Client {
     }
 }
 
+pub(crate) async fn request_metadata(
+    connection: &Connection,
+    topics: TopicSelection<'_>,
+    allow_auto_create: bool,
+) -> Result<MetadataResponse, Error> {
+    let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
+    let request = metadata_request(topics, allow_auto_create, version);
+    connection.send_version(version, &request).await
+}
+
 pub(crate) fn metadata_request(
     topics: TopicSelection<'_>,
     allow_auto_create: bool,
@@ -371,7 +379,10 @@ pub(crate) fn topic_name(name: &str) -> TopicName {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admin::OffsetSpec;
+    use crate::consumer::Isolation;
     use crate::fake_broker::FakeBroker;
+    use millrace_wire::ApiKey;
 
     const FOREVER: Duration = Duration::from_secs(3600);
 
@@ -402,6 +413,17 @@ mod tests {
         client.prepare_retry(&error);
         let connection = client.any_broker().await.expect("a connection");
         assert_eq!(connection.address(), &client.config().bootstrap[1]);
+    }
+
+    #[tokio::test]
+    async fn timeout_of_a_leader_is_noted_before_the_refresh_of_an_admin_call() {
+        let ([first, _], client) = connected_client(Duration::from_secs(3)).await;
+        *first.ignored_api.lock() = Some(ApiKey::ListOffsets);
+        let queries = [(TopicPartition::new("orders", 0), OffsetSpec::Latest)];
+        let _ = client
+            .list_offsets_once(&queries, Isolation::ReadUncommitted)
+            .await;
+        assert!(client.shared.may_be_silent.load(Ordering::Relaxed));
     }
 
     #[tokio::test]

@@ -87,9 +87,15 @@ impl CoordinatorConnection {
             ))
         })?;
         let mut config = self.client.config().clone();
+        // The handshake must not get the longer timeout that a rebalance needs.
+        let after = config.connect_timeout + config.request_timeout;
         config.request_timeout = self.response_timeout;
-        slot.open(vec![Address::new(coordinator.host, port)], &config)
-            .await
+        let opening = slot.open(vec![Address::new(coordinator.host, port)], &config);
+        timeout(after, opening).await.unwrap_or_else(|_| {
+            slot.cancel_attempt();
+            let operation = format!("connecting to the coordinator of {}", self.key);
+            Err(Error::TimedOut { operation, after })
+        })
     }
 
     pub async fn disconnect(&self) {

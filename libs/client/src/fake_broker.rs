@@ -17,14 +17,14 @@ use crate::{Client, ClientConfig};
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 const HOST: &str = "127.0.0.1";
 
 /// The APIs of the fake broker, each with its highest version.
-const VERSIONS: [(ApiKey, i16); 13] = [
+const VERSIONS: [(ApiKey, i16); 14] = [
     (ApiKey::AlterPartitionReassignments, 0),
     (ApiKey::CreatePartitions, 3),
     (ApiKey::CreateTopics, 7),
@@ -37,6 +37,7 @@ const VERSIONS: [(ApiKey, i16); 13] = [
     (ApiKey::ListOffsets, 5),
     (ApiKey::Metadata, 9),
     (ApiKey::OffsetCommit, 8),
+    (ApiKey::Produce, 9),
     (ApiKey::SyncGroup, 3),
 ];
 
@@ -67,6 +68,8 @@ pub struct FakeBroker {
     pub topics: Mutex<Vec<&'static str>>,
     /// The delay before each response.
     pub latency: Mutex<Duration>,
+    /// An API whose requests get no response.
+    pub ignored_api: Mutex<Option<ApiKey>>,
     port: u16,
     handler: Box<Handler>,
 }
@@ -79,6 +82,7 @@ impl FakeBroker {
         let broker = Arc::new(FakeBroker {
             topics: Mutex::new(vec!["orders"]),
             latency: Mutex::default(),
+            ignored_api: Mutex::default(),
             port: listener.local_addr().expect("an address").port(),
             handler: Box::new(handler),
         });
@@ -105,8 +109,12 @@ impl FakeBroker {
             stream.read_exact(&mut body).await.ok()?;
             let mut body = Bytes::from(body);
             let header = frame::decode_request_header(&mut body).expect("a header");
+            let api = ApiKey::try_from(header.api_key).expect("an API");
+            if *self.ignored_api.lock() == Some(api) {
+                continue;
+            }
             let response = self.handle(ReceivedRequest {
-                api: ApiKey::try_from(header.api_key).expect("an API"),
+                api,
                 version: header.api_version,
                 correlation_id: header.correlation_id,
                 body,
@@ -162,5 +170,14 @@ impl FakeBroker {
             response.topics.push(topic);
         }
         response
+    }
+}
+
+/// Waits for an effect of a background task, and panics if it does not occur.
+pub async fn wait_until(description: &str, is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !is_done() {
+        assert!(Instant::now() < deadline, "timed out before {description}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

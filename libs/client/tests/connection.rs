@@ -225,6 +225,28 @@ async fn request_without_a_response_fails_unless_it_is_written() {
 }
 
 #[tokio::test]
+async fn request_without_a_response_times_out_if_the_broker_does_not_read() {
+    let connection = connected(Duration::from_secs(2), |stream| async move {
+        tokio::time::sleep(2 * LONG_TIMEOUT).await;
+        drop(stream);
+    })
+    .await;
+    let mut request = SaslAuthenticateRequest::default();
+    request.auth_bytes = vec![0; 32 << 20].into();
+    let small_request = SaslAuthenticateRequest::default();
+    let writes = futures_util::future::join(
+        connection.send_without_response(1, &small_request),
+        connection.send_without_response(1, &request),
+    );
+    let (small, large) = tokio::time::timeout(LONG_TIMEOUT, writes)
+        .await
+        .expect("results");
+    small.expect("the request fits into the socket's buffer");
+    let error = large.expect_err("a timeout");
+    assert!(error.to_string().contains("timed out"), "{error}");
+}
+
+#[tokio::test]
 async fn malformed_response_fails_its_request() {
     let connection = connected(LONG_TIMEOUT, |mut stream| async move {
         let received = read_request(&mut stream).await.expect("a request");

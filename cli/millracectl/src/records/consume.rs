@@ -257,10 +257,9 @@ impl Reader {
         {
             consumer.release_buffer();
             let offsets = consumer.consumed_offsets();
-            consumer.assign(topic::select(&topic, &[])?.into_iter().map(|tp| {
-                let start = offsets.get(&tp).copied().map(StartPosition::Offset);
-                (tp, start.unwrap_or(StartPosition::Earliest))
-            }));
+            let partitions = topic::select(&topic, &[])?.into_iter();
+            consumer.assign(partitions.map(|tp| (tp, StartPosition::Earliest)));
+            consumer.restore_positions(&offsets);
             self.topic = topic;
         }
         Ok(())

@@ -140,7 +140,7 @@ impl Client {
             let requested = BTreeSet::from_iter(items.iter().map(partition).cloned());
             let request = send(leader, items);
             async move {
-                let mut response = request.await;
+                let mut response = request.await.inspect_err(|error| self.prepare_retry(error));
                 for tp in requested {
                     let result = match &mut response {
                         Ok(received) => received

@@ -23,6 +23,7 @@ pub(crate) use slot::ConnectionSlot;
 pub(crate) use transport::HANDSHAKE_INTERRUPTED;
 
 use crate::address::Address;
+use crate::error::TIMED_OUT;
 use crate::versions::Versions;
 use crate::wire::messages::traits::Request;
 use crate::wire::messages::{ApiVersionsRequest, ApiVersionsResponse, StrBytes};
@@ -242,12 +243,14 @@ impl Connection {
         let client_id = Some(self.shared.client_id.as_str());
         let frame = encode_request(correlation_id, client_id, version, request)?;
         let (sender, written) = oneshot::channel();
+        let deadline = Instant::now() + self.shared.request_timeout;
         let outcome = RequestOutcome::Written(sender);
         self.send_to_writer(OutgoingRequest { frame, outcome })
             .await?;
         Ok(PendingWrite {
             connection: self.clone(),
             written,
+            deadline,
         })
     }
 
@@ -272,14 +275,19 @@ impl Connection {
 pub(crate) struct PendingWrite {
     connection: Connection,
     written: oneshot::Receiver<()>,
+    deadline: Instant,
 }
 
 impl PendingWrite {
     pub async fn written(self) -> Result<(), Error> {
-        let reason = "connection closed before the request was written";
-        self.written
-            .await
-            .map_err(|_| self.connection.disconnected_error(reason))
+        self.written.await.map_err(|_| {
+            let reason = if Instant::now() >= self.deadline {
+                &format!("request {TIMED_OUT}")
+            } else {
+                "connection closed before the request was written"
+            };
+            self.connection.disconnected_error(reason)
+        })
     }
 }
 

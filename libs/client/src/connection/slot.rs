@@ -7,8 +7,7 @@
 
 use super::Connection;
 use crate::address::Address;
-use crate::client::{TopicSelection, metadata_request};
-use crate::wire::messages::MetadataRequest;
+use crate::client::{TopicSelection, request_metadata};
 use crate::{ClientConfig, Error};
 use std::collections::HashSet;
 use tokio::task::JoinSet;
@@ -54,11 +53,7 @@ impl ConnectionSlot {
         addresses: Vec<Address>,
         config: &ClientConfig,
     ) -> Connection {
-        let probe = async {
-            let version = old.negotiated_version::<MetadataRequest>(i16::MAX)?;
-            let request = metadata_request(TopicSelection::None, false, version);
-            old.send_version(version, &request).await
-        };
+        let probe = request_metadata(&old, TopicSelection::None, false);
         let replacement = async {
             sleep(config.connect_stagger).await;
             self.replace(addresses, config).await

@@ -67,7 +67,12 @@ pub(super) fn spawn(
 ) -> mpsc::Sender<OutgoingRequest> {
     let (requests, outgoing) = mpsc::channel(MAX_IN_FLIGHT);
     let pending = Arc::new(InFlightQueue::default());
-    let writer = tokio::spawn(write_requests(write, outgoing, Arc::clone(&pending)));
+    let writer = tokio::spawn(write_requests(
+        write,
+        outgoing,
+        Arc::clone(&pending),
+        config.request_timeout,
+    ));
     let reader = ResponseReader {
         address: address.clone(),
         read,
@@ -87,31 +92,44 @@ async fn write_requests(
     mut write: impl AsyncWrite + Unpin,
     mut outgoing: mpsc::Receiver<OutgoingRequest>,
     pending: Arc<InFlightQueue>,
+    request_timeout: Duration,
 ) {
     let mut requests = Vec::new();
     while outgoing.recv_many(&mut requests, MAX_IN_FLIGHT).await > 0 {
         let mut frames = FrameParts::default();
-        let mut waiting_for_write = Vec::new();
         for OutgoingRequest { frame, outcome } in requests.drain(..) {
+            frames.push(frame.freeze());
             match outcome {
                 // Register the request before writing it, so that its response cannot arrive first.
                 RequestOutcome::Response(in_flight) => {
                     pending.queue.lock().push_back(in_flight);
                     pending.appended.notify_one();
                 }
-                RequestOutcome::Written(written) => waiting_for_write.push(written),
+                // The writer enforces the timeout, because no response is expected. Success is
+                // reported before the next write, so that a later failure causes no duplicate.
+                RequestOutcome::Written(written) => {
+                    let writing = write_frames(&mut write, std::mem::take(&mut frames));
+                    let Ok(Ok(())) = timeout(request_timeout, writing).await else {
+                        return;
+                    };
+                    let _ = written.send(());
+                }
             }
-            frames.push(frame.freeze());
         }
-        // TLS buffers what it cannot write at once. For TCP, flushing does nothing.
-        if write.write_all_buf(&mut frames).await.is_err() || write.flush().await.is_err() {
+        if write_frames(&mut write, frames).await.is_err() {
             return;
-        }
-        for written in waiting_for_write {
-            let _ = written.send(());
         }
     }
     let _ = timeout(SHUTDOWN_TIMEOUT, write.shutdown()).await;
+}
+
+async fn write_frames(
+    write: &mut (impl AsyncWrite + Unpin),
+    mut frames: FrameParts,
+) -> io::Result<()> {
+    write.write_all_buf(&mut frames).await?;
+    // TLS buffers what it cannot write at once. For TCP, flushing does nothing.
+    write.flush().await
 }
 
 /// The buffer space reserved between responses, so that several small responses can be read with

@@ -305,7 +305,6 @@ impl Consumer {
         match self.resolve_start_offsets(deadline).await {
             Err(error) if error.is_retriable() => {
                 debug!(%error, "cannot look up offsets");
-                self.client.prepare_retry(&error);
                 self.must_refresh = true;
                 sleep(self.client.config().retry_backoff).await;
                 Ok(())
@@ -543,6 +542,14 @@ impl Consumer {
     pub fn unassign(&mut self, partition: &TopicPartition) {
         self.seek(partition, 0);
         self.positions.remove(partition);
+    }
+
+    /// Continues from the [`Consumer::consumed_offsets`] of an earlier assignment. Unlike a
+    /// [`StartPosition`], these offsets count as consumed even before the next poll.
+    pub fn restore_positions(&mut self, offsets: &BTreeMap<TopicPartition, i64>) {
+        for (partition, &offset) in offsets {
+            self.seek(partition, offset);
+        }
     }
 
     /// Sets a partition's position and discards its buffered records, for example to skip a record

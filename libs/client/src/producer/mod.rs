@@ -8,13 +8,16 @@
 //! - `sender`: the task that sends ready batches.
 //! - `transaction`: [`TransactionalProducer`], which adds transactions on top of [`Producer`].
 //!
-//! **Invariant:** within a partition, records are written in the order in which they were sent,
-//! regardless of retries. With idempotence, each is written exactly once (KIP-98, KIP-360).
+//! **Invariant:** with idempotence, a partition's records are written in the order in which they
+//! were sent, and retries do not duplicate them (KIP-98, KIP-360). Without it, retries preserve the
+//! order only if `max_in_flight` is 1.
 
 mod config;
 pub mod partitioner;
 mod queue;
 mod sender;
+#[cfg(test)]
+mod tests;
 mod transaction;
 
 pub use config::{Acks, ProducerConfig};
@@ -31,12 +34,20 @@ use millrace_wire::record::{Headers, Record};
 use parking_lot::Mutex;
 use partitioner::StickyPartitioner;
 use queue::{PartitionQueue, PushResult};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
-use tracing::warn;
+use tokio::task::{AbortHandle, JoinHandle};
+use tracing::{debug, warn};
 use transaction::TransactionManager;
+
+/// The age of a topic's metadata from which a send waits for its refresh, as after an idle period.
+/// Waiting at any age would throttle a producer with many topics or a low `metadata.max.age.ms`.
+const REFRESH_WAIT_AGE: Duration = Duration::from_secs(300);
+
+/// How long a send waits for that refresh before it uses the cached partitions.
+const REFRESH_WAIT: Duration = Duration::from_millis(500);
 
 /// A record to send. Without a timestamp, it gets the current time. A `value` of `None` is a
 /// tombstone.
@@ -178,6 +189,11 @@ struct Shared {
 struct Queues {
     partitions: HashMap<TopicPartition, PartitionQueue>,
     topics: HashMap<Arc<str>, TopicState>,
+    /// The latest periodic metadata refresh. Only one runs at a time, so that refreshes do not
+    /// accumulate while a broker is silent.
+    periodic_refresh: Option<AbortHandle>,
+    /// Topics whose metadata the sender must refresh, because a batch has failed without a retry.
+    stale_topics: BTreeSet<Arc<str>>,
     buffered_bytes: usize,
     /// The number of flushes in progress. While it is nonzero, `linger.ms` is ignored.
     flushing: usize,
@@ -235,6 +251,10 @@ impl Producer {
         }
         let mut now = Instant::now();
         let deadline = tokio::time::Instant::from(now + config.max_block);
+        if let Some(refresh) = self.refresh_if_old(&record.topic, now) {
+            let _ = tokio::time::timeout(REFRESH_WAIT.min(config.max_block), refresh).await;
+            now = Instant::now();
+        }
         let partitions = match self.cached_partitions(&record.topic, record.partition) {
             Some(partitions) => partitions,
             None => {
@@ -351,7 +371,7 @@ impl Producer {
         let queue = match queues.partitions.get_mut(&partition) {
             Some(queue) => queue,
             None => {
-                let queue = PartitionQueue::new(partition.clone());
+                let queue = PartitionQueue::new(partition.clone(), config.max_in_flight);
                 queues.partitions.entry(partition).or_insert(queue)
             }
         };
@@ -364,6 +384,37 @@ impl Producer {
             self.shared.wake_sender.notify_one();
         }
         Ok(Some(Delivery { outcome, index }))
+    }
+
+    /// Starts a refresh of a topic's metadata once in every `metadata.max.age.ms`. No error tells a
+    /// producer about added partitions, although they change the partition of most keys. Returns
+    /// the refresh if the caller should wait for it.
+    fn refresh_if_old(&self, topic: &Arc<str>, now: Instant) -> Option<JoinHandle<()>> {
+        let config = self.shared.client.config();
+        let max_age = config.metadata_max_age.max(config.retry_backoff);
+        let queues = &mut *self.shared.queues.lock();
+        let refreshed_at = queues.topics.get_mut(topic)?.refreshed_at.as_mut()?;
+        let age = now.saturating_duration_since(*refreshed_at);
+        if age < max_age
+            || !queues
+                .periodic_refresh
+                .as_ref()
+                .is_none_or(AbortHandle::is_finished)
+        {
+            return None;
+        }
+        *refreshed_at = now;
+        let (client, topic) = (self.shared.client.clone(), Arc::clone(topic));
+        let refresh = tokio::spawn(async move {
+            if let Err(error) = client
+                .refresh(TopicSelection::Named(&[&topic]), false)
+                .await
+            {
+                debug!(%error, "cannot refresh metadata");
+            }
+        });
+        queues.periodic_refresh = Some(refresh.abort_handle());
+        (age >= REFRESH_WAIT_AGE).then_some(refresh)
     }
 
     /// Returns a topic's cached partitions, provided that it has any and that they include
@@ -476,6 +527,8 @@ impl Drop for Producer {
 #[derive(Debug, Default)]
 struct TopicState {
     sticky: StickyPartitioner,
+    /// When the metadata was first used, or when its last periodic refresh started.
+    refreshed_at: Option<Instant>,
     /// Cached with the metadata from which it was derived. Every record needs it, so it is rebuilt
     /// only when the metadata changes.
     partitions: Option<(Arc<Metadata>, Arc<TopicPartitions>)>,
@@ -510,6 +563,7 @@ impl Queues {
             count: i32::try_from(all.len()).unwrap_or(i32::MAX),
             available: available.map(|partition| partition.id).collect(),
         });
+        state.refreshed_at.get_or_insert_with(Instant::now);
         state.partitions = Some((Arc::clone(metadata), Arc::clone(&partitions)));
         partitions
     }

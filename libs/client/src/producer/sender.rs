@@ -51,8 +51,8 @@ struct ProduceJob {
 #[derive(Default)]
 struct SendPlan {
     jobs: BTreeMap<i32, ProduceJob>,
-    /// Topics that have a ready partition with no known leader.
-    leaderless: BTreeSet<Arc<str>>,
+    /// Topics that have a ready partition with no known leader, or a stale leader.
+    topics_to_refresh: BTreeSet<Arc<str>>,
     needs_producer_id: bool,
     /// Partitions that must be added to the transaction before any batch is sent.
     partitions_to_add: Vec<TopicPartition>,
@@ -97,10 +97,10 @@ pub(super) async fn run(shared: Arc<Shared>) {
             sender.dispatch(broker, job).await;
         }
         let mut wakes_at = plan.wakes_at;
-        if !plan.leaderless.is_empty() {
+        if !plan.topics_to_refresh.is_empty() {
             wakes_at = Some(
                 sender
-                    .refresh(plan.leaderless)
+                    .refresh(plan.topics_to_refresh)
                     .min(wakes_at.unwrap_or_else(idle_deadline)),
             );
         }
@@ -161,6 +161,7 @@ impl Sender {
         let retry_limits = shared.retry_limits();
         let mut plan = SendPlan::default();
         let mut queues = shared.queues.lock();
+        plan.topics_to_refresh.clone_from(&queues.stale_topics);
         let is_flushing = queues.flushing > 0 || queues.closed;
         let mut ready: Vec<(Instant, TopicPartition)> = Vec::new();
         let mut expired = Completion::default();
@@ -206,7 +207,7 @@ impl Sender {
         let mut request_bytes: HashMap<i32, usize> = HashMap::new();
         for (_, partition) in ready {
             let Some(leader) = metadata.leader(&partition.topic, partition.partition) else {
-                plan.leaderless.insert(Arc::clone(&partition.topic));
+                plan.topics_to_refresh.insert(Arc::clone(&partition.topic));
                 continue;
             };
             if *in_flight.entry(leader).or_default() >= config.max_in_flight {
@@ -336,6 +337,11 @@ impl Sender {
             return self.refresh_at;
         }
         self.refresh_at = now + self.shared.client.config().retry_backoff;
+        self.shared
+            .queues
+            .lock()
+            .stale_topics
+            .retain(|topic| !topics.contains(topic));
         spawn_refresh(&self.shared, topics);
         self.refresh_at
     }
@@ -572,6 +578,10 @@ impl BrokerSender {
             let Some(queue) = queues.partitions.get_mut(&sent.partition) else {
                 continue;
             };
+            if let Err(error) = &result {
+                shared.client.prepare_retry(error);
+            }
+            let is_stale = result.as_ref().is_err_and(Error::needs_metadata_refresh);
             let completion = queue.complete(
                 sent.key,
                 result,
@@ -588,10 +598,12 @@ impl BrokerSender {
                         sent.partition
                     );
                 }
-                shared.client.prepare_retry(error);
-                if error.needs_metadata_refresh() {
-                    stale.insert(Arc::clone(&sent.partition.topic));
-                }
+            }
+            // The rate of refreshes is limited by a retry's backoff, or else by `Sender::refresh`.
+            if is_stale && completion.retry.is_some() {
+                stale.insert(sent.partition.topic);
+            } else if is_stale {
+                queues.stale_topics.insert(sent.partition.topic);
             }
             shared.apply_completion(&mut queues, &completion);
         }

@@ -6,7 +6,7 @@
 //! SyncGroup, and every member receives its share in the response. A retry starts from JoinGroup.
 
 use super::range::{self, Subscriber};
-use super::{GroupConfig, Membership};
+use super::{GroupConfig, HeartbeatState, Membership, heartbeat};
 use crate::admin::CommittedOffset;
 use crate::admin::group_offsets::fetch_stable_offsets;
 use crate::admin::groups::group_id;
@@ -22,6 +22,7 @@ use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
@@ -52,6 +53,10 @@ pub struct JoinOutcome {
     /// The partition count that the assignment used for each topic to which any member subscribes.
     /// `None` unless this member is the group leader.
     pub counts: Option<BTreeMap<String, i32>>,
+    /// The heartbeat task. It is already running, because the session could otherwise expire
+    /// before the next poll.
+    pub heartbeats: JoinSet<()>,
+    pub heartbeat_state: Arc<HeartbeatState>,
 }
 
 impl JoinTask {
@@ -130,11 +135,21 @@ impl JoinTask {
             let offset = committed.get(&tp).cloned();
             (tp, offset)
         });
+        let heartbeat_state = Arc::new(HeartbeatState::new());
+        let mut heartbeats = JoinSet::new();
+        heartbeats.spawn(heartbeat::run(
+            Arc::clone(&self.coordinator),
+            self.config.clone(),
+            membership.clone(),
+            Arc::clone(&heartbeat_state),
+        ));
         Ok(JoinOutcome {
             membership,
             topics: self.topics.clone(),
             assignment: assignment.collect(),
             counts,
+            heartbeats,
+            heartbeat_state,
         })
     }
 
@@ -229,7 +244,8 @@ impl JoinTask {
     }
 }
 
-/// Fetches the partition count of each topic. Omits topics that do not exist.
+/// Fetches the partition count of each topic. A missing topic has the count 0, so that the group
+/// leader keeps checking it.
 pub async fn partition_counts(
     client: &Client,
     topics: &[&str],
@@ -238,10 +254,12 @@ pub async fn partition_counts(
         return Ok(BTreeMap::new());
     }
     let metadata = client.refresh(TopicSelection::Named(topics), false).await?;
-    let usable = topics.iter().filter_map(|name| metadata.topics.get(*name));
-    let counts = usable.map(|topic| {
-        let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        (topic.name.clone(), count)
+    let counts = topics.iter().map(|&name| {
+        let count = metadata
+            .topics
+            .get(name)
+            .map_or(0, |topic| topic.partitions.len());
+        (name.to_owned(), i32::try_from(count).unwrap_or(i32::MAX))
     });
     Ok(counts.collect())
 }

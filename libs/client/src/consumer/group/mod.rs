@@ -335,8 +335,12 @@ impl GroupConsumer {
         };
         let committed = timeout_at(deadline, self.commit_on_close()).await;
         self.heartbeats.shutdown().await;
-        // A member that is joining has no membership. Its JoinGroup may block the connection for a
-        // long time, so it sends no LeaveGroup.
+        // A join that has completed since the last poll needs a LeaveGroup too.
+        if let Some(Ok(Ok(joined))) = self.joining.try_join_next() {
+            self.membership = Some(joined.membership);
+        }
+        // A member that is still joining has no membership. Its JoinGroup may block the connection
+        // for a long time, so it sends no LeaveGroup.
         self.joining.shutdown().await;
         if let Some(membership) = self.membership.take() {
             let leaving = heartbeat::leave(&self.coordinator, &membership, "consumer closed");
@@ -430,7 +434,7 @@ impl GroupConsumer {
         self.committed.clear();
     }
 
-    /// Starts or continues joining the group. Returns whether the join completed in time.
+    /// Starts or continues joining the group. Returns whether the member may fetch records.
     async fn join(&mut self, deadline: Instant) -> Result<bool, Error> {
         if self.topics.is_empty() && self.topics_checked_at.is_none() {
             return Ok(false);
@@ -457,7 +461,9 @@ impl GroupConsumer {
             }
         };
         self.handle_joined(joined)?;
-        Ok(true)
+        // The membership may have ended between the join and this poll.
+        let state = self.heartbeat_state.inner.lock();
+        Ok(!state.is_lost && state.failure.is_none())
     }
 
     fn handle_joined(&mut self, joined: JoinOutcome) -> Result<(), Error> {
@@ -473,18 +479,13 @@ impl GroupConsumer {
         // A pending lookup compares the counts of the previous generation.
         self.topic_lookup.cancel();
         self.committed_at = Instant::now();
-        self.heartbeat_state = Arc::new(HeartbeatState::new());
+        self.heartbeat_state = joined.heartbeat_state;
+        self.heartbeat_state.inner.lock().polled_at = Instant::now();
         if joined.topics != self.topics {
             // The topics that match the subscription have changed during the join.
             self.heartbeat_state.request_rejoin();
         }
-        let heartbeat_task = heartbeat::run(
-            Arc::clone(&self.coordinator),
-            self.config.clone(),
-            joined.membership.clone(),
-            Arc::clone(&self.heartbeat_state),
-        );
-        self.heartbeats.spawn(heartbeat_task);
+        self.heartbeats = joined.heartbeats;
         self.membership = Some(joined.membership);
         self.joined_at = Some(Instant::now());
         Ok(())

@@ -1,7 +1,7 @@
 //! Tests of a member's joins and commits against a fake coordinator.
 
 use super::*;
-use crate::fake_broker::FakeBroker;
+use crate::fake_broker::{FakeBroker, wait_until};
 use crate::wire::ApiKey;
 use crate::wire::consumer_protocol::{Assignment, Subscription, VERSION};
 use crate::wire::messages::offset_commit_response::{
@@ -117,12 +117,15 @@ struct JoiningMember {
     consumer: GroupConsumer,
     /// The number of topics in the latest JoinGroup.
     joined_topics: Arc<Mutex<usize>>,
+    heartbeats: Arc<Mutex<usize>>,
 }
 
 impl JoiningMember {
     async fn start() -> JoiningMember {
         let joined_topics = Arc::new(Mutex::new(0));
         let recorded_topics = Arc::clone(&joined_topics);
+        let heartbeats = Arc::new(Mutex::new(0));
+        let recorded_heartbeats = Arc::clone(&heartbeats);
         let broker = FakeBroker::start(move |request| match request.api {
             ApiKey::JoinGroup => request.respond(|request: JoinGroupRequest| {
                 let subscription = Subscription::decode(request.protocols[0].metadata.clone());
@@ -137,7 +140,10 @@ impl JoiningMember {
                 response.assignment = Assignment::default().encode(VERSION).expect("encoded");
                 response
             }),
-            ApiKey::Heartbeat => request.respond(|_: HeartbeatRequest| Default::default()),
+            ApiKey::Heartbeat => request.respond(|_: HeartbeatRequest| {
+                *recorded_heartbeats.lock() += 1;
+                Default::default()
+            }),
             api => panic!("unexpected request: {api}"),
         })
         .await;
@@ -151,6 +157,7 @@ impl JoiningMember {
             broker,
             consumer,
             joined_topics,
+            heartbeats,
         }
     }
 
@@ -188,4 +195,61 @@ async fn topic_that_appears_during_a_join_causes_a_rejoin() {
     member
         .poll_until("it rejoined", |member| *member.joined_topics.lock() == 2)
         .await;
+}
+
+#[tokio::test]
+async fn heartbeats_start_when_a_join_completes_between_polls() {
+    let mut member = JoiningMember::start().await;
+    *member.broker.latency.lock() = Duration::from_millis(100);
+    member
+        .poll_until("it began to join", |member| {
+            !member.consumer.joining.is_empty()
+        })
+        .await;
+    wait_until("the first heartbeat", || *member.heartbeats.lock() > 0).await;
+}
+
+#[tokio::test]
+async fn leader_rejoins_when_the_missing_topic_of_another_member_appears() {
+    let mut member = JoiningMember::start().await;
+    member.consumer.subscription = Arc::new(TopicSubscription::Named(vec!["orders".to_owned()]));
+    member
+        .poll_until("it joined", |member| member.consumer.is_member())
+        .await;
+    let leader = &mut member.consumer;
+    let counts = partition_counts(&leader.client, &["orders", "refunds"]).await;
+    leader.assigned_partition_counts = Some(counts.expect("metadata"));
+    for exists in [false, true] {
+        member
+            .broker
+            .topics
+            .lock()
+            .extend(exists.then_some("refunds"));
+        leader.topics_checked_at = None;
+        let deadline = Instant::now() + Duration::from_secs(30);
+        leader.check_topics(deadline).await.expect("metadata");
+        assert_eq!(leader.heartbeat_state.inner.lock().must_rejoin, exists);
+    }
+}
+
+#[tokio::test]
+async fn handshake_with_a_silent_coordinator_does_not_get_the_rebalance_timeout() {
+    let broker = FakeBroker::start(|_| None).await;
+    let mut config = broker.config();
+    config.request_timeout = Duration::from_secs(2);
+    config.connect_timeout = Duration::from_secs(2);
+    let client = Client::new(config);
+    client.any_broker().await.expect("a connection");
+    *broker.ignored_api.lock() = Some(ApiKey::ApiVersions);
+    let coordinator =
+        CoordinatorConnection::for_member(client, "billing".to_owned(), Duration::from_secs(3600));
+    let result = tokio::time::timeout(Duration::from_secs(30), coordinator.connection()).await;
+    assert!(
+        result
+            .expect("a result")
+            .expect_err("a timeout")
+            .is_timeout()
+    );
+    *broker.ignored_api.lock() = None;
+    coordinator.connection().await.expect("a new attempt");
 }

@@ -46,6 +46,7 @@ pub(super) struct QueuedBatch {
     pub is_full: bool,
     pub attempts: u32,
     pub retry_at: Option<Instant>,
+    /// `None` until the batch is sent, and again when it must be renumbered in a new epoch.
     pub sequence: Option<i32>,
     pub outcome: Arc<BatchOutcome>,
 }

@@ -2,7 +2,8 @@
 //!
 //! A batch that will be retried keeps its place in the queue. A batch that fails after it got a
 //! sequence number may leave a gap, at which the broker would reject all later batches. The queue
-//! then requests an epoch bump, which restarts the sequences.
+//! then requests an epoch bump, which restarts the sequences. Later batches that were already sent
+//! are first retried in the old epoch, because the broker may have written them.
 
 use super::{PartitionQueue, Payload};
 use crate::Error;
@@ -87,6 +88,7 @@ impl PartitionQueue {
             return self.remove(index, Err(error));
         }
         if action == ErrorAction::RetryInNewEpoch {
+            batch.sequence = None;
             self.sequences.request_epoch_bump();
         }
         batch.attempts += 1;
@@ -102,10 +104,11 @@ impl PartitionQueue {
         let has_sequence = self.batches[index].sequence.is_some();
         match error.code() {
             // An earlier batch failed. This batch's sequence will be in order again on retry.
-            Some(ErrorCode::OutOfOrderSequenceNumber)
-                if index > 0 || self.sequences.needs_epoch_bump() =>
-            {
-                ErrorAction::Retry
+            Some(ErrorCode::OutOfOrderSequenceNumber) if index > 0 => ErrorAction::Retry,
+            // An earlier batch failed for good and left a gap, so no later batch was written. In a
+            // transaction, that failure makes the sender discard the retry.
+            Some(ErrorCode::OutOfOrderSequenceNumber) if self.sequences.needs_epoch_bump() => {
+                ErrorAction::RetryInNewEpoch
             }
             // The broker has lost the producer's state because all its records were deleted
             // (KIP-360).

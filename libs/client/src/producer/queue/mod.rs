@@ -6,6 +6,10 @@
 //! accepts a later sequence before an earlier one. A batch that arrives out of order because of a
 //! failure is rejected by the broker and retried here.
 //!
+//! The broker recognizes a retry only by its epoch and sequence, and only among the producer's last
+//! five batches. While a batch's outcome is unknown, the batch therefore keeps its epoch and
+//! sequence, and fewer than `max_in_flight` later batches are sent.
+//!
 //! - [`batch`]: a queued batch.
 //! - [`sequences`]: producer epochs and sequence numbers.
 //! - [`completion`]: handling of responses, retries and expiry.
@@ -64,15 +68,19 @@ pub struct PartitionQueue {
     partition: TopicPartition,
     batches: VecDeque<QueuedBatch>,
     next_key: u64,
+    /// The limit on the batches that have been sent, counted from the oldest unfinished batch. The
+    /// sender's limit for each broker does not suffice, because the leader may change.
+    max_in_flight: usize,
     sequences: Sequences,
 }
 
 impl PartitionQueue {
-    pub fn new(partition: TopicPartition) -> PartitionQueue {
+    pub fn new(partition: TopicPartition, max_in_flight: usize) -> PartitionQueue {
         PartitionQueue {
             partition,
             batches: VecDeque::new(),
             next_key: 0,
+            max_in_flight,
             sequences: Sequences::default(),
         }
     }
@@ -128,8 +136,7 @@ impl PartitionQueue {
             return Readiness::NotReady;
         };
         let batch = &self.batches[position];
-        let must_be_oldest = batch.attempts > 0 || self.sequences.requires_single_in_flight();
-        if must_be_oldest && position > 0 {
+        if self.must_await_response(position) {
             return Readiness::NotReady;
         }
         let due = match batch.retry_at {
@@ -146,6 +153,20 @@ impl PartitionQueue {
         }
     }
 
+    /// Returns whether the batch at `position` must wait until a batch in flight has completed.
+    fn must_await_response(&self, position: usize) -> bool {
+        if self.sequences.requires_single_in_flight() {
+            // No batch beyond this window can be in flight.
+            let mut window = self.batches.iter().take(self.max_in_flight);
+            return window.any(QueuedBatch::is_in_flight);
+        }
+        let batch = &self.batches[position];
+        if batch.attempts > 0 {
+            return position > 0;
+        }
+        batch.key - self.batches[0].key >= self.max_in_flight as u64
+    }
+
     /// Returns whether the epoch would overflow, so that a new producer ID is needed.
     pub fn is_epoch_exhausted(&self, identity: ProducerIdentity) -> bool {
         self.sequences.is_epoch_exhausted(identity)
@@ -157,8 +178,9 @@ impl PartitionQueue {
             .batches
             .iter()
             .position(|batch| !batch.is_in_flight())?;
-        if identity
-            .is_some_and(|identity| self.sequences.restart_if_needed(identity, position == 0))
+        if let Some(identity) = identity
+            && self.batches[position].sequence.is_none()
+            && self.sequences.restart_if_needed(identity, position == 0)
         {
             for batch in &mut self.batches {
                 batch.sequence = None;

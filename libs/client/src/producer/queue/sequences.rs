@@ -19,7 +19,7 @@ pub(super) struct Sequences {
     identity: Option<ProducerIdentity>,
     next: i32,
     /// A sequenced batch failed or has an unknown outcome. The epoch must be bumped once nothing is
-    /// in flight.
+    /// in flight and no batch awaits a retry in the old epoch.
     needs_epoch_bump: bool,
     /// The broker has accepted a batch with this ID and epoch, and so checks the sequences of later
     /// batches.

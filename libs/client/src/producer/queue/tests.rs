@@ -6,6 +6,7 @@ use crate::producer::BatchAck;
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
 
+const MAX_IN_FLIGHT: usize = 5;
 const LIMITS: RetryLimits = RetryLimits {
     retries: 10,
     delivery_timeout: Duration::from_secs(120),
@@ -28,7 +29,7 @@ struct TestPartition {
 impl TestPartition {
     fn new() -> TestPartition {
         TestPartition {
-            queue: PartitionQueue::new(TopicPartition::new("t", 0)),
+            queue: PartitionQueue::new(TopicPartition::new("t", 0), MAX_IN_FLIGHT),
             now: Instant::now(),
         }
     }
@@ -251,4 +252,66 @@ fn retried_batch_accepts_no_new_records() {
     let late = push(&mut partition);
     assert!(!Arc::ptr_eq(&late.outcome, &sent));
     assert_eq!(late.index, 0);
+}
+
+/// Returns a partition whose batch 0 has expired, and whose younger batch 1 awaits a retry. The
+/// broker may have written both. Batch 2 has not been sent.
+fn after_an_outage() -> TestPartition {
+    let mut partition = TestPartition::established();
+    for _ in 0..2 {
+        partition.batch();
+        partition.take();
+        partition.now += LIMITS.delivery_timeout / 2;
+    }
+    partition.batch();
+    for key in [0, 1] {
+        partition.complete(key, Err(ErrorCode::RequestTimedOut));
+    }
+    partition
+}
+
+#[test]
+fn batch_with_an_unknown_outcome_keeps_its_epoch_and_sequence() {
+    let mut partition = after_an_outage();
+    assert_eq!(partition.take(), Some((1, 2, 0)));
+    partition.complete(1, Ok(ACK));
+    assert_eq!(partition.take(), Some((2, 0, 1)));
+}
+
+#[test]
+fn batch_is_renumbered_once_the_broker_reports_the_gap_before_it() {
+    let mut partition = after_an_outage();
+    partition.take();
+    partition.complete(1, Err(ErrorCode::OutOfOrderSequenceNumber));
+    assert_eq!(partition.take(), Some((1, 0, 1)));
+}
+
+#[test]
+fn epoch_bump_waits_for_later_batches_in_flight() {
+    let mut partition = TestPartition::established();
+    for _ in 0..2 {
+        partition.batch();
+        partition.take();
+    }
+    partition.complete(0, Err(ErrorCode::UnknownProducerId));
+    assert_eq!(partition.take(), None);
+    partition.complete(1, Err(ErrorCode::UnknownProducerId));
+    assert_eq!(partition.take(), Some((0, 0, 1)));
+}
+
+#[test]
+fn unanswered_batch_limits_how_many_later_batches_are_sent() {
+    let mut partition = TestPartition::established();
+    for _ in 0..=MAX_IN_FLIGHT {
+        partition.batch();
+    }
+    partition.take();
+    // A new leader acknowledges these, while the old leader stays silent.
+    for _ in 1..MAX_IN_FLIGHT {
+        let (key, ..) = partition.take().expect("a batch");
+        partition.complete(key, Ok(ACK));
+    }
+    assert_eq!(partition.take(), None);
+    partition.complete(0, Ok(ACK));
+    assert!(partition.take().is_some());
 }

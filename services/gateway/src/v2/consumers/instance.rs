@@ -148,6 +148,7 @@ impl Instance {
         if !starts.is_empty() {
             let mut consumer = Consumer::new(self.client.clone(), self.config.clone());
             consumer.assign(starts);
+            consumer.restore_positions(&positions);
             self.memory = Some(memory);
             self.mode = Mode::Assigned(Box::new(consumer));
         }
