@@ -238,6 +238,9 @@ def test_panic_in_the_middle_of_a_download_fails_only_that_fetch(start_tiered, i
 def test_lag_grows_during_a_slow_upload(start_tiered):
     cluster = start_tiered({"remote.log.manager.copy.max.bytes.per.second": 1000})
     partition, node = Partition.create(cluster), cluster.nodes[1]
+    # The rate limit does not delay the first transfer. This one delays the next for 200 seconds.
+    partition.write(values(1, size=200_000))
+    wait_until("the first record is uploaded", lambda: partition.offset(EARLIEST_LOCAL) == 1)
     for total in (3_000_000, 6_000_000):
         partition.write(values(3000))
         wait_until(
