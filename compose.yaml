@@ -45,6 +45,9 @@ x-cluster-settings: &cluster-settings
   # A shared volume is the object store. The image lets the broker's user write to this path.
   KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE: "true"
   MILLRACE_REMOTE_STORAGE_URL: file:///var/lib/kafka
+  # With the default intervals, records would outlast their local retention by about five minutes.
+  KAFKA_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS: 5000
+  KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: 5000
 
 services:
   broker:

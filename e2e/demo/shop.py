@@ -14,13 +14,13 @@ def millracectl(*arguments, **options):
     return run([Millrace().programs / "millracectl", *arguments], **options)
 
 
-def console(path):
-    return json.loads(http(f"http://localhost:8082/api/{path}"))
+def console(path, port=8082):
+    return json.loads(http(f"http://localhost:{port}/api/{path}"))
 
 
-def consume(topic, count, start="start"):
+def consume(topic, count, start="start", connection=("-b", BROKER)):
     options = [f"--count={count}", f"--from={start}", "--output=json"]
-    lines = millracectl("-b", BROKER, "consume", topic, *options).stdout.splitlines()
+    lines = millracectl(*connection, "consume", topic, *options).stdout.splitlines()
     return [json.loads(line) for line in lines]
 
 

@@ -1,4 +1,4 @@
-"""The top-level compose.yaml. The profile `cluster` has a third-party image, and is not run."""
+"""The top-level compose.yaml. Its Prometheus has a third-party image, and is not run."""
 
 import json
 import re
@@ -6,13 +6,25 @@ from pathlib import Path
 
 import pytest
 from harness.installed import REPOSITORY
+from harness.systems import Millrace
+from harness.tools import run
+from harness.wait import wait_until
 from image.build import built_images
 from image.compose import Compose
 
-from .shop import assert_connector_can_be_changed, assert_shop_is_live
+from .shop import (
+    assert_connector_can_be_changed,
+    assert_shop_is_live,
+    console,
+    consume,
+    millracectl,
+)
 
 FILE = REPOSITORY / "compose.yaml"
 GUIDE = REPOSITORY / "docs" / "demo.md"
+CLUSTER_BROKERS = "localhost:19092,localhost:19192,localhost:19292"
+CLUSTER = ("-b", CLUSTER_BROKERS, "--schema-registry-url=http://localhost:18081")
+CLUSTER_CONSOLE_PORT = 18082
 
 
 @pytest.mark.timeout(900)
@@ -31,6 +43,49 @@ def test_default_profile_runs_the_shop_and_keeps_its_data():
         for command, text in zip(commands, expected, strict=True):
             assert text in compose.exec(*command.split())
         assert_connector_can_be_changed()
+
+
+def cluster_is_healthy():
+    return millracectl(*CLUSTER, "cluster", "health", check=False).returncode == 0
+
+
+def cluster_topics():
+    return {topic["name"] for topic in console("topics", CLUSTER_CONSOLE_PORT)}
+
+
+def first_orders_are_only_in_the_bucket():
+    options = ["--bootstrap-server", CLUSTER_BROKERS, "--topic=orders", "--time=earliest-local"]
+    lines = run([Millrace().tools, "kafka-get-offsets", *options]).stdout.splitlines()
+    return min(int(line.split(":")[2]) for line in lines) > 0
+
+
+def assert_orders_and_revenue_continue():
+    for topic in ("orders", "revenue"):
+        assert "total_cents" in consume(topic, 1, "end", CLUSTER)[0]["value"]
+
+
+@pytest.mark.timeout(1200)
+def test_cluster_profile_survives_a_killed_broker_and_tiers_its_orders():
+    with (
+        built_images("broker", "gateway", "connect", "streams") as tag,
+        Compose(FILE, variables={"MILLRACE_TAG": tag, "COMPOSE_PROFILES": "cluster"}) as compose,
+    ):
+        compose.up(*set(compose.run("config", "--services").stdout.split()) - {"prometheus"})
+        wait_until("the SQL job has started", lambda: "revenue" in cluster_topics(), 180, 1)
+        assert_orders_and_revenue_continue()
+        assert console("metrics", CLUSTER_CONSOLE_PORT)["samples"]
+
+        # The guide's commands do not name the profile.
+        kill, start = re.findall(r"(?m)^docker compose (\w+) (broker-2)$", GUIDE.read_text())
+        run([*compose.command, *kill], {"MILLRACE_TAG": tag})
+        assert not cluster_is_healthy()
+        assert_orders_and_revenue_continue()
+        run([*compose.command, *start], {"MILLRACE_TAG": tag})
+        wait_until("the cluster is healthy again", cluster_is_healthy, interval_s=1)
+
+        wait_until("orders are tiered", first_orders_are_only_in_the_bucket, 150, 5)
+        assert consume("orders", 1, "start", CLUSTER)[0]["offset"] == 0
+        assert_shop_is_live()
 
 
 @pytest.fixture(scope="module", params=[[], ["--profile=cluster"]], ids=["default", "cluster"])

@@ -11,10 +11,16 @@ from harness.installed import E2E, REPOSITORY, execute
 from harness.systems import Millrace
 from harness.tools import run
 
+# The images' root file systems, relative to a build context.
+ROOTS = Path("target", "image")
+
 
 @contextmanager
 def built_images(*names):
-    """Builds millrace/NAME for each name, yields their unique tag, and removes them afterwards."""
+    """Builds millrace/NAME for each name, yields their unique tag, and removes them afterwards.
+
+    An image with a JVM is prepared in the repository's target/image, so its suite must run alone.
+    """
     execute(E2E / "kubernetes" / "docker.sh")
     tag = f"test-{secrets.token_hex(4)}"
     with ExitStack() as images:
@@ -25,8 +31,11 @@ def built_images(*names):
             environment = os.environ | {"PROGRAMS": str(Millrace().programs)}
             execute(REPOSITORY / "tools" / "image-root.sh", context, env=environment)
             # Docker's legacy builder would also build the operator's stage, and leave it behind.
-            shutil.rmtree(Path(context, "target", "image", "operator"))
+            shutil.rmtree(context / ROOTS / "operator")
             for name in names:
+                if not (context / ROOTS / name).exists():
+                    execute(REPOSITORY / "tools" / "jvm-image-root.sh", name)
+                    shutil.move(REPOSITORY / ROOTS / name, context / ROOTS)
                 image, target = f"millrace/{name}:{tag}", f"--target={name}-prebuilt"
                 execute("docker", "build", "--quiet", target, "--tag", image, context)
                 images.callback(run, ["docker", "image", "rm", image])
