@@ -197,8 +197,8 @@ async fn topic_that_appears_during_a_join_causes_a_rejoin() {
         .await;
 }
 
-#[tokio::test]
-async fn heartbeats_start_when_a_join_completes_between_polls() {
+/// Returns a member that has sent a heartbeat, but has not been polled since it began to join.
+async fn member_that_joined_between_polls() -> JoiningMember {
     let mut member = JoiningMember::start().await;
     *member.broker.latency.lock() = Duration::from_millis(100);
     member
@@ -207,6 +207,28 @@ async fn heartbeats_start_when_a_join_completes_between_polls() {
         })
         .await;
     wait_until("the first heartbeat", || *member.heartbeats.lock() > 0).await;
+    member
+}
+
+#[tokio::test]
+async fn heartbeats_start_when_a_join_completes_between_polls() {
+    let member = member_that_joined_between_polls().await;
+    assert!(!member.consumer.is_member());
+}
+
+#[tokio::test]
+async fn close_tries_to_leave_after_a_join_between_polls() {
+    let mut member = member_that_joined_between_polls().await;
+    // The fake broker lacks LeaveGroup, so the attempt shows as a connection of an unused client.
+    let client = member.broker.client();
+    member.consumer.coordinator = CoordinatorConnection::for_member(
+        client.clone(),
+        "billing".to_owned(),
+        Duration::from_secs(30),
+    )
+    .into();
+    member.consumer.close().await.expect("nothing to commit");
+    assert!(!client.open_connections().await.is_empty());
 }
 
 #[tokio::test]
