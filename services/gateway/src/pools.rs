@@ -1,5 +1,35 @@
 //! The finite resources that all callers of a replica share. `docs/design/memory.md` lists what
 //! happens at each limit.
+//!
+//! [`Pools`] lists the pools of bytes in lock order. To avoid deadlock, a task that holds a
+//! reservation waits only for a later pool. It may try any pool without waiting.
+//!
+//! | Pool | Held until | Held while waiting for |
+//! |---|---|---|
+//! | `subscriptions` | The subscription ends | `fetched_records`, `responses` |
+//! | `request_bodies` | The handler or stream ends | The next four pools, `responses` |
+//! | `queued_bodies` | The handler returns | `converted_data`, `fetched_records`, `responses` |
+//! | `stream_results` | The client reads the result | `responses` |
+//! | `converted_data` | The records are sent | `fetched_records`, `responses` |
+//! | `fetched_records` | The records are rendered or dropped | `responses` |
+//! | `queued_responses` | The response gets room or times out | `responses` |
+//! | `responses` | The socket has taken the bytes | No pool |
+//!
+//! A v3 stream and a consumer also wait for the pool that holds their earlier results or records.
+//! Neither can deadlock: a stream needs no reservation for a few results, and fetched records are
+//! consumed or dropped meanwhile.
+//!
+//! Shares protect principals from each other, but many clients can be one principal, and without
+//! authentication all of them are. Some pools are separate to protect those clients:
+//!
+//! - A client can hold `subscriptions` and `stream_results` indefinitely, so no other kind of
+//!   request may depend on them.
+//! - If `queued_responses` were part of `converted_data`, slow readers would block producers.
+//!   Stalled searches could also leave no room for a response to wait, and a slow reader is
+//!   disconnected only while a response waits.
+//!
+//! The registry's two pools of bytes are outside the order, because no task waits for them:
+//! `schemas` is a quota on stored data, and `schema_cache` evicts entries to make room.
 
 use crate::config::Config;
 use crate::error::{ApiError, Result};
@@ -24,22 +54,23 @@ pub struct Pools {
     pub logins: Pool,
     pub scans: Pool,
     pub consumer_instances: Pool,
+
     /// Bytes for the topics, patterns and partitions of consumer instances.
     pub subscriptions: Pool,
     /// Bytes of bodies that have arrived.
     pub request_bodies: Pool,
     /// Bytes for the remainders of the bodies that did not fit into `request_bodies`.
     pub queued_bodies: Pool,
-    /// Bytes of responses that are being sent.
-    pub responses: Pool,
-    /// Bytes of responses that wait for room in `responses`.
-    pub queued_responses: Pool,
     /// Bytes of the results of v3 produce streams that their clients have not read yet.
     pub stream_results: Pool,
-    /// Bytes of the records that consumer instances and scans have fetched.
-    pub fetched_records: Pool,
     /// Bytes of rendered records before their response, and of encoded ones before they are sent.
     pub converted_data: Pool,
+    /// Bytes of the records that consumer instances and scans have fetched.
+    pub fetched_records: Pool,
+    /// Bytes of responses that wait for room in `responses`.
+    pub queued_responses: Pool,
+    /// Bytes of responses that are being sent.
+    pub responses: Pool,
 }
 
 impl Pools {
@@ -57,14 +88,14 @@ impl Pools {
             // A tenant's share fits the largest body with the most JSON values.
             request_bodies: pool((64 * MIB).max(4 * config.max_request_bytes)),
             queued_bodies: pool(16 * MIB),
-            responses: pool(32 * MIB),
-            // A tenant's share fits a full page of records.
-            queued_responses: pool(40 * MIB),
-            fetched_records: pool(64 * MIB),
-            // A tenant's share fits the largest rendered record, or the largest batch's overhead.
-            converted_data: pool(56 * MIB),
             // A tenant's share fits all pending results of a stream whose client reads them last.
             stream_results: pool(56 * MIB),
+            // A tenant's share fits the largest rendered record, or the largest batch's overhead.
+            converted_data: pool(56 * MIB),
+            fetched_records: pool(64 * MIB),
+            // A tenant's share fits a full page of records.
+            queued_responses: pool(40 * MIB),
+            responses: pool(32 * MIB),
         }
     }
 
@@ -78,11 +109,11 @@ impl Pools {
             ("subscriptions", self.subscriptions.ledger()),
             ("request_bodies", self.request_bodies.ledger()),
             ("queued_bodies", self.queued_bodies.ledger()),
-            ("responses", self.responses.ledger()),
-            ("queued_responses", self.queued_responses.ledger()),
             ("stream_results", self.stream_results.ledger()),
-            ("fetched_records", self.fetched_records.ledger()),
             ("converted_data", self.converted_data.ledger()),
+            ("fetched_records", self.fetched_records.ledger()),
+            ("queued_responses", self.queued_responses.ledger()),
+            ("responses", self.responses.ledger()),
         ]
     }
 }
