@@ -25,8 +25,8 @@ async fn add(ctx: &RequestContext, request: &AddOffsetsToTxnRequest) -> Result<i
     let partition = partition_of(&request.group_id, topic.partitions.len());
     let partitions = Partitions::from([(OFFSETS_TOPIC.into(), [partition].into())]);
     let producer = transactions::producer(request.producer_id, request.producer_epoch);
-    let coordinators = &ctx.broker.transactions;
-    coordinators
+    ctx.broker
+        .transactions
         .add_partitions(
             &ctx.state_owner(),
             &request.transactional_id,

@@ -36,6 +36,7 @@ pub async fn handle(
     } else if let Err(error) = ctx.authorize_cluster(Operation::ClusterAction) {
         return Reply::Response(response.with_error_code(code(error)));
     }
+
     for it in request.transactions {
         let producer = transactions::producer(it.producer_id, it.producer_epoch);
         let topics = add(
@@ -51,6 +52,7 @@ pub async fn handle(
             .with_topic_results(topics);
         response.results_by_transaction.push(result);
     }
+
     Reply::Response(response)
 }
 
@@ -74,6 +76,8 @@ async fn add(
         .map(|topic| topic.name.as_str())
         .filter(is_denied)
         .collect();
+
+    // If one partition is denied or unknown, no partition is added.
     let check = |topic: &str, index: i32| {
         let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
         if denied.contains(topic) {
@@ -95,6 +99,7 @@ async fn add(
             check(topic, index).unwrap_or(ErrorCode::OperationNotAttempted)
         });
     }
+
     let mut partitions = Partitions::new();
     for topic in topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         partitions
@@ -102,6 +107,7 @@ async fn add(
             .or_default()
             .extend(&topic.partitions);
     }
+
     let coordinators = &ctx.broker.transactions;
     let missing = if verify_only {
         coordinators
@@ -113,6 +119,7 @@ async fn add(
             .await
             .map(|_| Partitions::new())
     };
+
     let knows_producer_fenced = ctx.version >= FIRST_VERSION_WITH_PRODUCER_FENCED;
     results(topics, |topic, index| match &missing {
         Err(rejection) => transactions::error(*rejection, knows_producer_fenced),

@@ -25,7 +25,8 @@ pub async fn handle(
 async fn add(ctx: &RequestContext, request: &AddRaftVoterRequest) -> Result<(), ApiError> {
     let broker = &ctx.broker;
     let cluster_id = request.cluster_id.as_ref();
-    let (id, directory) = (request.voter_id, request.voter_directory_id);
+    let id = request.voter_id;
+    let directory = request.voter_directory_id;
     let voter = voters::voter_key(broker, cluster_id, id, directory)?;
     let listeners = request.listeners.iter();
     voters::peer_endpoint(

@@ -28,18 +28,22 @@ async fn alter(ctx: &RequestContext, request: &AlterBrokerStatesRequest) -> Resu
         );
         ApiError::new(ErrorCode::InvalidRequest, reason)
     })?;
+
     let brokers = BTreeSet::from_iter(request.broker_ids.iter().copied());
     let command = MetadataCommand::SetBrokerStates {
         brokers: brokers.clone(),
         state,
     };
     ctx.preview_metadata(&broker.metadata.image(), command.clone())?;
+
     match (state, request.validate_only) {
         (BrokerState::Draining, validate_only) => {
             let change = format!("set brokers {brokers:?} to {state:?}");
             let started = (!validate_only).then(|| ctx.start_cluster_change(&change));
-            let balancer = broker.replicas.cluster().balancer();
-            let result = balancer
+            let result = broker
+                .replicas
+                .cluster()
+                .balancer()
                 .drain(brokers, validate_only, ctx.deadline(0))
                 .await
                 .map_err(ApiError::from);

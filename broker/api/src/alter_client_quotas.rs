@@ -54,8 +54,9 @@ fn validate(entries: Vec<request::EntryData>) -> (Vec<QuotaAlteration>, Results)
     let mut positions: BTreeMap<EntityNames, usize> = BTreeMap::new();
     let mut results: Results = Vec::new();
     for entry in entries {
-        let parts = entry.entity.into_iter();
-        let names: EntityNames = parts
+        let names: EntityNames = entry
+            .entity
+            .into_iter()
             .map(|part| (part.entity_type, part.entity_name))
             .collect();
         // As in Kafka, a repeated entity is reported as an error, although its first entry is still

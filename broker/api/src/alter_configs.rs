@@ -24,11 +24,12 @@ pub async fn handle(
 }
 
 fn parse_alteration(requested: &AlterConfigsResource) -> Result<ConfigAlteration, ApiError> {
-    let null = requested
+    let null: Vec<&str> = requested
         .configs
         .iter()
-        .filter(|config| config.value.is_none());
-    let null: Vec<&str> = null.map(|config| &*config.name).collect();
+        .filter(|config| config.value.is_none())
+        .map(|config| &*config.name)
+        .collect();
     if !null.is_empty() {
         return Err(null_values_error(&null));
     }

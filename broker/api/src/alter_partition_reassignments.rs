@@ -38,8 +38,10 @@ pub async fn handle(
     response.allow_replication_factor_change = may_change_factor;
     response.error_message = None;
     let deadline = ctx.deadline(request.timeout_ms);
-    let topics = request.topics.into_iter();
-    let responses = topics.map(|topic| reassign_topic(ctx, topic, may_change_factor, deadline));
+    let responses = request
+        .topics
+        .into_iter()
+        .map(|topic| reassign_topic(ctx, topic, may_change_factor, deadline));
     response.responses = join_all(responses).await;
     Reply::Response(response)
 }
@@ -113,9 +115,11 @@ async fn wait_for_partition(
     condition: impl Fn(&Partition) -> bool,
 ) {
     let is_done = |image: &Arc<MetadataImage>| {
-        let partitions = image.topic_by_id(id).map(|topic| &topic.partitions);
-        let partition = partitions.and_then(|all| all.get(usize::try_from(index).ok()?));
-        partition.is_none_or(&condition)
+        image
+            .topic_by_id(id)
+            .map(|topic| &topic.partitions)
+            .and_then(|all| all.get(usize::try_from(index).ok()?))
+            .is_none_or(&condition)
     };
     let mut images = ctx.broker.metadata.watch();
     let deadline = deadline.min(Instant::now() + MAX_PARTITION_WAIT);

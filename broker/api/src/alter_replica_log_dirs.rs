@@ -25,11 +25,16 @@ pub async fn handle(
     for directory in &request.dirs {
         for topic in &directory.topics {
             let topic_targets = target.entry(topic.name.to_string()).or_default();
-            let partitions = topic.partitions.iter();
-            topic_targets.extend(partitions.map(|index| (*index, directory.path.to_string())));
+            topic_targets.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|index| (*index, directory.path.to_string())),
+            );
         }
     }
-    let (broker, requester) = (ctx.broker.clone(), ctx.requester());
+    let broker = ctx.broker.clone();
+    let requester = ctx.requester();
     let audit = ctx.caller.audit.clone();
     // Canceling a move blocks until the move has stopped.
     let work =
@@ -50,6 +55,7 @@ fn move_replicas(
 ) -> Vec<AlterReplicaLogDirTopicResult> {
     let log_dirs = LogDirPaths::snapshot(broker);
     let hosting = broker.replicas.hosted();
+
     let move_topic = |(topic, partitions): (String, BTreeMap<i32, String>)| {
         let move_partition = |(index, path): (i32, String)| {
             let mut result = AlterReplicaLogDirPartitionResult::default();
@@ -61,6 +67,7 @@ fn move_replicas(
                 has_started = true;
                 StartedChange::new(requester.clone(), change.clone())
             };
+
             let moved = move_replica(broker, &hosting, &log_dirs, &topic, index, &path, start);
             if let Err(error) = moved {
                 if !has_started {
@@ -77,6 +84,7 @@ fn move_replicas(
             }
             result
         };
+
         let mut result = AlterReplicaLogDirTopicResult::default();
         result.partitions = partitions.into_iter().map(move_partition).collect();
         result.topic_name = TopicName(text(topic));
@@ -127,8 +135,8 @@ fn move_replica(
     let target = log_dirs.find(path)?;
     let topic = hosting
         .topic(topic)
-        .filter(|topic| topic.has_partition(index));
-    let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        .filter(|topic| topic.has_partition(index))
+        .ok_or(ErrorCode::UnknownTopicOrPartition)?;
     // Kafka still returns this code here, for compatibility with older clients.
     let replica = topic
         .partition(index)

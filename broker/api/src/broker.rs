@@ -97,6 +97,7 @@ impl Broker {
             config.controller_quota_window_size_seconds,
         );
         let rule = ShareRule::new(config.principal_share_percent);
+
         Broker {
             quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),
             metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),

@@ -94,8 +94,9 @@ fn entry(
     group.group_epoch = described.epoch;
     group.assignment_epoch = described.target_epoch;
     group.assignor_name = text(described.assignor);
-    let members = described.members.into_iter();
-    group.members = members
+    group.members = described
+        .members
+        .into_iter()
         .map(|consumer| member(consumer, catalog, version))
         .collect();
     group
@@ -109,8 +110,11 @@ fn member(described: DescribedConsumer, catalog: &TopicCatalog, version: i16) ->
     member.member_epoch = described.epoch;
     member.client_id = string(&described.client.id);
     member.client_host = string(&described.client.host);
-    let topics = described.topics.iter();
-    member.subscribed_topic_names = topics.map(|name| TopicName(string(name))).collect();
+    member.subscribed_topic_names = described
+        .topics
+        .iter()
+        .map(|name| TopicName(string(name)))
+        .collect();
     let pattern = described.pattern.as_ref().map(string);
     member.subscribed_topic_regex = Some(pattern.unwrap_or_default());
     member.assignment = assignment(&described.assignment, catalog);

@@ -59,6 +59,7 @@ fn parse(creation: &AclCreation) -> Result<Acl, ApiError> {
             Permission::from_code,
         )?,
     };
+
     if acl.resource_type == ResourceType::Cluster && acl.name != CLUSTER_NAME {
         return Err(invalid_request(&format!(
             "The name of the cluster resource must be {CLUSTER_NAME}."

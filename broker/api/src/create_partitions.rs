@@ -24,6 +24,7 @@ pub async fn handle(
 ) -> Reply<CreatePartitionsResponse> {
     let deadline = ctx.deadline(request.timeout_ms);
     let mut response = CreatePartitionsResponse::default();
+
     let duplicated: BTreeSet<TopicName> =
         duplicates(request.topics.iter().map(|topic| topic.name.clone()));
     let (requested, denied): (Vec<&CreatePartitionsTopic>, Vec<_>) = request
@@ -34,16 +35,19 @@ pub async fn handle(
             ctx.authorize(Operation::Alter, ResourceType::Topic, &topic.name)
                 .is_ok()
         });
+
     let image = ctx.broker.metadata.image();
     if count_new_partitions(&image, &requested) > MAX_PARTITIONS_PER_REQUEST {
         let reason = "The request adds too many partitions; split it into smaller requests.";
         let api_error = ApiError::new(ErrorCode::PolicyViolation, reason);
-        let topics = request.topics.into_iter();
-        response.results = topics
+        response.results = request
+            .topics
+            .into_iter()
             .map(|topic| result(topic.name, Err(api_error.clone())))
             .collect();
         return Reply::Response(response);
     }
+
     let duplicates = duplicated.into_iter().map(|name| {
         let reason = "The request lists this topic more than once; list it only once.";
         result(name, Err(ApiError::new(ErrorCode::InvalidRequest, reason)))
@@ -56,11 +60,13 @@ pub async fn handle(
         )
     };
     response.results.extend(denied.into_iter().map(deny));
+
     let work = requested.iter().map(|topic| async {
         let added = add(ctx, &image, topic, request.validate_only, deadline).await;
         result(topic.name.clone(), added)
     });
     response.results.extend(join_all(work).await);
+
     if !request.validate_only {
         let names: Vec<&str> = requested.iter().map(|topic| topic.name.as_str()).collect();
         ctx.broker.await_created(names, deadline).await;
@@ -97,10 +103,13 @@ async fn add(
         ))
         .into());
     };
+
     let placement = match &topic.assignments {
         Some(assignments) => {
-            let brokers = assignments.iter().map(|partition| &partition.broker_ids);
-            let ids = brokers.map(|ids| ids.iter().map(|id| id.0).collect::<Vec<BrokerId>>());
+            let ids = assignments
+                .iter()
+                .map(|partition| &partition.broker_ids)
+                .map(|ids| ids.iter().map(|id| id.0).collect::<Vec<BrokerId>>());
             Placement::Manual(ids.collect())
         }
         None => {
@@ -114,6 +123,7 @@ async fn add(
         total,
         placement,
     };
+
     if ctx.has_quota(QuotaKind::ControllerMutation) {
         // Validate first, so that only valid changes count against the quota.
         ctx.preview_metadata(image, command.clone())?;
@@ -122,6 +132,7 @@ async fn add(
             FIRST_STRICT_QUOTA_VERSION,
         )?;
     }
+
     if validate_only {
         ctx.preview_metadata(image, command).map(drop)
     } else {

@@ -38,6 +38,7 @@ pub async fn handle(
     let deadline = ctx.deadline(request.timeout_ms);
     let config = ctx.broker.config();
     let mut response = CreateTopicsResponse::default();
+
     let duplicated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let is_unique = |topic: &&CreatableTopic| !duplicated.contains(topic.name.as_str());
     let (reserved, requested): (Vec<&CreatableTopic>, Vec<&CreatableTopic>) = request
@@ -48,19 +49,23 @@ pub async fn handle(
     let (requested, denied): (Vec<_>, Vec<_>) = requested
         .into_iter()
         .partition(|topic| ctx.authorize_creation(&topic.name).is_ok());
+
     if count_partitions(&requested, &config) > MAX_PARTITIONS_PER_REQUEST {
         let reason = "The request creates too many partitions; split it into smaller requests.";
         let error = ApiError::new(ErrorCode::PolicyViolation, reason);
-        let all = request.topics.iter();
-        response.topics = all
+        response.topics = request
+            .topics
+            .iter()
             .map(|topic| error_result(&topic.name, error.clone()))
             .collect();
         return Reply::Response(response);
     }
+
     let results = requested.len().min(MAX_PARTITIONS_PER_REQUEST as usize);
     if let Err(error) = ctx.reserve_response(results * RESULT_BYTES).await {
         return error.into();
     }
+
     let image = ctx.broker.metadata.image();
     let work = requested.iter().map(|topic| async {
         let created = create(ctx, &image, &config, topic, request.validate_only, deadline);
@@ -79,11 +84,14 @@ pub async fn handle(
         }
     });
     response.topics = join_all(work).await;
+
     if !request.validate_only {
         let names: Vec<&str> = requested.iter().map(|topic| topic.name.as_str()).collect();
         let deadline = creation_wait_deadline(Instant::now(), deadline);
         ctx.broker.await_created(names, deadline).await;
     }
+
+    // Report the topics that were rejected before any creation was attempted.
     let deny = |topic: &CreatableTopic| {
         error_result(&topic.name, ErrorCode::TopicAuthorizationFailed.into())
     };
@@ -131,11 +139,13 @@ async fn create(
     let (new, settings) = new_topic(image, config, topic)?;
     let partitions = new.partitions as usize;
     let command = MetadataCommand::CreateTopic(new);
+
     if ctx.has_quota(QuotaKind::ControllerMutation) {
         // Validate first, so that only valid changes count against the quota.
         ctx.preview_metadata(image, command.clone())?;
         ctx.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     }
+
     let output = if validate_only {
         ctx.preview_metadata(image, command)?
     } else {
@@ -175,7 +185,8 @@ fn new_topic(
         return Err(MetadataRejection::TopicExists(name.to_owned()).into());
     }
     if let Some(other) = image.topics.colliding(name) {
-        let (name, other) = (name.to_owned(), other.to_owned());
+        let name = name.to_owned();
+        let other = other.to_owned();
         return Err(MetadataRejection::TopicCollides { name, other }.into());
     }
     let settings = settings(name, &topic.configs, config)?;
@@ -200,8 +211,11 @@ fn settings(
     broker: &BrokerConfig,
 ) -> Result<TopicSettings, ApiError> {
     let invalid = |reason: String| ApiError::new(ErrorCode::InvalidConfig, reason);
-    let null = configs.iter().filter(|config| config.value.is_none());
-    let null: Vec<&str> = null.map(|config| &*config.name).collect();
+    let null: Vec<&str> = configs
+        .iter()
+        .filter(|config| config.value.is_none())
+        .map(|config| &*config.name)
+        .collect();
     if !null.is_empty() {
         let names = null.join(",");
         return Err(invalid(format!(
@@ -234,6 +248,7 @@ fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Plac
         let assigned = parse_assignments(&topic.assignments)?;
         return Ok((assigned.len() as u32, Placement::Manual(assigned)));
     }
+
     let replicas = match topic.replication_factor {
         -1 => u16::try_from(config.default_replication_factor).unwrap_or(1),
         factor => u16::try_from(factor).unwrap_or(0),
@@ -244,6 +259,7 @@ fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Plac
             "Invalid replication factor: use 1 or more, or -1 for the broker's default.",
         );
     }
+
     let partitions = match topic.num_partitions {
         -1 => u32::try_from(config.num_partitions).unwrap_or(1),
         partitions => u32::try_from(partitions).unwrap_or(0),
@@ -254,6 +270,7 @@ fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Plac
             "Invalid partition count: use 1 or more, or -1 for the broker's default.",
         );
     }
+
     let seed = uuid::random().as_u128() as u64;
     Ok((partitions, Placement::automatic(replicas, seed)))
 }
@@ -294,8 +311,10 @@ fn success_result(
     result.topic_id = topic.id;
     result.error_message = None;
     result.num_partitions = topic.partitions.len() as i32;
-    let replicas = topic.partitions.first().map(|first| first.replicas.len());
-    result.replication_factor = replicas.unwrap_or(0) as i16;
+    result.replication_factor = topic
+        .partitions
+        .first()
+        .map_or(0, |first| first.replicas.len()) as i16;
     let entries = config
         .describe_new_topic(settings)
         .into_iter()

@@ -31,13 +31,17 @@ pub async fn handle(
 ) -> Reply<DeleteRecordsResponse> {
     let deadline = ctx.deadline(request.timeout_ms);
     let hosting = ctx.broker.replicas.hosted();
+
     // As in Kafka, the last offset of a repeated partition applies.
     let mut unique: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for topic in &request.topics {
-        let partitions = topic.partitions.iter();
-        let partitions = partitions.map(|partition| (partition.partition_index, partition));
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|partition| (partition.partition_index, partition));
         unique.entry(&topic.name).or_default().extend(partitions);
     }
+
     let mut results = BTreeMap::new();
     for (name, partitions) in unique {
         let found = ctx.find_topic(Operation::Delete, &hosting, name);
@@ -52,11 +56,15 @@ pub async fn handle(
             BTreeMap::from_iter(partitions.into_keys().zip(outcomes)),
         );
     }
+
+    // The response has one entry for each entry of the request, including repeated ones.
     let mut response = DeleteRecordsResponse::default();
     for topic in &request.topics {
-        let (partitions, outcomes) = (topic.partitions.iter(), &results[&topic.name]);
+        let outcomes = &results[&topic.name];
         let mut topic_result = DeleteRecordsTopicResult::default();
-        topic_result.partitions = partitions
+        topic_result.partitions = topic
+            .partitions
+            .iter()
             .map(|requested| entry(requested, &outcomes[&requested.partition_index]))
             .collect();
         topic_result.name = topic.name.clone();
@@ -82,21 +90,28 @@ async fn delete(
         offset if offset < 0 => return Err(ErrorCode::OffsetOutOfRange.into()),
         offset => Some(Offset(offset)),
     };
+
     let slot = ctx
         .broker
-        .reserve_raft_command(&ctx.memory_holder, deadline);
-    let slot = slot.await.map_err(|_| ErrorCode::RequestTimedOut)?;
-    let (index, offset) = (requested.partition_index, requested.offset);
+        .reserve_raft_command(&ctx.memory_holder, deadline)
+        .await
+        .map_err(|_| ErrorCode::RequestTimedOut)?;
+
+    let index = requested.partition_index;
+    let offset = requested.offset;
     let change = format!("delete the records of partition {index} before offset {offset}");
     // A tenant can repeat a request that deletes nothing, so its audit line is rate-limited.
     let started =
         may_delete(&leader, before).then(|| ctx.start_change(ResourceType::Topic, name, &change));
     let change = AuditedChange::new(ResourceType::Topic, name, change);
-    let (caller, requester) = (ctx.caller.clone(), ctx.requester());
+
+    let caller = ctx.caller.clone();
+    let requester = ctx.requester();
     let deletion = Uncancellable::new(async move {
         let deleted = leader.handle.delete_records(before).await;
         drop(slot);
         let deleted = deleted.map_err(ApiError::from);
+
         let error = deleted.as_ref().err().map(|error| error.code);
         let had_no_effect = match &deleted {
             Ok(log_start) => *log_start == leader.positions.log_start,
@@ -110,6 +125,7 @@ async fn delete(
         }
         deleted
     });
+
     let deleted = tokio::time::timeout_at(deadline, deletion).await;
     deleted.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into()))
 }

@@ -58,8 +58,9 @@ pub async fn handle(
 
 async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(), ApiError> {
     let image = ctx.broker.metadata.image();
-    let partitions = image.topic_by_id(&id).map(|topic| topic.partitions.len());
-    let mut mutations = partitions.unwrap_or(0);
+    let mut mutations = image
+        .topic_by_id(&id)
+        .map_or(0, |topic| topic.partitions.len());
     // Deleting a topic deletes its configs, for which AlterConfigs also charges a tenant. Rounding
     // down keeps the charge for an ordinary topic equal to Kafka's.
     if let Some(configs) = image.configs(&ConfigResource::Topic(id)) {
@@ -67,10 +68,9 @@ async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(),
         mutations += config_mutations(ctx, sizes.sum()) as usize;
     }
     ctx.charge_mutations(mutations, FIRST_STRICT_QUOTA_VERSION)?;
-    let deleted = ctx
-        .change_metadata(MetadataCommand::DeleteTopic(id), deadline)
-        .await;
-    deleted.map(drop)
+    ctx.change_metadata(MetadataCommand::DeleteTopic(id), deadline)
+        .await
+        .map(drop)
 }
 
 /// Returns the topics to delete, and error results for entries that are invalid, unknown or
@@ -85,6 +85,7 @@ fn resolve_topics(
     let duplicate_names: BTreeSet<TopicName> = duplicates(names().cloned());
     let duplicate_ids: BTreeSet<Uuid> = duplicates(ids().map(|topic| topic.topic_id));
     let invalid = |reason: &str| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+
     let mut found: BTreeMap<Uuid, TopicName> = BTreeMap::new();
     let mut rejected = Vec::new();
     let mut reported = BTreeSet::new();
@@ -111,9 +112,10 @@ fn resolve_topics(
             }
             _ if let Err(error) = authorize(ctx, &topic) => {
                 // A caller that may describe the topic also learns the name that belongs to its ID.
-                let name = image.topic_by_id(&id).map(|known| known.name.as_str());
-                let name =
-                    name.filter(|name| ctx.may(Operation::Describe, ResourceType::Topic, name));
+                let name = image
+                    .topic_by_id(&id)
+                    .map(|known| known.name.as_str())
+                    .filter(|name| ctx.may(Operation::Describe, ResourceType::Topic, name));
                 let name = topic.name.or(name.map(|name| TopicName(text(name))));
                 rejected.push(result(topic_state(name, id), Err(error.into())));
                 continue;

@@ -32,6 +32,7 @@ pub async fn handle(
             return Reply::Response(response);
         }
     };
+
     let acls = ctx.broker.metadata.acls();
     let bytes =
         |acl: Acl| ACL_RESPONSE_BYTES + 2 * (acl.name.len() + acl.principal.len() + acl.host.len());
@@ -39,6 +40,7 @@ pub async fn handle(
     if let Err(error) = ctx.reserve_response(bytes).await {
         return error.into();
     }
+
     for acl in acls.matching(&filter) {
         add(&mut response.resources, acl);
     }

@@ -27,8 +27,13 @@ async fn describe(
     ctx: &RequestContext,
     include_plan: bool,
 ) -> Result<DescribeBalancerResponse, ApiError> {
-    let balancer = ctx.broker.replicas.cluster().balancer();
-    let report = balancer.describe(include_plan, ctx.deadline(0)).await?;
+    let report = ctx
+        .broker
+        .replicas
+        .cluster()
+        .balancer()
+        .describe(include_plan, ctx.deadline(0))
+        .await?;
     let image = ctx.broker.metadata.image();
     let pinned = image.topics.values().filter(|topic| topic.is_pinned);
     let mut response = DescribeBalancerResponse::default();

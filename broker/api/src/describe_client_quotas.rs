@@ -71,6 +71,7 @@ impl QuotaFilter {
             is_strict: request.strict,
             ..QuotaFilter::default()
         };
+
         for component in &request.components {
             let kind = &*component.entity_type;
             let slot = match kind {
@@ -96,6 +97,7 @@ impl QuotaFilter {
             }
             *slot = Some(parse_matcher(component)?);
         }
+
         if filter.ip.is_some() && (filter.user.is_some() || filter.client_id.is_some()) {
             return invalid(
                 "A filter on ip cannot be combined with a filter on user or client-id.",

@@ -27,11 +27,14 @@ pub async fn handle(
     }
     response.cluster_id = text(&*ctx.broker.cluster_id);
     response.controller_id = BrokerId(ctx.broker.id());
-    let up = registered_brokers(ctx, true).into_iter();
-    response.brokers = up.map(|broker| describe_broker(broker, false)).collect();
+    response.brokers = registered_brokers(ctx, true)
+        .into_iter()
+        .map(|broker| describe_broker(broker, false))
+        .collect();
     if request.include_fenced_brokers {
-        let fenced = registered_brokers(ctx, false).into_iter();
-        let fenced = fenced.map(|broker| describe_broker(broker, true));
+        let fenced = registered_brokers(ctx, false)
+            .into_iter()
+            .map(|broker| describe_broker(broker, true));
         response.brokers.extend(fenced);
         response.brokers.sort_by_key(|broker| broker.broker_id);
     }

@@ -104,6 +104,7 @@ impl ConfigDescriber<'_> {
         let invalid = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
         let name = &*requested.resource_name;
         let node_id = self.config.node_id;
+
         let entries = match requested.resource_type {
             resource::TOPIC => self.topic(name)?,
             resource::BROKER if name.is_empty() => self.config.describe_cluster_defaults(),
@@ -136,6 +137,7 @@ impl ConfigDescriber<'_> {
             resource::CLIENT_METRICS => self.client_metrics(name),
             _ => return invalid("The resource type is unknown; use a topic, broker, broker logger, group or client metrics resource.".to_owned()),
         };
+
         Ok(entries
             .into_iter()
             .map(|entry| self.setting(entry))
@@ -160,8 +162,12 @@ impl ConfigDescriber<'_> {
     /// is created.
     fn group(&self, name: &str) -> Vec<ConfigEntry> {
         let resource = ConfigResource::Group(name.to_owned());
-        let stored = self.image.configs(&resource).into_iter().flatten();
-        let pairs = stored.map(|(name, value)| (name.as_str(), value.as_str()));
+        let pairs = self
+            .image
+            .configs(&resource)
+            .into_iter()
+            .flatten()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
         let (settings, _) = GroupSettings::from_stored(pairs);
         self.config.describe_group(&settings)
     }
@@ -169,8 +175,12 @@ impl ConfigDescriber<'_> {
     /// Describes a client metrics subscription. As with groups, it need not exist.
     fn client_metrics(&self, name: &str) -> Vec<ConfigEntry> {
         let resource = ConfigResource::ClientMetrics(name.to_owned());
-        let stored = self.image.configs(&resource).into_iter().flatten();
-        let pairs = stored.map(|(name, value)| (name.as_str(), value.as_str()));
+        let pairs = self
+            .image
+            .configs(&resource)
+            .into_iter()
+            .flatten()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
         ClientMetricsSettings::from_stored(pairs).describe()
     }
 

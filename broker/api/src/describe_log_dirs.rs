@@ -26,8 +26,10 @@ pub async fn handle(
     let filter: PartitionFilter = request.topics.map(|topics| {
         let mut filter: HashMap<String, HashSet<i32>> = HashMap::new();
         for topic in topics {
-            let partitions = filter.entry(topic.topic.to_string()).or_default();
-            partitions.extend(topic.partitions);
+            filter
+                .entry(topic.topic.to_string())
+                .or_default()
+                .extend(topic.partitions);
         }
         filter
     });
@@ -51,16 +53,21 @@ fn describe(
     config: &BrokerConfig,
     filter: &PartitionFilter,
 ) -> Vec<DescribeLogDirsResult> {
-    let open = replicas.engine().directories().into_iter();
-    let online: BTreeSet<String> = open
+    let online: BTreeSet<String> = replicas
+        .engine()
+        .directories()
+        .into_iter()
         .filter(|directory| !directory.has_failed)
         .map(|directory| directory.path)
         .collect();
-    let moves = replicas.engine().moves();
-    let moves = moves
+
+    let moves = replicas
+        .engine()
+        .moves()
         .into_iter()
         .map(|pending_move| (pending_move.group, pending_move));
     let mut sizes = sizes(&replicas.hosted(), &moves.collect(), filter);
+
     let describe_one = |path: &PathBuf| {
         let mut result = DescribeLogDirsResult::default();
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -68,16 +75,20 @@ fn describe(
         result.is_cordoned = config.is_cordoned(path);
         result.total_bytes = -1;
         result.usable_bytes = -1;
+
         let name = path.display().to_string();
         let space = online.contains(&name).then(|| disk_space(path)).flatten();
         let Some((total_bytes, usable_bytes)) = space else {
             result.error_code = code(ErrorCode::KafkaStorageError);
             return result;
         };
+
         result.total_bytes = total_bytes;
         result.usable_bytes = usable_bytes;
-        let topics = sizes.remove(&name).unwrap_or_default().into_iter();
-        result.topics = topics
+        result.topics = sizes
+            .remove(&name)
+            .unwrap_or_default()
+            .into_iter()
             .map(|(name, partitions)| topic(name, partitions))
             .collect();
         result
@@ -99,9 +110,14 @@ fn sizes(
 ) -> ReplicaSizes {
     let mut sizes = ReplicaSizes::new();
     let mut add = |directory: String, name: &str, partition| {
-        let topics = sizes.entry(directory).or_default();
-        topics.entry(name.to_owned()).or_default().push(partition);
+        sizes
+            .entry(directory)
+            .or_default()
+            .entry(name.to_owned())
+            .or_default()
+            .push(partition);
     };
+
     for (name, hosted) in &hosting.topics {
         let selected = match filter {
             None => None,
@@ -119,6 +135,7 @@ fn sizes(
             let (Some(directory), Ok(bytes)) = (handle.directory(), handle.retained_bytes()) else {
                 continue;
             };
+
             let mut partition = DescribeLogDirsPartition::default();
             partition.partition_index = index;
             partition.partition_size = i64::try_from(bytes).unwrap_or(i64::MAX);
@@ -127,6 +144,7 @@ fn sizes(
                 millrace_wire::remote_size_tag::write(fields, manifest.stored_bytes());
             }
             add(directory.clone(), name, partition);
+
             // A replica whose move just completed is no longer a future replica.
             let pending_move = moves.get(&handle.group());
             if let Some(pending_move) =

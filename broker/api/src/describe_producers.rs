@@ -31,8 +31,8 @@ pub async fn handle(
         let found = topic_name::check(&topic.name)
             .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))
             .and_then(|()| {
-                let found = ctx.find_topic(Operation::Read, &hosting, &topic.name);
-                found.map_err(ApiError::from)
+                ctx.find_topic(Operation::Read, &hosting, &topic.name)
+                    .map_err(ApiError::from)
             });
         let mut topic_response = TopicResponse::default();
         for index in topic.partition_indexes {
@@ -63,8 +63,8 @@ async fn active_producers(
     })?;
     let slot = ctx
         .broker
-        .reserve_raft_command(&ctx.memory_holder, deadline);
-    let slot = slot.await?;
+        .reserve_raft_command(&ctx.memory_holder, deadline)
+        .await?;
     let producers = Uncancellable::new(async move {
         let _slot = slot;
         replica.handle.producers().await
@@ -78,8 +78,10 @@ fn partition(index: i32, active: Result<Vec<(i64, Producer)>, ApiError>) -> Part
     response.error_message = None;
     match active {
         Ok(active) => {
-            let states = active.iter().map(|(id, producer)| state(*id, producer));
-            response.active_producers = states.collect();
+            response.active_producers = active
+                .iter()
+                .map(|(id, producer)| state(*id, producer))
+                .collect();
         }
         Err(api_error) => {
             response.error_code = code(api_error.code);
@@ -97,7 +99,8 @@ fn state(id: i64, producer: &Producer) -> ProducerState {
     state.last_sequence = producer.last_sequence();
     state.last_timestamp = producer.last_timestamp_ms();
     state.coordinator_epoch = producer.coordinator_epoch();
-    let start = producer.transaction_start();
-    state.current_txn_start_offset = start.map_or(NO_TRANSACTION, |offset| offset.0);
+    state.current_txn_start_offset = producer
+        .transaction_start()
+        .map_or(NO_TRANSACTION, |offset| offset.0);
     state
 }

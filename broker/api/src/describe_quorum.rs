@@ -89,9 +89,8 @@ fn topic(partition: PartitionData) -> TopicData {
 fn partition(broker: &Broker, status: &QuorumDescription, version: i16) -> PartitionData {
     let now_ms = clock::now_ms();
     let state = |entry: &QuorumReplica| replica(broker, status, entry, now_ms, version);
-    let replicas = status.replicas.iter();
     let (voters, observers): (Vec<&QuorumReplica>, Vec<&QuorumReplica>) =
-        replicas.partition(|entry| entry.is_voter);
+        status.replicas.iter().partition(|entry| entry.is_voter);
     let mut partition = PartitionData::default();
     partition.leader_id = BrokerId(status.leader);
     partition.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
@@ -137,9 +136,11 @@ fn replica(
 
 /// Returns the voters' client endpoints, since there is no separate controller listener.
 fn nodes(image: &MetadataImage, topics: &[TopicData]) -> Vec<Node> {
-    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-    let voters = partitions.flat_map(|partition| &partition.current_voters);
-    let brokers = voters.filter_map(|voter| image.brokers.get(&voter.replica_id.0));
+    let brokers = topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .flat_map(|partition| &partition.current_voters)
+        .filter_map(|voter| image.brokers.get(&voter.replica_id.0));
     let node = |broker: &std::sync::Arc<metadata::Broker>| {
         let mut node = Node::default();
         node.node_id = BrokerId(broker.id);

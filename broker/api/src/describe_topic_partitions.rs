@@ -30,6 +30,7 @@ pub async fn handle(
         with_operations: true,
         include_down_replicas: true,
     };
+
     let is_all = request.topics.is_empty();
     let is_visible = |name: &&str| ctx.may(Operation::Describe, ResourceType::Topic, name);
     let mut named: BTreeSet<&str> = if is_all {
@@ -42,6 +43,7 @@ pub async fn handle(
     } else {
         request.topics.iter().map(|topic| &**topic.name).collect()
     };
+
     let (first, first_partition) = match &request.cursor {
         Some(cursor) => (&**cursor.topic_name, cursor.partition_index),
         None => ("", 0),
@@ -50,6 +52,7 @@ pub async fn handle(
     if is_cursor_invalid || first_partition < 0 {
         return Reply::Response(invalid_cursor_response(&request));
     }
+
     let is_denied = |name: &&str| {
         !is_all
             && ctx
@@ -57,6 +60,8 @@ pub async fn handle(
                 .is_err()
     };
     let denied: Vec<&str> = named.extract_if(first.., is_denied).collect();
+
+    // Fill one page. If partitions remain, the cursor says where the next page starts.
     let limit = ctx.broker.config().max_request_partition_size_limit;
     let mut remaining = request.response_partition_limit.min(limit).max(1) as usize;
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -71,6 +76,7 @@ pub async fn handle(
             }
             continue;
         };
+
         let from = if *name == first {
             first_partition as usize
         } else {
@@ -80,11 +86,13 @@ pub async fn handle(
         let described = describe(&builder, topic, from..end);
         remaining -= described.partitions.len();
         response.topics.push(described);
+
         if end < topic.partitions.len() {
             response.next_cursor = Some(cursor(name, end as i32));
             break;
         }
     }
+
     let deny = |name| failed_topic(name, ErrorCode::TopicAuthorizationFailed);
     response.topics.extend(denied.into_iter().map(deny));
     Reply::Response(response)
@@ -146,10 +154,10 @@ fn invalid_cursor_response(
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let mut response = DescribeTopicPartitionsResponse::default();
-    let topics = request
+    response.topics = request
         .topics
         .iter()
-        .map(|topic| failed_topic(&topic.name, ErrorCode::InvalidRequest));
-    response.topics = topics.collect();
+        .map(|topic| failed_topic(&topic.name, ErrorCode::InvalidRequest))
+        .collect();
     response
 }

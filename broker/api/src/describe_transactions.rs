@@ -15,10 +15,10 @@ pub async fn handle(
 ) -> Reply<DescribeTransactionsResponse> {
     let mut response = DescribeTransactionsResponse::default();
     for id in request.transactional_ids {
-        let entry = describe(ctx, &id).await;
-        let entry =
-            entry.unwrap_or_else(|error| TransactionState::default().with_error_code(code(error)));
-        let entry = entry.with_transactional_id(id);
+        let entry = describe(ctx, &id)
+            .await
+            .unwrap_or_else(|error| TransactionState::default().with_error_code(code(error)))
+            .with_transactional_id(id);
         if let Err(error) = ctx.count_entry(&entry).await {
             return error.into();
         }
@@ -29,11 +29,12 @@ pub async fn handle(
 
 async fn describe(ctx: &RequestContext, id: &str) -> Result<TransactionState, ErrorCode> {
     ctx.authorize(Operation::Describe, ResourceType::TransactionalId, id)?;
-    let described = ctx
+    let mut described = ctx
         .broker
         .transactions
-        .inspect(id, |transaction| transaction.map(entry));
-    let mut described = described.await?.ok_or(ErrorCode::TransactionalIdNotFound)?;
+        .inspect(id, |transaction| transaction.map(entry))
+        .await?
+        .ok_or(ErrorCode::TransactionalIdNotFound)?;
     described
         .topics
         .retain(|it| ctx.may(Operation::Describe, ResourceType::Topic, &it.topic));

@@ -50,15 +50,16 @@ fn describe(
     user: &str,
     is_duplicate: bool,
 ) -> DescribeUserScramCredentialsResult {
-    let mechanisms = [ScramMechanism::Sha256, ScramMechanism::Sha512].into_iter();
-    let infos = mechanisms.filter_map(|mechanism| {
-        let record = credentials.get(user, mechanism.code().into())?;
-        Some(
-            CredentialInfo::default()
-                .with_mechanism(mechanism.code())
-                .with_iterations(record.iterations as i32),
-        )
-    });
+    let infos = [ScramMechanism::Sha256, ScramMechanism::Sha512]
+        .into_iter()
+        .filter_map(|mechanism| {
+            let record = credentials.get(user, mechanism.code().into())?;
+            Some(
+                CredentialInfo::default()
+                    .with_mechanism(mechanism.code())
+                    .with_iterations(record.iterations as i32),
+            )
+        });
     let infos: Vec<CredentialInfo> = infos.collect();
     let result = DescribeUserScramCredentialsResult::default().with_user(text(user));
     let (error, reason) = match (is_duplicate, infos.is_empty()) {

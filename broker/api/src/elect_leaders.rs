@@ -34,12 +34,12 @@ pub async fn handle(
     {
         response.error_code = code(api_error.code);
     }
+
     let deadline = ctx.deadline(request.timeout_ms);
     response.replica_election_results = match (request.topic_partitions, election) {
         (Some(topics), election) => {
             let elect_topic = async |requested: TopicPartitions| {
-                let indexes = requested.partitions.into_iter();
-                let results = indexes.map(async |index| {
+                let results = requested.partitions.into_iter().map(async |index| {
                     let elected = match election.clone() {
                         Ok(election) => {
                             elect(ctx, &requested.topic, index, election, deadline).await
@@ -86,6 +86,7 @@ async fn elect(
     let Some(partition) = partition.and_then(|index| known.partitions.get(index)) else {
         return unknown(format!("Topic '{topic}' has no partition {index}."));
     };
+
     let cluster = ctx.broker.replicas.cluster();
     let kind = match election {
         ElectionType::Preferred => "preferred",
@@ -94,6 +95,7 @@ async fn elect(
     let change = format!("{kind} leader election for partition {index}");
     let mut started = None;
     let start = || started = Some(ctx.start_change(ResourceType::Topic, topic, &change));
+
     let elected = match election {
         ElectionType::Unclean => cluster
             .leadership()
@@ -113,6 +115,7 @@ async fn elect(
                 code.into()
             }),
     };
+
     match (started, elected.as_ref().err().map(|error| error.code)) {
         (Some(started), error) => started.finish(error),
         (None, None | Some(ErrorCode::ElectionNotNeeded)) => {}
@@ -143,8 +146,7 @@ async fn elect_all(
     let image = ctx.broker.metadata.image();
     let elect_topic = async |topic: &Arc<Topic>| {
         let name = &topic.name;
-        let indexes = (0..).take(topic.partitions.len());
-        let results = indexes.map(async |index| {
+        let results = (0..).take(topic.partitions.len()).map(async |index| {
             let elected = elect(ctx, name, index, election, deadline).await;
             let is_needed =
                 !matches!(&elected, Err(api_error) if api_error.code == ErrorCode::ElectionNotNeeded);

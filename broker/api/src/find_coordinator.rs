@@ -123,6 +123,7 @@ async fn find(
         _ => {}
     }
     validate_key(key_type, key, ctx.version)?;
+
     let name = match key_type {
         KEY_TYPE_GROUP => OFFSETS_TOPIC,
         KEY_TYPE_TRANSACTION => TRANSACTION_STATE_TOPIC,
@@ -136,6 +137,7 @@ async fn find(
     };
     let topic = coordinator_topic(&ctx.broker, name).await?;
     let partition = placement::partition_of(key, topic.partitions.len());
+
     // If the topic was just created, a leader will be elected shortly.
     let started = Instant::now();
     let leadership = ctx.broker.replicas.cluster().leadership();
@@ -154,9 +156,10 @@ async fn find(
         tokio::time::sleep(LEADER_POLL_INTERVAL).await;
     };
     ctx.record_wait(started.elapsed());
+
     let brokers = super::metadata::brokers(ctx);
-    let mut brokers = brokers.into_iter();
     brokers
+        .into_iter()
         .find(|broker| broker.node_id.0 == leader)
         .ok_or(ErrorCode::CoordinatorNotAvailable.into())
 }
@@ -181,6 +184,7 @@ pub(super) async fn coordinator_topic(
     if broker.transactions.is_reserved_by_strays(name).await {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
+
     let config = broker.config();
     // A new cluster waits for its expected brokers to register. A smaller cluster lowers the
     // replication factor.
@@ -195,6 +199,7 @@ pub(super) async fn coordinator_topic(
             .cluster()
             .discovery()
             .unregistered_controller_count(&image);
+
     let settings = [
         ("cleanup.policy", "compact"),
         ("compression.type", "producer"),
@@ -218,6 +223,7 @@ pub(super) async fn coordinator_topic(
             config.transaction_state_log_replication_factor,
         )
     };
+
     let replicas = u16::try_from(replicas).unwrap_or(1);
     let new = NewTopic {
         name: name.to_owned(),
@@ -231,6 +237,7 @@ pub(super) async fn coordinator_topic(
         ),
         configs,
     };
+
     match broker.create_topic(new).await {
         Ok(topic) => tracing::info!(
             partitions = topic.partitions.len(),

@@ -34,8 +34,11 @@ pub async fn handle(
             response.push_interval_ms = subscription.interval_ms;
             response.telemetry_max_bytes = broker.static_config.telemetry_max_bytes;
             response.delta_temporality = true;
-            let metrics = subscription.metrics.iter();
-            response.requested_metrics = metrics.map(|prefix| text(&**prefix)).collect();
+            response.requested_metrics = subscription
+                .metrics
+                .iter()
+                .map(|prefix| text(&**prefix))
+                .collect();
         }
         Err(rejection) => response.error_code = code(error_code(rejection)),
     }

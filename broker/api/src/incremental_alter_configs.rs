@@ -33,11 +33,16 @@ pub async fn handle(
 fn parse_alteration(requested: &AlterConfigsResource) -> Result<ConfigAlteration, ApiError> {
     let lacks_value =
         |config: &&AlterableConfig| config.config_operation != DELETE && config.value.is_none();
-    let null = requested.configs.iter().filter(lacks_value);
-    let null: Vec<&str> = null.map(|config| &*config.name).collect();
+    let null: Vec<&str> = requested
+        .configs
+        .iter()
+        .filter(lacks_value)
+        .map(|config| &*config.name)
+        .collect();
     if !null.is_empty() {
         return Err(null_values_error(&null));
     }
+
     let mut changes = Vec::with_capacity(requested.configs.len());
     for config in &requested.configs {
         let value = || {
@@ -62,6 +67,7 @@ fn parse_alteration(requested: &AlterConfigsResource) -> Result<ConfigAlteration
         };
         changes.push((config.name.clone(), change));
     }
+
     Ok(ConfigAlteration {
         kind: requested.resource_type,
         name: requested.resource_name.clone(),

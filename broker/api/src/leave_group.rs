@@ -37,25 +37,29 @@ async fn leave(
 ) -> Result<Vec<LeaveResult>, ErrorCode> {
     let group = require_group_id(&request.group_id)?;
     let leaving: Vec<LeavingMember> = match ctx.version {
-        FIRST_BATCHED_VERSION.. => {
-            let members = request.members.iter().map(|member| LeavingMember {
+        FIRST_BATCHED_VERSION.. => request
+            .members
+            .iter()
+            .map(|member| LeavingMember {
                 member_id: name(&member.member_id),
                 instance_id: optional_name(member.group_instance_id.as_ref()),
-            });
-            members.collect()
-        }
+            })
+            .collect(),
         _ => vec![LeavingMember {
             member_id: name(&request.member_id),
             instance_id: None,
         }],
     };
+
     let unknown = |leaving: Vec<LeavingMember>| {
-        let left = leaving.into_iter().map(|entry| LeaveResult {
-            member_id: entry.member_id,
-            instance_id: entry.instance_id,
-            error: Some(ErrorCode::UnknownMemberId),
-        });
-        left.collect()
+        leaving
+            .into_iter()
+            .map(|entry| LeaveResult {
+                member_id: entry.member_id,
+                instance_id: entry.instance_id,
+                error: Some(ErrorCode::UnknownMemberId),
+            })
+            .collect()
     };
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     coordinator

@@ -272,6 +272,7 @@ pub fn serve(
             _ => close(format!("{api} version {version} is not supported")),
         };
     }
+
     // The client ID outlives the request, so it must not share memory with a large frame.
     header.client_id = header
         .client_id
@@ -293,6 +294,7 @@ pub fn serve(
         executor: Arc::default(),
         sees_all_topics: OnceLock::new(),
     };
+
     let start = move |ctx: RequestContext| match ctx.throttle.timer() {
         None => dispatch(ctx, correlation_id, body),
         Some(busy) => {
@@ -331,8 +333,10 @@ async fn respond(
     frame: Result<ResponseFrame, String>,
 ) -> Result<RequestOutcome, String> {
     let frame = frame?;
-    let reservations = ctx.reservations_for(frame.remaining_bytes()).await;
-    let reservations = reservations.map_err(|error| error.to_string())?;
+    let reservations = ctx
+        .reservations_for(frame.remaining_bytes())
+        .await
+        .map_err(|error| error.to_string())?;
     Ok(RequestOutcome::Response {
         frame,
         reservations,
@@ -350,10 +354,14 @@ fn encode<M: messages::traits::Encodable>(
     let interleave = |framing: Vec<Bytes>| {
         let records = records
             .into_iter()
-            .filter(|part| part.remaining_bytes() > 0);
-        let records = records.chain([FramePart::default()]);
-        let parts = framing.into_iter().map(FramePart::Ready).zip(records);
-        parts.flat_map(<[FramePart; 2]>::from).collect()
+            .filter(|part| part.remaining_bytes() > 0)
+            .chain([FramePart::default()]);
+        framing
+            .into_iter()
+            .map(FramePart::Ready)
+            .zip(records)
+            .flat_map(<[FramePart; 2]>::from)
+            .collect()
     };
     let frame = if lengths.is_empty() {
         encode_response(api, version, correlation_id, response).map(ResponseFrame::from)

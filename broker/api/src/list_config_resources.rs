@@ -24,8 +24,7 @@ pub async fn handle(
     match selected_types(ctx.version, &request.resource_types) {
         Ok(kinds) => {
             let list_type = |kind| {
-                let names = names(ctx, kind).into_iter();
-                names.map(move |name| {
+                names(ctx, kind).into_iter().map(move |name| {
                     let mut listed = ConfigResource::default();
                     listed.resource_name = text(name);
                     listed.resource_type = kind;
@@ -58,21 +57,19 @@ fn names(ctx: &RequestContext, kind: i8) -> Vec<String> {
     let image = ctx.broker.metadata.image();
     match kind {
         resource::TOPIC => image.topics.keys().cloned().collect(),
-        resource::BROKER | resource::BROKER_LOGGER => {
-            let reachable = brokers(ctx).into_iter();
-            reachable
-                .map(|broker| broker.node_id.0.to_string())
-                .collect()
-        }
+        resource::BROKER | resource::BROKER_LOGGER => brokers(ctx)
+            .into_iter()
+            .map(|broker| broker.node_id.0.to_string())
+            .collect(),
         // As in Kafka, only groups that have config overrides are listed.
-        resource::GROUP => {
-            let groups = image.group_configs();
-            groups.map(|(group, _)| group.to_owned()).collect()
-        }
-        resource::CLIENT_METRICS => {
-            let subscriptions = image.client_metrics();
-            subscriptions.map(|(name, _)| name.to_owned()).collect()
-        }
+        resource::GROUP => image
+            .group_configs()
+            .map(|(group, _)| group.to_owned())
+            .collect(),
+        resource::CLIENT_METRICS => image
+            .client_metrics()
+            .map(|(name, _)| name.to_owned())
+            .collect(),
         _ => Vec::new(),
     }
 }

@@ -13,18 +13,17 @@ pub async fn handle(ctx: &RequestContext, request: ListGroupsRequest) -> Reply<L
     let mut response = ListGroupsResponse::default();
     match list(ctx).await {
         Ok(listed) => {
-            let (states, types) = (
-                filter(&request.states_filter),
-                filter(&request.types_filter),
-            );
+            let states = filter(&request.states_filter);
+            let types = filter(&request.types_filter);
             let sees_all = ctx.may_on_cluster(Operation::Describe);
-            let matching = listed
+            response.groups = listed
                 .into_iter()
                 .filter(|group| states(group.state) && types(group.kind))
                 .filter(|group| {
                     sees_all || ctx.may(Operation::Describe, ResourceType::Group, &group.id)
-                });
-            response.groups = matching.map(entry).collect();
+                })
+                .map(entry)
+                .collect();
         }
         Err(error) => response.error_code = code(error),
     }

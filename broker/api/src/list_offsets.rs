@@ -74,15 +74,19 @@ pub async fn handle(
         _ => FetchIsolation::HighWatermark,
     };
     let named = request.topics.iter().flat_map(|topic| {
-        let partitions = topic.partitions.iter();
-        partitions.map(|partition| (topic.name.clone(), partition.partition_index))
+        topic
+            .partitions
+            .iter()
+            .map(|partition| (topic.name.clone(), partition.partition_index))
     });
     let duplicated = topics::duplicates(named);
+
     // Only a search in the bucket has a timeout (KIP-1075).
     let max_wait_ms = ctx.broker.config().remote_list_offsets_request_timeout_ms;
     let wait_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
     let wait = Duration::from_millis(wait_ms.unwrap_or(max_wait_ms));
     let deadline = Instant::now() + wait.min(MAX_REMOTE_WAIT);
+
     let mut response = ListOffsetsResponse::default();
     for topic in request.topics {
         let found = ctx.find_topic(Operation::Describe, &hosting, &topic.name);
@@ -94,11 +98,14 @@ pub async fn handle(
                 && position.is_multiple_of(CONCURRENT_PREFETCHES)
             {
                 let end = topic.partitions.len().min(position + CONCURRENT_PREFETCHES);
-                let next = topic.partitions[position..end].iter();
-                let valid = next.filter(|partition| !is_duplicate(partition.partition_index));
+                let valid = topic.partitions[position..end]
+                    .iter()
+                    .filter(|partition| !is_duplicate(partition.partition_index));
                 prefetch(ctx, hosted, Vec::from_iter(valid), deadline).await;
             }
-            let (index, epoch) = (partition.partition_index, partition.current_leader_epoch);
+
+            let index = partition.partition_index;
+            let epoch = partition.current_leader_epoch;
             let replica = found.and_then(|topic| match request.replica_id.0 {
                 DEBUGGING_REPLICA_ID => {
                     let cluster = ctx.broker.replicas.cluster();
@@ -125,6 +132,7 @@ pub async fn handle(
                     "failed to look up offset"
                 );
             }
+
             let entry = entry(partition, result, ctx.version);
             topic_response.partitions.push(entry);
         }
@@ -166,6 +174,7 @@ async fn find(
     if first_version.is_some_and(|(_, first_version)| ctx.version < *first_version) {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
+
     let at = |offset: Offset, leader_epoch: i32| OffsetLookup {
         offset: offset.0,
         timestamp_ms: -1,
@@ -183,12 +192,14 @@ async fn find(
         },
         _ => NOT_FOUND,
     };
+
     let search = TimestampSearch {
         ctx,
         handle: &replica.handle,
         deadline,
     };
-    let (positions, is_tiered) = (replica.positions, replica.topic.config.tiering.is_enabled);
+    let positions = replica.positions;
+    let is_tiered = replica.topic.config.tiering.is_enabled;
     match timestamp {
         LATEST => Ok(at(positions.at(mark), replica.epoch())),
         EARLIEST => Ok(at_record(positions.log_start)),

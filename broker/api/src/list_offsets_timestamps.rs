@@ -77,8 +77,8 @@ impl TimestampSearch<'_> {
             let search = || {
                 let mut batches = split(cached.block.records.clone()).flatten();
                 let found = batches.find_map(|batch| {
-                    let (base_offset, limit) =
-                        (batch.header().base_offset, MAX_DECOMPRESSED_BATCH_BYTES);
+                    let base_offset = batch.header().base_offset;
+                    let limit = MAX_DECOMPRESSED_BATCH_BYTES;
                     first_record_at_or_after(&batch, timestamp_ms, from, limit)
                         .map_err(|error| ReadError::Records { base_offset, error })
                         .transpose()
@@ -103,7 +103,8 @@ impl TimestampSearch<'_> {
         timestamp_ms: i64,
         mut offsets: Range<Offset>,
     ) -> Result<Option<(Arc<CachedBlock>, Offset)>, ApiError> {
-        let (handle, holder) = (self.handle, &self.ctx.memory_holder);
+        let handle = self.handle;
+        let holder = &self.ctx.memory_holder;
         loop {
             offsets.start = self.remote_offsets(offsets.start).start;
             if offsets.is_empty() {
@@ -133,7 +134,8 @@ impl TimestampSearch<'_> {
             // The index of the first block may count records that have been deleted.
             let in_block = || max_timestamp_from(cached.block.records.clone(), from);
             let in_block = self.ctx.run_in(Executor::LookupPool, in_block).await;
-            let (base_offset, next) = (from.0, cached.block.offsets.end);
+            let base_offset = from.0;
+            let next = cached.block.offsets.end;
             let reader = self.ctx.broker.remote_reader()?;
             reader.release(&cached);
             drop(cached);

@@ -31,16 +31,18 @@ pub async fn handle(
                     .or_default()
                     .extend(&entry.partition_indexes);
             }
-            let reassignments = indexes.iter().filter_map(|(name, indexes)| {
-                Some(topic_reassignments(image.topic(name)?, |index| {
-                    indexes.contains(&index)
-                }))
-            });
-            reassignments.collect::<Vec<_>>()
+            indexes
+                .iter()
+                .filter_map(|(name, indexes)| {
+                    Some(topic_reassignments(image.topic(name)?, |index| {
+                        indexes.contains(&index)
+                    }))
+                })
+                .collect::<Vec<_>>()
         }
     };
-    let reassignments = reassignments.into_iter();
     response.topics = reassignments
+        .into_iter()
         .filter(|topic| !topic.partitions.is_empty())
         .collect();
     Reply::Response(response)
@@ -50,9 +52,9 @@ fn topic_reassignments(
     topic: &Topic,
     is_requested: impl Fn(i32) -> bool,
 ) -> OngoingTopicReassignment {
-    let partitions = (0..).zip(&topic.partitions);
-    let ongoing =
-        partitions.filter(|(index, entry)| entry.is_reassigning() && is_requested(*index));
+    let ongoing = (0..)
+        .zip(&topic.partitions)
+        .filter(|(index, entry)| entry.is_reassigning() && is_requested(*index));
     let mut response = OngoingTopicReassignment::default();
     response.name = TopicName(text(&*topic.name));
     response.partitions = ongoing

@@ -48,12 +48,12 @@ async fn list(
     let pattern = request
         .transactional_id_pattern
         .as_deref()
-        .filter(|it| !it.is_empty());
-    let pattern = pattern
+        .filter(|it| !it.is_empty())
         .map(|source| Pattern::new(source, Syntax::Re2))
         .transpose();
     ctx.charge_elapsed();
     let pattern = pattern.map_err(|_| ErrorCode::InvalidRegularExpression)?;
+
     let states: HashSet<&str> = request.state_filters.iter().map(|it| it.as_str()).collect();
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|it| it.0).collect();
     let now_ms = clock::now_ms();
@@ -63,11 +63,13 @@ async fn list(
             && (request.duration_filter < 0
                 || now_ms - transaction.start_ms > request.duration_filter)
     };
+
     let coordinators = ctx.broker.transactions.all().await?;
     let reads = coordinators.iter().map(|coordinator| {
         coordinator.read(|transactions| {
-            let matching = transactions.iter().filter(|(_, it)| is_match(it));
-            matching
+            transactions
+                .iter()
+                .filter(|(_, it)| is_match(it))
                 .map(|(id, it)| (id.clone(), it.producer.id, it.state))
                 .collect::<Vec<_>>()
         })
@@ -76,6 +78,7 @@ async fn list(
     let listed = try_join_all(reads)
         .await
         .map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
+
     ctx.move_to(Executor::RequestPool).await;
     let budget = WorkBudget::new(Pattern::SCAN_STEPS);
     let mut matching = Vec::new();
@@ -91,6 +94,7 @@ async fn list(
             matching.push(entry);
         }
     }
+
     let entries = matching.into_iter().map(|(id, producer_id, state)| {
         TransactionState::default()
             .with_transactional_id(TransactionalId(text(&*id)))

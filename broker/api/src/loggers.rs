@@ -58,11 +58,13 @@ pub fn alter<'a>(
             return Err(invalid_request(&reason));
         }
     }
+
     let Some(filter) = &ctx.broker.log_filter else {
         let reason =
             "Log levels cannot be changed, because this process has no reloadable log filter.";
         return Err(invalid_request(reason));
     };
+
     let mut levels = filter.levels();
     for (name, change) in changes {
         let exists = levels.contains_key(name) || name == AUDIT_TARGET || is_module(name);
@@ -94,6 +96,7 @@ pub fn alter<'a>(
     if validate_only {
         return Ok(());
     }
+
     // Even if the change disables or enables the audit log, one of its two lines is written.
     let change = format!("set the log levels of broker {node} to {levels:?}");
     let started = ctx.start_cluster_change(&change);

@@ -103,12 +103,13 @@ impl MemoryPools {
     }
 
     pub fn usage(&self) -> Vec<MemoryUsage> {
-        let usage = self.ledgers().map(|(holder, ledger)| MemoryUsage {
-            holder,
-            used_bytes: ledger.holdings().total(),
-            limit_bytes: ledger.capacity(),
-        });
-        usage.collect()
+        self.ledgers()
+            .map(|(holder, ledger)| MemoryUsage {
+                holder,
+                used_bytes: ledger.holdings().total(),
+                limit_bytes: ledger.capacity(),
+            })
+            .collect()
     }
 
     pub(crate) fn pools(&self) -> Vec<(&'static str, Ledger)> {
@@ -216,7 +217,8 @@ impl RequestContext {
     /// Reserves the request's cost, waiting if necessary.
     pub(crate) async fn admit(&self, api: ApiKey, shape: &MessageShape) -> Result<(), MemoryError> {
         let pools = &self.broker.memory;
-        let (bytes, limit) = (request_cost(api, shape), pools.plan.max_request_bytes());
+        let bytes = request_cost(api, shape);
+        let limit = pools.plan.max_request_bytes();
         if bytes > limit {
             return Err(MemoryError::RequestTooLarge { api, bytes, limit });
         }
@@ -301,6 +303,7 @@ impl RequestContext {
             memory.response = SizedReservation::default();
             before
         };
+
         // Doubling keeps the number of waits small for a response that grows entry by entry.
         let wanted = (before + bytes).max(2 * before);
         let _waiting = if pools.responses.is_available(&self.memory_holder, wanted) {

@@ -53,6 +53,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         }
         topics => topics.as_deref().map(deduplicate),
     };
+
     let mut denied = Vec::new();
     if let Some(topics) = &mut topics {
         let creates =
@@ -61,6 +62,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         (denied, missing) = authorize(ctx, topics, creates).await;
         create_missing(ctx, missing).await;
     }
+
     let image = broker.metadata.image();
     let partitions: usize = match &topics {
         None => image
@@ -68,15 +70,17 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
             .values()
             .map(|topic| topic.partitions.len())
             .sum(),
-        Some(topics) => {
-            let found = topics.iter().filter_map(|topic| find_topic(&image, topic));
-            found.map(|topic| topic.partitions.len()).sum()
-        }
+        Some(topics) => topics
+            .iter()
+            .filter_map(|topic| find_topic(&image, topic))
+            .map(|topic| topic.partitions.len())
+            .sum(),
     };
     if let Err(error) = ctx.reserve_response(partitions * PARTITION_BYTES).await {
         return error.into();
     }
     ctx.offload_by_cost(partitions * PARTITION_BYTES).await;
+
     let hosting = broker.replicas.hosted();
     let builder = TopicMetadataBuilder {
         ctx,
@@ -94,6 +98,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         response.cluster_authorized_operations = ctx.cluster_operations();
     }
     response.topics = builder.topics(topics.as_deref());
+
     let started = Instant::now();
     if !builder.leaders_are_alive(&response.topics).await {
         response.topics = builder.topics(topics.as_deref());
@@ -121,7 +126,8 @@ async fn authorize<'a>(
         ctx.metadata_barrier().await;
         image = ctx.broker.metadata.image();
     }
-    let (mut denied, mut missing) = (Vec::new(), Vec::new());
+    let mut denied = Vec::new();
+    let mut missing = Vec::new();
     topics.retain(|topic| {
         let name = requested_name(topic);
         let mut access = ctx.authorize_topic(
@@ -192,14 +198,16 @@ fn invalid_request_response(topics: &[MetadataRequestTopic]) -> MetadataResponse
 fn deduplicate(topics: &[MetadataRequestTopic]) -> Vec<&MetadataRequestTopic> {
     let by_id = topics.iter().any(|topic| !topic.topic_id.is_nil());
     let mut seen = HashSet::new();
-    let unique = topics.iter().filter(|topic| {
-        if by_id {
-            !topic.topic_id.is_nil() && seen.insert((Some(topic.topic_id), None))
-        } else {
-            seen.insert((None, topic.name.as_deref()))
-        }
-    });
-    unique.collect()
+    topics
+        .iter()
+        .filter(|topic| {
+            if by_id {
+                !topic.topic_id.is_nil() && seen.insert((Some(topic.topic_id), None))
+            } else {
+                seen.insert((None, topic.name.as_deref()))
+            }
+        })
+        .collect()
 }
 
 /// Returns the brokers that may be alive and have an endpoint on the client's listener.
@@ -212,19 +220,19 @@ pub fn brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
 pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataResponseBroker> {
     let cluster = ctx.broker.replicas.cluster();
     let image = ctx.broker.metadata.image();
-    let matching = image
+    let reachable = image
         .brokers
         .values()
-        .filter(|broker| cluster.is_listed(broker.id) == is_alive);
-    let reachable = matching.filter_map(|broker| {
-        let endpoint = broker.endpoint(&ctx.caller.listener)?;
-        let mut response = MetadataResponseBroker::default();
-        response.node_id = BrokerId(broker.id);
-        response.host = text(&*endpoint.host);
-        response.port = endpoint.port.into();
-        response.rack = broker.rack.as_deref().map(text);
-        Some(response)
-    });
+        .filter(|broker| cluster.is_listed(broker.id) == is_alive)
+        .filter_map(|broker| {
+            let endpoint = broker.endpoint(&ctx.caller.listener)?;
+            let mut response = MetadataResponseBroker::default();
+            response.node_id = BrokerId(broker.id);
+            response.host = text(&*endpoint.host);
+            response.port = endpoint.port.into();
+            response.rack = broker.rack.as_deref().map(text);
+            Some(response)
+        });
     reachable.collect()
 }
 
@@ -235,6 +243,7 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
     if missing.is_empty() {
         return;
     }
+
     let partitions = usize::try_from(broker.config().num_partitions).unwrap_or(1);
     if (missing.len() as u64).saturating_mul(partitions as u64) > MAX_PARTITIONS_PER_REQUEST {
         let topics = missing.len();
@@ -244,6 +253,7 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
         );
         return;
     }
+
     let creations = missing.into_iter().map(async |name| {
         if [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&name.as_str()) {
             // These topics have their own configs, so create them as FindCoordinator would.
@@ -257,6 +267,7 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
         {
             return;
         }
+
         let created = match ctx.charge_mutations(partitions, 0) {
             Ok(()) => ctx.auto_create_topic(name).await,
             Err(error) => Err(error),
@@ -308,14 +319,16 @@ impl TopicMetadataBuilder<'_> {
     /// Describes the requested topics, or all topics for `None`.
     fn topics(&self, requested: Option<&[&MetadataRequestTopic]>) -> Vec<MetadataResponseTopic> {
         match requested {
-            None => {
-                let topics = self.image.topics.values();
-                let topics = topics.filter(|it| {
+            None => self
+                .image
+                .topics
+                .values()
+                .filter(|it| {
                     self.ctx
                         .may(Operation::Describe, ResourceType::Topic, &it.name)
-                });
-                topics.map(|topic| self.topic(topic)).collect()
-            }
+                })
+                .map(|topic| self.topic(topic))
+                .collect(),
             Some(topics) => topics
                 .iter()
                 .map(|topic| self.requested_topic(topic))
@@ -326,10 +339,12 @@ impl TopicMetadataBuilder<'_> {
     /// Probes whether the leaders in the response are still alive. Clients request metadata as soon
     /// as they lose a leader, often before this broker notices the failure.
     async fn leaders_are_alive(&self, topics: &[MetadataResponseTopic]) -> bool {
-        let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-        let leaders = partitions.map(|partition| partition.leader_id.0);
-        let others = leaders.filter(|id| *id >= 0 && *id != self.cluster.me());
-        let others: BTreeSet<i32> = others.collect();
+        let others: BTreeSet<i32> = topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|partition| partition.leader_id.0)
+            .filter(|id| *id >= 0 && *id != self.cluster.me())
+            .collect();
         if others.len() > MAX_PROBED_LEADERS {
             return true;
         }
@@ -345,8 +360,11 @@ impl TopicMetadataBuilder<'_> {
             let topic = self.image.topic_by_id(&entry.topic_id)?;
             let partitions = topic.partitions.iter().zip(&entry.partitions);
             let code = ErrorCode::LeaderNotAvailable.code();
-            let leaderless = partitions.filter(move |(_, described)| described.error_code == code);
-            Some(leaderless.map(|(partition, _)| partition.group))
+            Some(
+                partitions
+                    .filter(move |(_, described)| described.error_code == code)
+                    .map(|(partition, _)| partition.group),
+            )
         });
         self.cluster
             .leadership()
@@ -379,8 +397,9 @@ impl TopicMetadataBuilder<'_> {
             response.topic_authorized_operations =
                 self.ctx.operations(ResourceType::Topic, &topic.name);
         }
-        let indexes = 0..topic.partitions.len() as i32;
-        response.partitions = indexes.map(|index| self.partition(topic, index)).collect();
+        response.partitions = (0..topic.partitions.len() as i32)
+            .map(|index| self.partition(topic, index))
+            .collect();
         response
     }
 
@@ -390,6 +409,7 @@ impl TopicMetadataBuilder<'_> {
         let mut response = MetadataResponsePartition::default();
         response.partition_index = index;
         response.replica_nodes = ids(replicas);
+
         let me = self.cluster.me();
         let hosted = self.hosting.topic_by_id(&topic.id);
         let handle = hosted.and_then(|hosted| hosted.partition(index));
@@ -398,8 +418,9 @@ impl TopicMetadataBuilder<'_> {
         let announced = self
             .cluster
             .leaders()
-            .get(topic.partitions[index as usize].group);
-        let announced = announced.filter(|lead| self.cluster.may_lead(lead.broker));
+            .get(topic.partitions[index as usize].group)
+            .filter(|lead| self.cluster.may_lead(lead.broker));
+
         let local_is_offline = hosted.is_some() && healthy.is_none();
         let is_offline = |id: &i32| {
             if *id == me {
@@ -410,6 +431,7 @@ impl TopicMetadataBuilder<'_> {
         };
         let offline: Vec<i32> = replicas.iter().copied().filter(is_offline).collect();
         response.offline_replicas = ids(&offline);
+
         match (positions, announced) {
             (Some(positions), announced) if positions.is_serving_leader() => {
                 response.leader_id = BrokerId(me);
@@ -430,6 +452,7 @@ impl TopicMetadataBuilder<'_> {
                 response.leader_epoch = positions.map_or(-1, |positions| epoch(&positions));
             }
         }
+
         if !self.include_down_replicas {
             self.omit_down_replicas(&mut response);
         }

@@ -38,8 +38,12 @@ impl RequestContext {
         };
         let lacks_quorum = async {
             tokio::time::sleep(TIMEOUT_WITHOUT_QUORUM).await;
-            let quorum = broker.replicas.cluster().quorum();
-            let status = quorum.local_quorum_status().await;
+            let status = broker
+                .replicas
+                .cluster()
+                .quorum()
+                .local_quorum_status()
+                .await;
             status.is_some_and(|status| status.voters_up * 2 <= status.voters)
         };
         tokio::select! {

@@ -19,6 +19,7 @@ pub async fn handle(
     let hosting = ctx.broker.replicas.hosted();
     let mut positions = Vec::new();
     let mut partitions: Vec<(Name, i32)> = Vec::new();
+
     for topic in &request.topics {
         let found = ctx
             .authorize(Operation::Read, ResourceType::Topic, &topic.name)
@@ -41,6 +42,7 @@ pub async fn handle(
         }
         response.topics.push(topic_response);
     }
+
     match delete(ctx, &request, &partitions).await {
         Ok(results) => {
             for ((topic, partition), result) in positions.into_iter().zip(results) {

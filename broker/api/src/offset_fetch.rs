@@ -74,12 +74,14 @@ fn response_bytes(group: &OffsetFetchResponseGroup) -> usize {
 /// Converts a single-group request to the batched form.
 fn to_batched_request(request: &OffsetFetchRequest, version: i16) -> OffsetFetchRequestGroup {
     let topics = request.topics.as_ref().map(|topics| {
-        let topics = topics.iter().map(|topic| {
-            OffsetFetchRequestTopics::default()
-                .with_name(topic.name.clone())
-                .with_partition_indexes(topic.partition_indexes.clone())
-        });
-        topics.collect::<Vec<_>>()
+        topics
+            .iter()
+            .map(|topic| {
+                OffsetFetchRequestTopics::default()
+                    .with_name(topic.name.clone())
+                    .with_partition_indexes(topic.partition_indexes.clone())
+            })
+            .collect::<Vec<_>>()
     });
     let topics = match version {
         // Version 1 cannot request all topics.
@@ -137,6 +139,7 @@ async fn fetch(
             Default::default()
         }
     };
+
     let mut hosting = ctx.broker.replicas.hosted();
     // Offsets outlive their topic if the coordinator missed the deletion. A broker whose metadata
     // lags sees the same for a new topic, and hiding those offsets would reset its consumers.
@@ -146,11 +149,12 @@ async fn fetch(
         hosting = ctx.broker.replicas.hosted();
         committed.retain(|name, _| hosting.topic(name).is_some());
     }
+
     response.topics = match &request.topics {
         Some(topics) => {
             let mut seen = HashSet::new();
-            let topics = topics.iter();
             let mut results: Vec<_> = topics
+                .iter()
                 .map(|topic| {
                     let access = ctx.authorize_topic(
                         Operation::Describe,
@@ -163,8 +167,10 @@ async fn fetch(
                 .collect();
             // As in Kafka, denied topics and unknown topic IDs come last.
             let has_failed = |result: &OffsetFetchResponseTopics| {
-                let mut partitions = result.partitions.iter();
-                partitions.any(|offset| offset.error_code != 0)
+                result
+                    .partitions
+                    .iter()
+                    .any(|offset| offset.error_code != 0)
             };
             results.sort_by_key(has_failed);
             results
@@ -180,16 +186,16 @@ async fn fetch(
                 } else {
                     result.name = TopicName(StrBytes::from_string(name.to_string()))
                 }
-                let current = partitions
+                result.partitions = partitions
                     .iter()
-                    .filter(|(_, offset)| current_id.is_none_or(|id| offset.belongs_to(&id)));
-                result.partitions = current
+                    .filter(|(_, offset)| current_id.is_none_or(|id| offset.belongs_to(&id)))
                     .map(|(index, offset)| entry(*index, Some(offset)))
                     .collect();
                 (!result.partitions.is_empty()).then_some(result)
             })
             .collect(),
     };
+
     if !pending.is_empty() {
         for topic in &mut response.topics {
             hide_pending(&hosting, topic, &pending, by_id);
@@ -229,21 +235,24 @@ async fn committed(
     let group = request.group_id.as_str();
     ctx.authorize(Operation::Describe, ResourceType::Group, group)?;
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+
     let hosting = ctx.broker.replicas.hosted();
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let requested: Option<HashSet<Name>> = request.topics.as_ref().map(|topics| {
-        let found = topics.iter().filter_map(|topic| {
-            if by_id {
-                Some(
-                    resolve_topic(&hosting, &topic.name, &topic.topic_id, true)
-                        .ok()?
-                        .0,
-                )
-            } else {
-                Some(Name::from(topic.name.as_str()))
-            }
-        });
-        found.collect()
+        topics
+            .iter()
+            .filter_map(|topic| {
+                if by_id {
+                    Some(
+                        resolve_topic(&hosting, &topic.name, &topic.topic_id, true)
+                            .ok()?
+                            .0,
+                    )
+                } else {
+                    Some(Name::from(topic.name.as_str()))
+                }
+            })
+            .collect()
     });
     let copy = |topics: &OffsetsByTopic| match &requested {
         None => topics.clone(),
@@ -252,6 +261,7 @@ async fn committed(
             .filter_map(|name| Some((name.clone(), topics.get(name)?.clone())))
             .collect(),
     };
+
     let fetched = coordinator.read(|state_machine| {
         let fetched =
             state_machine.fetch(group, request.member_id.as_deref(), request.member_epoch);
@@ -284,11 +294,13 @@ fn fetch_topic<'a>(
         Ok(Name::from(topic.name.as_str()))
     };
     let found = access.and(found);
+
     let current_id = found
         .as_ref()
         .ok()
         .and_then(|name| current_topic_id(hosting, name));
     let partitions = found.as_ref().ok().and_then(|name| committed.get(name));
+
     // Legal names are shorter than this. A longer one would be slow to hash for every partition.
     let name = &topic.name[..topic.name.floor_char_boundary(256)];
     for index in &topic.partition_indexes {

@@ -31,8 +31,9 @@ async fn push(ctx: &RequestContext, request: PushTelemetryRequest) -> Result<(),
         return Err(ErrorCode::InvalidRequest);
     }
     let client = client(ctx, id);
-    let codec = u8::try_from(request.compression_type).ok();
-    let codec = codec.and_then(Compression::from_bits);
+    let codec = u8::try_from(request.compression_type)
+        .ok()
+        .and_then(Compression::from_bits);
     let max_bytes = ctx.broker.static_config.telemetry_max_bytes;
     let push = PushInfo {
         subscription_id: request.subscription_id,
@@ -42,11 +43,11 @@ async fn push(ctx: &RequestContext, request: PushTelemetryRequest) -> Result<(),
         max_bytes: usize::try_from(max_bytes).unwrap_or(usize::MAX),
     };
     let image = ctx.broker.metadata.image();
-    let accepted = ctx
+    let subscription = ctx
         .broker
         .telemetry
-        .push(Instant::now(), &image, &client, &push);
-    let subscription = accepted.map_err(error_code)?;
+        .push(Instant::now(), &image, &client, &push)
+        .map_err(error_code)?;
     let Some(codec) = codec.filter(|_| !request.metrics.is_empty()) else {
         return Ok(());
     };
@@ -56,8 +57,10 @@ async fn push(ctx: &RequestContext, request: PushTelemetryRequest) -> Result<(),
     };
     let payload = compression::decompress(codec, &request.metrics, MAX_DECOMPRESSED_BYTES)
         .map_err(|error| invalid(&error))?;
-    let stored = ctx.broker.telemetry.store(&client, &subscription, &payload);
-    stored.map_err(|error| invalid(&error))
+    ctx.broker
+        .telemetry
+        .store(&client, &subscription, &payload)
+        .map_err(|error| invalid(&error))
 }
 
 /// Returns the client attributes that subscriptions match against.

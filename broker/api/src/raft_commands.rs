@@ -30,7 +30,9 @@ impl Broker {
         if holder.is_administrator() {
             return Ok(None);
         }
-        let slot = timeout_at(deadline, self.raft_commands.reserve(holder, 1)).await;
-        slot.map(Some).map_err(|_| RaftError::Overloaded)
+        timeout_at(deadline, self.raft_commands.reserve(holder, 1))
+            .await
+            .map(Some)
+            .map_err(|_| RaftError::Overloaded)
     }
 }

@@ -22,10 +22,12 @@ pub async fn handle(
 async fn remove(ctx: &RequestContext, request: &RemoveRaftVoterRequest) -> Result<(), ApiError> {
     let broker = &ctx.broker;
     let cluster_id = request.cluster_id.as_ref();
-    let (id, directory) = (request.voter_id, request.voter_directory_id);
+    let id = request.voter_id;
+    let directory = request.voter_directory_id;
     let voter = voters::voter_key(broker, cluster_id, id, directory)?;
-    let cluster = broker.replicas.cluster();
-    Ok(cluster
+    Ok(broker
+        .replicas
+        .cluster()
         .quorum()
         .change_voters(VoterChange::Remove(voter), ctx.deadline(0))
         .await?)

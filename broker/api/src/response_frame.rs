@@ -71,9 +71,10 @@ impl ResponseFrame {
                 self.0.push_front(FramePart::Deferred(records));
                 break;
             }
-            let rest = tokio::task::spawn_blocking(move || records.read_rest()).await;
-            let rest = rest.map_err(|error| error.to_string())?;
-            let rest = rest.map_err(|error| format!("cannot finish a Fetch response: {error}"))?;
+            let rest = tokio::task::spawn_blocking(move || records.read_rest())
+                .await
+                .map_err(|error| error.to_string())?
+                .map_err(|error| format!("cannot finish a Fetch response: {error}"))?;
             rest.into_iter().for_each(|bytes| chunk.push(bytes));
         }
         Ok(chunk)

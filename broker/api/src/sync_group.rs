@@ -33,6 +33,7 @@ async fn sync(ctx: &RequestContext, request: SyncGroupRequest) -> Result<SyncRes
     {
         return Err(ErrorCode::InconsistentGroupProtocol);
     }
+
     let coordinator = ctx.broker.groups.coordinator_for(&group).await?;
     let started = std::time::Instant::now();
     let assignments = request.assignments.iter().map(|entry| {
@@ -51,17 +52,20 @@ async fn sync(ctx: &RequestContext, request: SyncGroupRequest) -> Result<SyncRes
         assignments: assignments.collect(),
     };
     ctx.release_request(request);
+
     let growth = coordinator.inspect(|groups| groups.sync_growth(&group, &sync));
     ctx.broker
         .groups
         .admit_members(&ctx.state_owner(), growth)?;
-    let reply = coordinator.step_deferred(
-        || ctx.release_response(),
-        |state_machine, now, effects, ticket| {
-            state_machine.sync(now, effects, &group, SyncParams { ticket, ..sync });
-        },
-    );
-    let reply = reply.await;
+
+    let reply = coordinator
+        .step_deferred(
+            || ctx.release_response(),
+            |state_machine, now, effects, ticket| {
+                state_machine.sync(now, effects, &group, SyncParams { ticket, ..sync });
+            },
+        )
+        .await;
     ctx.record_wait(started.elapsed());
     match reply? {
         DeferredResponse::Sync(synced) => Ok(synced),

@@ -70,6 +70,7 @@ macro_rules! apis {
                         Ok(request) => request,
                         Err(reason) => return RequestOutcome::Close(reason),
                     };
+
                     let denial = None$(.or_else(|| denial!(ctx, request, $rule($($operation, $kind $(, $field)?)?))))+;
                     let reply = match denial {
                         Some(response) => Reply::Response(response),
@@ -79,6 +80,7 @@ macro_rules! apis {
                             super::$module::handle(&ctx, request).await
                         }
                     };
+
                     let (mut response, records) = match reply {
                         Reply::Response(response) => (response, Vec::new()),
                         Reply::WithRecords(response, records) => (response, records),
@@ -89,6 +91,7 @@ macro_rules! apis {
                         }
                         Reply::Close(reason) => return RequestOutcome::Close(reason),
                     };
+
                     throttle::finish(&ctx, &mut response);
                     observe::count_errors(&ctx, api, &response);
                     let frame = encode(api, ctx.version, correlation_id, &response, records);

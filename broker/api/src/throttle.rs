@@ -269,7 +269,9 @@ impl RequestContext {
         first_strict_version: i16,
     ) -> Result<(), ApiError> {
         let quotas = &self.broker.quotas;
-        let (client, amount, now_ms) = (self.client(), partitions as f64, quotas.now_ms());
+        let client = self.client();
+        let amount = partitions as f64;
+        let now_ms = quotas.now_ms();
         if self.version < first_strict_version {
             let ms = quotas
                 .limiter

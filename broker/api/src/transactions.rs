@@ -32,8 +32,11 @@ impl Broker {
             return result;
         }
         drop(result);
-        let allocated = self.producer_ids.allocate(self).await;
-        let producer_id = allocated.map_err(|_| Rejection::NeedsProducerId)?;
+        let producer_id = self
+            .producer_ids
+            .allocate(self)
+            .await
+            .map_err(|_| Rejection::NeedsProducerId)?;
         self.transactions
             .request(id, |transactions, step| {
                 step.new_producer_id = Some(producer_id);

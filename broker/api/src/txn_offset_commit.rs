@@ -27,6 +27,7 @@ pub async fn handle(
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let mut response = TxnOffsetCommitResponse::default();
     let mut partitions = Vec::new();
+
     for topic in &request.topics {
         let found = ctx
             .authorize_topic(Operation::Read, &topic.name, &topic.topic_id, by_id)
@@ -60,6 +61,8 @@ pub async fn handle(
             .with_partitions(entries.collect());
         response.topics.push(entry);
     }
+
+    // The entries without an error correspond, in order, to the partitions to commit.
     if !partitions.is_empty() {
         let results = commit(ctx, &request, partitions).await;
         let entries = response
@@ -81,11 +84,13 @@ async fn commit(
     request: &TxnOffsetCommitRequest,
     partitions: Vec<CommitPartition>,
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
-    let (broker, group) = (&ctx.broker, require_group_id(&request.group_id)?);
+    let broker = &ctx.broker;
+    let group = require_group_id(&request.group_id)?;
     let coordinator = broker.groups.coordinator_for(group).await?;
     let bytes = offset_commit::admit(ctx, &coordinator, group, &partitions).await?;
     let owner = ctx.state_owner();
     broker.groups.admit_pending_offsets(&owner, bytes)?;
+
     let write = TransactionalWrite {
         transactional_id: request.transactional_id.as_str().into(),
         producer: transactions::producer(request.producer_id, request.producer_epoch),
@@ -104,6 +109,7 @@ async fn commit(
         .transactions
         .verify(&owner, &write, &[(OFFSETS_TOPIC, index, view)])
         .await[0]?;
+
     let commit = CommitParams {
         owner: owner.name().clone(),
         identity: MemberIdentity {

@@ -23,7 +23,8 @@ pub async fn handle(
 }
 
 async fn unregister(ctx: &RequestContext, id: i32) -> Result<(), ApiError> {
-    let (image, cluster) = (ctx.broker.metadata.image(), ctx.broker.replicas.cluster());
+    let image = ctx.broker.metadata.image();
+    let cluster = ctx.broker.replicas.cluster();
     let command = MetadataCommand::UnregisterBroker(id);
     ctx.preview_metadata(&image, command.clone())?;
     let reject = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));

@@ -23,8 +23,9 @@ pub async fn handle(
     ctx: &RequestContext,
     request: UpdateFeaturesRequest,
 ) -> Reply<UpdateFeaturesResponse> {
-    let requested = request.feature_updates.iter();
-    let updates: Vec<FeatureUpdate> = requested
+    let updates: Vec<FeatureUpdate> = request
+        .feature_updates
+        .iter()
         .map(|key| parse_update(key, ctx.version))
         .collect();
     let names: Vec<StrBytes> = request

@@ -45,8 +45,10 @@ async fn update(
 ) -> Result<(), ApiError> {
     let broker = &ctx.broker;
     let cluster_id = request.cluster_id.as_ref();
-    let (id, directory) = (request.voter_id, request.voter_directory_id);
+    let id = request.voter_id;
+    let directory = request.voter_directory_id;
     let voter = voters::voter_key(broker, cluster_id, id, directory)?;
+
     match request.current_leader_epoch.cmp(&epoch(status)) {
         Ordering::Less => return Err(ErrorCode::FencedLeaderEpoch.into()),
         Ordering::Greater => return Err(ErrorCode::UnknownLeaderEpoch.into()),
@@ -63,14 +65,17 @@ async fn update(
         broker,
         listeners.map(|entry| (&entry.name, &entry.host, entry.port)),
     )?;
+
     let image = broker.metadata.image();
     let known = image.brokers.get(&voter.broker).filter(|known| {
-        let mut replicas = status.replicas.iter();
-        let is_voter =
-            replicas.any(|entry| entry.is_voter && entry.replica == known.metadata_replica);
+        let is_voter = status
+            .replicas
+            .iter()
+            .any(|entry| entry.is_voter && entry.replica == known.metadata_replica);
         is_voter && known.metadata_directory == voter.directory
     });
     let known = known.ok_or(ErrorCode::VoterNotFound)?;
+
     let moved = metadata::Broker {
         peer,
         ..(**known).clone()

@@ -157,7 +157,9 @@ pub(crate) fn schedule(
     ctx: RequestContext,
     start: impl FnOnce(RequestContext) -> ResponseFuture,
 ) -> impl Future<Output = RequestOutcome> + Send {
-    let (broker, caller, executor) = (ctx.broker.clone(), ctx.caller.clone(), ctx.executor.clone());
+    let broker = ctx.broker.clone();
+    let caller = ctx.caller.clone();
+    let executor = ctx.executor.clone();
     let mut future = start(ctx);
     async move {
         loop {

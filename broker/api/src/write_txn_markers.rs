@@ -20,6 +20,7 @@ pub async fn handle(
     } else {
         ctx.authorize_cluster(Operation::ClusterAction)
     };
+
     for requested in request.markers {
         let marker = Marker {
             producer: transactions::producer(requested.producer_id, requested.producer_epoch),
@@ -27,6 +28,7 @@ pub async fn handle(
             protocol: Protocol::of(requested.transaction_version.into(), Protocol::V2 as i16),
             prepared_at: None,
         };
+
         let mut result = WritableTxnMarkerResult::default().with_producer_id(requested.producer_id);
         for topic in requested.topics {
             let mut partitions = Vec::new();
@@ -46,6 +48,7 @@ pub async fn handle(
             let topic = WritableTxnMarkerTopicResult::default().with_name(topic.name);
             result.topics.push(topic.with_partitions(partitions));
         }
+
         if !result.topics.is_empty() {
             response.markers.push(result);
         }
@@ -73,11 +76,13 @@ async fn write(
         return Err(error);
     }
     let started = ctx.start_change(ResourceType::Topic, topic, &change);
-    let transactions = &ctx.broker.transactions;
     let write =
-        transactions.write_marker(topic, index, -1, marker, coordinator_epoch, async { None });
-    let written = tokio::time::timeout_at(ctx.deadline(0), write).await;
-    let written = written.unwrap_or(Err(ErrorCode::RequestTimedOut));
+        ctx.broker
+            .transactions
+            .write_marker(topic, index, -1, marker, coordinator_epoch, async { None });
+    let written = tokio::time::timeout_at(ctx.deadline(0), write)
+        .await
+        .unwrap_or(Err(ErrorCode::RequestTimedOut));
     started.finish(written.err());
     written
 }

@@ -47,14 +47,16 @@ fn main() {
 }
 
 fn measure_many_brokers() {
-    let (rss_before, started) = (rss_bytes(), Instant::now());
+    let rss_before = rss_bytes();
+    let started = Instant::now();
     let mut cluster = TestCluster::new(0);
     add_brokers(&mut cluster, BROKERS);
     let small =
         Vec::from_iter((0..SMALL_TOPICS).map(|_| add_topic(&mut cluster, SMALL_TOPIC_PARTITIONS)));
     let large = add_topic(&mut cluster, LARGE_TOPIC_PARTITIONS);
     cluster.mark_all_created();
-    let (elapsed, partitions) = (started.elapsed(), cluster.image().usage.partitions());
+    let elapsed = started.elapsed();
+    let partitions = cluster.image().usage.partitions();
     println!("| Build {BROKERS} brokers and {partitions} partitions | {elapsed:.2?} |");
     match rss_bytes().zip(rss_before) {
         Some((after, before)) => {
@@ -68,8 +70,9 @@ fn measure_many_brokers() {
 
     let in_small = small.iter().map(|topic| (*topic, 0));
     measure_changes(&mut cluster, SMALL_TOPIC_PARTITIONS, in_small);
-    let indexes = (0..LARGE_TOPIC_PARTITIONS).step_by(LARGE_TOPIC_PARTITIONS / MEASURED_CHANGES);
-    let in_large = indexes.map(|index| (large, index));
+    let in_large = (0..LARGE_TOPIC_PARTITIONS)
+        .step_by(LARGE_TOPIC_PARTITIONS / MEASURED_CHANGES)
+        .map(|index| (large, index));
     measure_changes(&mut cluster, LARGE_TOPIC_PARTITIONS, in_large);
 }
 
@@ -216,7 +219,8 @@ fn measure_changes(
         times.push(elapsed);
     }
     times.sort_unstable();
-    let (median, max) = (times[times.len() / 2], times[times.len() - 1]);
+    let median = times[times.len() / 2];
+    let max = times[times.len() - 1];
     println!(
         "| One move in a topic of {topic_size} partitions | median {median:.2?}, max {max:.2?} |"
     );

@@ -25,6 +25,7 @@ pub fn run(
     replicas.sort_by_key(|(partition, ..)| {
         (Reverse(model.partitions[*partition].load.bytes), *partition)
     });
+
     let targets = model.balanced_nodes();
     let mut blocked: BTreeMap<BrokerId, Blocker> = BTreeMap::new();
     let mut last_cancelled = None;
@@ -36,12 +37,14 @@ pub fn run(
             }
             continue;
         }
+
         let target = best_target(model, &targets, partition, from);
         let is_offline = model.partitions[partition].mobility == Mobility::Offline;
         if let Some(to) = target.filter(|_| !is_offline) {
             model.move_replica(partition, from, to, goal);
             continue;
         }
+
         let blocker = blocked.entry(id).or_default();
         // The replicas of a blocked reassignment are counted below.
         let group = model.partitions[partition].current().group;
@@ -51,6 +54,7 @@ pub fn run(
             blocker.reason = explain(model, &targets, partition, from);
         }
     }
+
     report_blocked_reassignments(model, reassignments, &mut blocked);
     blocked
 }
@@ -87,7 +91,8 @@ fn report_blocked_reassignments(
 /// number of replicas and the broker is up, it completes instead, and the replica is moved later.
 /// A reassignment that waits for an evacuated broker that is down is cancelled too.
 fn should_cancel(model: &Model<'_>, partition: usize, from: usize) -> bool {
-    let (subject, node) = (&model.partitions[partition], &model.nodes[from]);
+    let subject = &model.partitions[partition];
+    let node = &model.nodes[from];
     let current = subject.current();
     if current.adding.contains(&node.id) {
         return !node.is_up || current.original_replicas().len() == subject.replicas.len();

@@ -72,7 +72,8 @@ pub fn run(model: &mut Model<'_>) {
 fn even_out(model: &mut Model<'_>, scope: &Scope) {
     let (lowest, highest) = model.count_bounds(|node| scope.leaders(model, node));
     let is_worthwhile = |model: &Model<'_>, from: usize, to: usize| {
-        let (count, other) = (scope.leaders(model, from), scope.leaders(model, to));
+        let count = scope.leaders(model, from);
+        let other = scope.leaders(model, to);
         other + 2 <= count && (count > highest || other < lowest)
     };
     let mut nodes = BTreeSet::from_iter(model.balanced_nodes());
@@ -103,6 +104,7 @@ fn search(
     for node in nodes {
         is_unreached[*node] = *node != from;
     }
+
     let mut predecessors = vec![None; model.nodes.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(leader) = queue.pop_front() {
@@ -115,6 +117,7 @@ fn search(
                 }
             }
         }
+
         let targets = reached.iter().copied().filter(|node| is_target(*node));
         if let Some(target) = targets.min_by_key(|node| scope.rank(model, *node)) {
             let mut path = Vec::from_iter(successors(Some(target), |node| predecessors[*node]));
@@ -123,6 +126,7 @@ fn search(
         }
         queue.extend(reached);
     }
+
     Err(nodes
         .iter()
         .copied()

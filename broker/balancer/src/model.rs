@@ -112,6 +112,7 @@ impl<'a> Model<'a> {
             moved: BTreeMap::new(),
             cancelled: Vec::new(),
         };
+
         let mut racks = HashMap::new();
         let mut positions = HashMap::new();
         for broker in image
@@ -123,15 +124,18 @@ impl<'a> Model<'a> {
             let rack = *racks.entry(&broker.rack).or_insert(next_rack);
             positions.insert(broker.id, model.add_node(input, broker.id, rack));
         }
+
         for (topic_number, topic) in image.topics.values().enumerate() {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 // The planner must not panic if a replica's broker is missing from the image.
-                let replicas = partition.target_members().map(|(_, id)| {
-                    *positions
-                        .entry(id)
-                        .or_insert_with(|| model.add_node(input, id, 0))
-                });
-                let replicas = replicas.collect();
+                let replicas = partition
+                    .target_members()
+                    .map(|(_, id)| {
+                        *positions
+                            .entry(id)
+                            .or_insert_with(|| model.add_node(input, id, 0))
+                    })
+                    .collect();
                 let status = (input.partition)(partition.group);
                 let limit = match () {
                     () if !partition.can_be_reassigned() => Mobility::Offline,
@@ -149,6 +153,7 @@ impl<'a> Model<'a> {
                 });
             }
         }
+
         model.index_by_node();
         model.find_wide_topics();
         for node in &mut model.nodes {
@@ -178,7 +183,8 @@ impl<'a> Model<'a> {
     }
 
     fn find_wide_topics(&mut self) {
-        let (min_partitions, mut start) = (self.balanced_nodes().len(), 0);
+        let min_partitions = self.balanced_nodes().len();
+        let mut start = 0;
         for partitions in self
             .partitions
             .chunk_by(|a, b| a.topic_number == b.topic_number)
@@ -289,8 +295,7 @@ impl<'a> Model<'a> {
     }
 
     pub fn balanced_nodes(&self) -> Vec<usize> {
-        let nodes = 0..self.nodes.len();
-        nodes
+        (0..self.nodes.len())
             .filter(|node| self.nodes[*node].role == NodeRole::Balanced)
             .collect()
     }
@@ -299,7 +304,8 @@ impl<'a> Model<'a> {
     pub fn count_bounds(&self, count: impl Fn(usize) -> usize) -> (usize, usize) {
         let nodes = self.balanced_nodes();
         let total: usize = nodes.iter().map(|node| count(*node)).sum();
-        let (nodes, tolerance) = (nodes.len().max(1), self.tolerance_percent.min(100) as usize);
+        let nodes = nodes.len().max(1);
+        let tolerance = self.tolerance_percent.min(100) as usize;
         let lowest = (total * (100 - tolerance)).div_ceil(nodes * 100);
         let highest = total * (100 + tolerance) / (nodes * 100);
         (
@@ -328,8 +334,10 @@ impl<'a> Model<'a> {
 
     /// Returns whether a replica of the partition other than the one on `except` is in `rack`.
     pub fn has_rack(&self, partition: usize, except: usize, rack: usize) -> bool {
-        let mut replicas = self.partitions[partition].replicas.iter();
-        replicas.any(|node| *node != except && self.nodes[*node].rack == rack)
+        self.partitions[partition]
+            .replicas
+            .iter()
+            .any(|node| *node != except && self.nodes[*node].rack == rack)
     }
 
     /// Returns whether the partition is in as many racks as before if its replica on `from` moves to

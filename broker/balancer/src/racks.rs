@@ -26,14 +26,13 @@ fn next_move(
     partition: usize,
 ) -> Option<(usize, usize)> {
     let subject = &model.partitions[partition];
-    let replicas = subject
+    let duplicates = subject
         .replicas
         .iter()
         .copied()
-        .filter(|_| subject.may_balance());
-    let replicas = replicas.filter(|node| model.nodes[*node].role == NodeRole::Balanced);
-    let duplicates =
-        replicas.filter(|node| model.has_rack(partition, *node, model.nodes[*node].rack));
+        .filter(|_| subject.may_balance())
+        .filter(|node| model.nodes[*node].role == NodeRole::Balanced)
+        .filter(|node| model.has_rack(partition, *node, model.nodes[*node].rack));
     let from = duplicates.max_by_key(|node| model.nodes[*node].partitions.len())?;
     let is_unused = |rack: usize| !model.has_rack(partition, from, rack);
     racks.iter().find(|rack| is_unused(**rack))?;

@@ -10,6 +10,7 @@ pub fn run(model: &mut Model<'_>) {
     let (lowest, highest) = model.count_bounds(|node| model.nodes[node].partitions.len());
     let is_worthwhile =
         |count: usize, other: usize| other + 2 <= count && (count > highest || other < lowest);
+
     let entry = |model: &Model<'_>, node: usize| (model.nodes[node].partitions.len(), node);
     let mut targets = BTreeSet::from_iter(
         model
@@ -20,6 +21,7 @@ pub fn run(model: &mut Model<'_>) {
     // A source from which nothing can be moved is dropped from this set.
     let mut sources = targets.clone();
     let mut surplus_by_topic = vec![0; model.topic_count];
+
     while !model.is_plan_full()
         && let Some((count, from)) = sources.pop_last()
     {
@@ -40,6 +42,8 @@ pub fn run(model: &mut Model<'_>) {
         let Some((best, to)) = found else {
             continue;
         };
+
+        // Both sets are ordered by replica count, so the two brokers are reinserted afterward.
         for node in [from, to] {
             targets.remove(&entry(model, node));
             sources.remove(&entry(model, node));
@@ -74,12 +78,14 @@ fn best_replicas(
     if target.available_bytes == 0 {
         return Vec::new();
     }
+
     let topic_of = |partition: &usize| model.partitions[*partition].topic_number;
     for (node, change) in [(source, 1), (target, -1)] {
         for partition in &node.partitions {
             surplus_by_topic[topic_of(partition)] += change;
         }
     }
+
     let wants_leader = source.totals.leaders > target.totals.leaders + 1;
     let mut movable = Vec::from_iter(source.partitions.iter().filter_map(|at| {
         let partition = &model.partitions[*at];
@@ -91,15 +97,19 @@ fn best_replicas(
         ))
     }));
     movable.sort();
+
     let mut ranked = BinaryHeap::from_iter(movable.iter().enumerate().map(|(rank, (.., at))| {
         // If the topic's better partitions move, each adds one to `to` and takes one from `from`.
         let surplus = &mut surplus_by_topic[topic_of(at)];
         *surplus -= 2;
         (*surplus, Reverse(rank), *at)
     }));
+
     for partition in source.partitions.iter().chain(&target.partitions) {
         surplus_by_topic[topic_of(partition)] = 0;
     }
-    let best = std::iter::from_fn(|| ranked.pop()).take(limit);
-    best.map(|(.., partition)| partition).collect()
+    std::iter::from_fn(|| ranked.pop())
+        .take(limit)
+        .map(|(.., partition)| partition)
+        .collect()
 }

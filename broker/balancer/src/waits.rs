@@ -44,8 +44,9 @@ impl ReassignmentWait {
 }
 
 pub(crate) fn blocked_reassignments(model: &Model<'_>) -> BTreeMap<GroupId, BlockedReassignment> {
-    let partitions = model.partitions.iter();
-    partitions
+    model
+        .partitions
+        .iter()
         .filter(|partition| partition.current().is_reassigning())
         .filter_map(|partition| Some((partition.current().group, explain(partition)?)))
         .collect()
@@ -62,6 +63,7 @@ fn explain(partition: &PartitionModel<'_>) -> Option<BlockedReassignment> {
             ),
         });
     }
+
     let ReassignmentWait { broker, reason } = partition.wait?;
     let cause = match reason {
         WaitReason::CatchingUp => return None,
@@ -79,6 +81,7 @@ fn explain(partition: &PartitionModel<'_>) -> Option<BlockedReassignment> {
     } else {
         "cancel the reassignment"
     };
+
     Some(BlockedReassignment {
         broker: Some(broker),
         explanation: format!(

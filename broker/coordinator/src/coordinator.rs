@@ -270,6 +270,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
         if self.has_failed() {
             return;
         }
+
         let appends = M::encode(effects)
             .map_err(log::Error::from)
             .and_then(|records| {
@@ -285,6 +286,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
                 return;
             }
         };
+
         let ack = self.ack();
         for append in appends {
             let (outcome, barrier) = watch::channel(None);

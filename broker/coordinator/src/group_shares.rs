@@ -58,8 +58,10 @@ impl GroupCoordinators {
 
     /// Checks that the holder's committed offsets may grow by this much.
     pub fn admit_offsets(&self, holder: &Holder, bytes: usize) -> Result<(), ErrorCode> {
-        let budget = &self.budgets.offsets;
-        let is_admitted = budget.admit(holder, bytes, Instant::now(), || self.offset_usage());
+        let is_admitted = self
+            .budgets
+            .offsets
+            .admit(holder, bytes, Instant::now(), || self.offset_usage());
         is_admitted
             .then_some(())
             .ok_or(ErrorCode::InvalidCommitOffsetSize)
@@ -83,8 +85,10 @@ impl GroupCoordinators {
 
     /// Checks that the holder's group members may grow by this much.
     pub fn admit_members(&self, holder: &Holder, bytes: usize) -> Result<(), ErrorCode> {
-        let budget = &self.budgets.members;
-        let is_admitted = budget.admit(holder, bytes, Instant::now(), || self.member_usage());
+        let is_admitted = self
+            .budgets
+            .members
+            .admit(holder, bytes, Instant::now(), || self.member_usage());
         is_admitted
             .then_some(())
             .ok_or(ErrorCode::GroupMaxSizeReached)

@@ -33,13 +33,15 @@ impl GroupCoordinator {
         producer: ProducerEpoch,
     ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
         let (submitted, barrier) = self.submit(|groups, now, _| {
-            let (first, mut effects) = (groups.pending().next_sequence(), Effects::default());
+            let first = groups.pending().next_sequence();
+            let mut effects = Effects::default();
             let results =
                 groups.commit_in_transaction(now, &mut effects, group, commit, producer.id)?;
             let sequences = first..groups.pending().next_sequence();
             let roll_back = move |groups: &mut GroupStateMachine| {
                 groups.end_transaction(producer.id, sequences, false);
             };
+
             let batches = match encode(&effects, producer, now.wall_ms) {
                 Ok(batches) if batches.is_empty() => return Ok((results, None)),
                 Ok(batches) => batches,
@@ -49,6 +51,7 @@ impl GroupCoordinator {
                     return Err(ErrorCode::UnknownServerError);
                 }
             };
+
             let origin = AppendOrigin::Coordinator { term: self.term };
             let guard = TransactionGuard::Verified { is_v2: false };
             let appended =
@@ -59,6 +62,7 @@ impl GroupCoordinator {
                 });
             Ok((results, Some(appended)))
         });
+
         self.wait_committed(barrier).await?;
         let (results, appended) = submitted?;
         let Some(appended) = appended else {
@@ -107,16 +111,21 @@ impl GroupCoordinator {
             let _ = sender.send(Err(RaftError::Stopped.into()));
             return appended;
         }
+
         let ack = self.ack();
         let complete = |append: Append| {
-            let append = append.with_guard(guard).holding_while_queued(slot);
-            append.canceled_by(self.has_failed.clone())
+            append
+                .with_guard(guard)
+                .holding_while_queued(slot)
+                .canceled_by(self.has_failed.clone())
         };
         self.handle
             .submit_append(origin, batches, clock::now_ms(), ack, complete, |result| {
                 let _ = sender.send(result);
             });
-        let (this, (sender, settled)) = (self.clone(), oneshot::channel());
+
+        let this = self.clone();
+        let (sender, settled) = oneshot::channel();
         tokio::spawn(async move {
             let stopped = Err(RaftError::Stopped.into());
             let mut result = appended.await.unwrap_or_else(|_| stopped.clone());

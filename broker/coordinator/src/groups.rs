@@ -93,8 +93,9 @@ impl GroupCoordinators {
     /// topic.
     pub async fn offset_records(&self, partition: i32) -> Result<Vec<GroupRecord>, ErrorCode> {
         let coordinator = self.coordinator_at(partition).await?;
-        let records = coordinator.read(|state_machine| state_machine.offsets().records());
-        records.await
+        coordinator
+            .read(|state_machine| state_machine.offsets().records())
+            .await
     }
 
     pub(crate) async fn coordinator_at(
@@ -141,7 +142,8 @@ impl GroupCoordinators {
         let mut poll = tokio::time::interval(POLL_INTERVAL);
         let mut expiry = tokio::time::interval(self.expiry_interval);
         expiry.reset();
-        let (mut topics, mut topics_version) = (HashMap::new(), 0);
+        let mut topics = HashMap::new();
+        let mut topics_version = 0;
         loop {
             let due = self
                 .slots

@@ -119,6 +119,7 @@ fn replay<M: CoordinatorMachine>(
         .attributes
         .is_transactional()
         .then_some(header.producer_id);
+
     let mut count = 0;
     let records = batch
         .records(MAX_DECOMPRESSED_BYTES)
@@ -130,6 +131,7 @@ fn replay<M: CoordinatorMachine>(
             tracing::warn!(topic = M::TOPIC, "skipping a record that has no key");
             continue;
         };
+
         if header.attributes.is_control() {
             match ControlType::decode_key(&key).map_err(|error| error.to_string())? {
                 ControlType::Commit => state_machine.replay_marker(header.producer_id, true),
@@ -138,6 +140,7 @@ fn replay<M: CoordinatorMachine>(
             }
             continue;
         }
+
         let offset = header.base_offset + i64::from(record.offset_delta);
         // Skip a bad record, as Kafka does, so that it does not affect every other key.
         if let Err(error) = state_machine.replay_record(offset, producer_id, (key, record.value)) {

@@ -44,13 +44,14 @@ impl GroupCoordinators {
             .by_partition(&|| self.new_state_machine())
             .await?;
         for (partition, coordinator) in coordinators {
-            let counts = coordinator.step(|groups, now, effects| match mode {
-                ReleaseMode::Describe => groups.count_owned(owner),
-                ReleaseMode::Release { delete_offsets } => {
-                    groups.release(now, effects, owner, delete_offsets)
-                }
-            });
-            let counts = counts.await?;
+            let counts = coordinator
+                .step(|groups, now, effects| match mode {
+                    ReleaseMode::Describe => groups.count_owned(owner),
+                    ReleaseMode::Release { delete_offsets } => {
+                        groups.release(now, effects, owner, delete_offsets)
+                    }
+                })
+                .await?;
             report.members += counts.members;
             report.offsets += counts.offsets;
             report.kept_offsets += counts.kept_offsets;
@@ -74,6 +75,7 @@ impl TransactionCoordinators {
             .slots
             .by_partition(&TransactionStateMachine::default)
             .await?;
+
         let deadline = Instant::now() + MARKER_TIMEOUT;
         loop {
             for (partition, coordinator) in remaining.clone() {
@@ -96,6 +98,7 @@ impl TransactionCoordinators {
                 }
             }
             self.budgets.invalidate();
+
             if remaining.is_empty() {
                 return Ok(());
             }

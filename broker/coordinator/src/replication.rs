@@ -26,6 +26,7 @@ pub(super) async fn maintain_replication_factor(
         if status.is_none_or(|status| status.role != RaftRole::Leader) {
             continue;
         }
+
         let is_up = |broker: BrokerId| replicas.cluster().is_up(broker);
         let image = metadata.image();
         let Some((id, plan)) = plan_missing_replicas(&image, topic, replication_factor, is_up)
@@ -36,6 +37,7 @@ pub(super) async fn maintain_replication_factor(
             let topic = image.topic_by_id(&id)?;
             topic.partitions.get(partition as usize).cloned()
         };
+
         tracing::info!(
             partitions = plan.len(),
             replicas = replication_factor,
@@ -74,12 +76,19 @@ fn plan_missing_replicas(
 ) -> Option<(Uuid, Vec<(u32, Vec<BrokerId>)>)> {
     let topic = image.topic(topic)?;
     let is_up = |id| is_up(id) && image.accepts_replicas(id);
-    let up = image.brokers.keys().copied().filter(|id| is_up(*id));
-    let mut replica_counts: BTreeMap<BrokerId, usize> = up.map(|id| (id, 0)).collect();
+
+    let mut replica_counts: BTreeMap<BrokerId, usize> = image
+        .brokers
+        .keys()
+        .copied()
+        .filter(|id| is_up(*id))
+        .map(|id| (id, 0))
+        .collect();
     let partitions = || (0..).zip(&topic.partitions);
     for broker in partitions().flat_map(|(_, partition)| &partition.replicas) {
         *replica_counts.entry(*broker).or_default() += 1;
     }
+
     let rack = |id: BrokerId| image.brokers.get(&id)?.rack.as_deref();
     let mut plan = Vec::new();
     for (index, partition) in partitions() {
@@ -89,6 +98,7 @@ fn plan_missing_replicas(
         if is_deliberate || partition.is_reassigning() || !partition.can_be_reassigned() {
             continue;
         }
+
         let mut replicas = partition.replicas.clone();
         while replicas.len() < replication_factor {
             let racks: Vec<_> = replicas.iter().filter_map(|id| rack(*id)).collect();
@@ -105,6 +115,7 @@ fn plan_missing_replicas(
             *count += 1;
             replicas.push(*broker);
         }
+
         // Two replicas cannot tolerate the loss of either, so add all missing replicas or none.
         if replicas.len() == replication_factor && partition.replicas.len() < replication_factor {
             plan.push((index, replicas));

@@ -173,6 +173,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             let is_led = positions.is_serving_leader() && !handle.is_offline();
             is_led.then_some((handle, positions))
         });
+
         let mut slots = self.slots.lock();
         let Some((handle, positions)) = led else {
             if let Some(slot) = slots.remove(&partition) {
@@ -180,6 +181,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             }
             return None;
         };
+
         if let Some(slot) = slots.get(&partition)
             && !slot.is_stale(topic.topic.id, positions.term)
         {
@@ -192,6 +194,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             }
             return Some(slot.state.clone());
         }
+
         let (sender, state) = watch::channel(LoadState::Loading);
         let slot = CoordinatorSlot {
             topic: topic.topic.id,
@@ -204,6 +207,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
         if let Some(previous) = slots.insert(partition, slot) {
             previous.unload();
         }
+
         let loader = CoordinatorLoader {
             partition,
             handle: handle.clone(),
@@ -214,8 +218,11 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             min_voters: topic.required_voters(partition),
         };
         tokio::spawn(async move {
-            let loaded = unloaded.run_until_cancelled(loader.load()).await;
-            let loaded = loaded.flatten().map(Arc::new);
+            let loaded = unloaded
+                .run_until_cancelled(loader.load())
+                .await
+                .flatten()
+                .map(Arc::new);
             sender.send_replace(loaded.clone().map_or(LoadState::Failed, LoadState::Ready));
             if let Some(coordinator) = loaded {
                 // Register the coordinator's next deadline with the shared timer.
@@ -232,15 +239,15 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
     /// Returns the coordinators that are loaded and have not failed.
     pub fn ready(&self) -> Vec<Arc<Coordinator<M>>> {
         let slots = self.slots.lock();
-        let ready = slots
+        slots
             .values()
             .filter_map(|slot| match &*slot.state.borrow() {
                 LoadState::Ready(coordinator) if !coordinator.has_failed() => {
                     Some(coordinator.clone())
                 }
                 _ => None,
-            });
-        ready.collect()
+            })
+            .collect()
     }
 
     /// Loads the partitions that this broker now leads and unloads those it no longer leads.
@@ -298,7 +305,9 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
                 return None;
             }
         }
-        let (mut state_machine, handle) = (self.state_machine, self.handle.clone());
+
+        let mut state_machine = self.state_machine;
+        let handle = self.handle.clone();
         let work = tokio::task::spawn_blocking(move || {
             log::load(&mut state_machine, &handle, log_end).map(|records| (state_machine, records))
         });
@@ -332,6 +341,7 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
                 "loaded a coordinator"
             );
         }
+
         // A replica that was away while the leader compacted its log can lack a commit marker.
         // Abort markers are never removed, so a transaction that the partition has closed committed.
         let mut unmarked = state_machine.open_producers();
@@ -345,6 +355,7 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
         for producer_id in unmarked {
             state_machine.replay_marker(producer_id, true);
         }
+
         state_machine.on_loaded(self.timer.now());
         Some(Coordinator::new(CoordinatorParts {
             handle: self.handle,

@@ -81,6 +81,7 @@ impl StateBudget {
         if growth_bytes == 0 {
             return true;
         }
+
         let mut estimate = self.estimate.lock();
         let check =
             |usage: &Holdings| usage.check(self.rule, self.limit_bytes, holder, growth_bytes);
@@ -100,10 +101,12 @@ impl StateBudget {
                 measured_at: Some(now),
             };
         }
+
         let Err(exceeded) = check(&estimate.current) else {
             estimate.current.add(holder.name(), growth_bytes);
             return true;
         };
+
         if let Some(more) = self.log_limiter.try_acquire() {
             tracing::warn!(
                 pool = self.pool,
@@ -152,7 +155,8 @@ mod tests {
     #[test]
     fn tenant_at_its_limit_leaves_room_and_causes_no_early_measurement() {
         let (budget, admin, start) = budget(800);
-        let (mallory, mut usage) = (Holder::tenant("mallory"), Holdings::default());
+        let mallory = Holder::tenant("mallory");
+        let mut usage = Holdings::default();
         usage.add(mallory.name(), 350);
         assert!(!budget.admit(&mallory, 1, start, || usage));
         let admit = |holder: &Holder, bytes| {

@@ -70,6 +70,7 @@ impl TopicCatalog {
         else {
             return Some(TopicCatalog::from_image(image));
         };
+
         changed.retain(
             |id| match before.topic_by_id(id).zip(image.topic_by_id(id)) {
                 Some((old, new)) => new.partitions.changed_since(&old.partitions).any(|index| {
@@ -85,6 +86,7 @@ impl TopicCatalog {
         if changed.is_empty() && before.acls.is_same(&image.acls) {
             return None;
         }
+
         let mut catalog = TopicCatalog {
             version: image.version,
             ..self.clone()
@@ -132,11 +134,12 @@ fn topic_info(image: &MetadataImage, topic: &metadata::Topic) -> TopicInfo {
 }
 
 fn racks_of(image: &MetadataImage, partition: &metadata::Partition) -> BTreeSet<Name> {
-    let racks = partition
+    partition
         .replicas
         .iter()
-        .filter_map(|id| image.brokers.get(id)?.rack.as_deref());
-    racks.map(Name::from).collect()
+        .filter_map(|id| image.brokers.get(id)?.rack.as_deref())
+        .map(Name::from)
+        .collect()
 }
 
 #[cfg(test)]

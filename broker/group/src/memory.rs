@@ -97,8 +97,8 @@ impl JoinParams {
 
 impl SyncParams {
     pub(crate) fn assignment_bytes(&self) -> usize {
-        let assignments = self.assignments.iter();
-        assignments
+        self.assignments
+            .iter()
             .map(|(_, assignment)| assignment_bytes(assignment))
             .sum()
     }

@@ -35,8 +35,9 @@ pub struct OffsetStore {
 
 impl OffsetStore {
     pub fn set(&mut self, group: &Name, topic: Name, partition: i32, committed: CommittedOffset) {
-        let topics = self.groups.entry(group.clone()).or_default();
-        topics
+        self.groups
+            .entry(group.clone())
+            .or_default()
             .entry(topic)
             .or_default()
             .insert(partition, committed);
@@ -110,7 +111,8 @@ impl OffsetStore {
     }
 
     pub fn replay(&mut self, key: &OffsetCommitKey, value: Option<&OffsetCommitValue>) {
-        let (group, topic) = (Name::from(&*key.group), Name::from(&*key.topic));
+        let group = Name::from(&*key.group);
+        let topic = Name::from(&*key.topic);
         match value {
             Some(value) => self.set(
                 &group,

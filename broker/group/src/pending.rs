@@ -55,8 +55,9 @@ impl PendingOffsets {
             (producer_id, self.next_sequence),
             (group.clone(), key.clone()),
         );
-        let partitions = self.by_group.entry(group.clone()).or_default();
-        partitions
+        self.by_group
+            .entry(group.clone())
+            .or_default()
             .entry(key)
             .or_default()
             .offsets
@@ -83,14 +84,18 @@ impl PendingOffsets {
         group: &str,
         matches: impl Fn(&str, &CommittedOffset) -> bool,
     ) -> BTreeSet<TopicPartition> {
-        let partitions = self.by_group.get(group).into_iter().flatten();
-        let matching = partitions.filter(|((topic, _), pending)| {
-            pending
-                .offsets
-                .iter()
-                .all(|it| matches(topic, &it.committed))
-        });
-        matching.map(|(key, _)| key.clone()).collect()
+        self.by_group
+            .get(group)
+            .into_iter()
+            .flatten()
+            .filter(|((topic, _), pending)| {
+                pending
+                    .offsets
+                    .iter()
+                    .all(|it| matches(topic, &it.committed))
+            })
+            .map(|(key, _)| key.clone())
+            .collect()
     }
 
     pub fn producer_ids(&self) -> BTreeSet<i64> {
@@ -99,13 +104,16 @@ impl PendingOffsets {
 
     /// Returns the pending offsets of a group, each with its topic.
     pub(crate) fn offsets(&self, group: &str) -> impl Iterator<Item = (&Name, &CommittedOffset)> {
-        let partitions = self.by_group.get(group).into_iter().flatten();
-        partitions.flat_map(|((topic, _), pending)| {
-            pending
-                .offsets
-                .iter()
-                .map(move |offset| (topic, &offset.committed))
-        })
+        self.by_group
+            .get(group)
+            .into_iter()
+            .flatten()
+            .flat_map(|((topic, _), pending)| {
+                pending
+                    .offsets
+                    .iter()
+                    .map(move |offset| (topic, &offset.committed))
+            })
     }
 
     /// Records that a commit outside any transaction has set the partition's offset.

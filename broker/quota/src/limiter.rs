@@ -367,7 +367,8 @@ mod tests {
 
     #[test]
     fn tenant_does_not_throttle_an_administrator_of_the_same_name() {
-        let (limiter, kind) = (limiter(), QuotaKind::Produce);
+        let limiter = limiter();
+        let kind = QuotaKind::Produce;
         limiter.update(&client_quota(QuotaName::Default, kind, 100.0));
         assert!(limiter.charge(kind, client("a"), 1e6, 0) > 0);
         let administrator = ClientIdentity {

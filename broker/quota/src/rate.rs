@@ -169,7 +169,8 @@ mod tests {
             charges in prop::collection::vec((1.0_f64..20_000.0, 0_u64..2_000), 50..200),
         ) {
             let mut rate = Rate::default();
-            let (mut now_ms, mut total) = (0, 0.0);
+            let mut now_ms = 0;
+            let mut total = 0.0;
             let largest = charges.iter().map(|(amount, _)| *amount).fold(0.0, f64::max);
             for (amount, pause_ms) in charges {
                 rate.record(WINDOWS, amount, now_ms);

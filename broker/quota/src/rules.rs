@@ -37,6 +37,7 @@ pub fn parse_entity<'a>(
             None => QuotaName::Default,
         });
     }
+
     match &entity.ip {
         None if entity == QuotaEntity::default() => {
             return Err("The quota entity is empty; name a user, client-id or ip.".to_owned());

@@ -189,8 +189,7 @@ impl QuotaTable {
 
     /// Returns the limit on connections per second from `ip`.
     pub fn ip_limit(&self, ip: IpAddr) -> Option<f64> {
-        let specific = self.addresses.get(&ip).copied();
-        specific.or(self.default_address)
+        self.addresses.get(&ip).copied().or(self.default_address)
     }
 }
 
@@ -238,8 +237,9 @@ mod tests {
             is_administrator: false,
         };
         for (first, (_, _, scope)) in order.iter().enumerate() {
-            let set = order[first..].iter().zip(first..);
-            let set: Vec<_> = set
+            let set: Vec<_> = order[first..]
+                .iter()
+                .zip(first..)
                 .map(|((user, client_id, _), index)| (*user, *client_id, 1.0 + index as f64))
                 .collect();
             let limit = QuotaLimit {

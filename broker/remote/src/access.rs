@@ -65,13 +65,15 @@ impl RemoteStorage {
         let mut retry_delay = MIN_CHECK_DELAY;
         loop {
             let mut progress = CheckProgress::default();
-            let check = tokio::time::timeout(CHECK_TIMEOUT, self.check(&mut progress));
-            let checked = check.await.unwrap_or_else(|_| {
-                let url = self.bucket.url("");
-                Err(TaskError::Other(format!(
-                    "no response from {url} within {CHECK_TIMEOUT:?}"
-                )))
-            });
+            let checked = tokio::time::timeout(CHECK_TIMEOUT, self.check(&mut progress))
+                .await
+                .unwrap_or_else(|_| {
+                    let url = self.bucket.url("");
+                    Err(TaskError::Other(format!(
+                        "no response from {url} within {CHECK_TIMEOUT:?}"
+                    )))
+                });
+
             let result = match &checked {
                 Ok(()) => Some(Ok(())),
                 Err(error) => self.report("the bucket is not usable", error).map(Err),
@@ -86,6 +88,7 @@ impl RemoteStorage {
                 access.can_upload = progress.can_upload;
             }
             self.publish_status();
+
             let mut delay = self
                 .task_interval()
                 .clamp(MIN_CHECK_DELAY, MAX_CHECK_INTERVAL);
@@ -100,7 +103,8 @@ impl RemoteStorage {
     }
 
     async fn check(&self, progress: &mut CheckProgress) -> Result<(), TaskError> {
-        let (bucket, directory) = (&self.bucket, self.cluster_directory().await?);
+        let bucket = &self.bucket;
+        let directory = self.cluster_directory().await?;
         let takeovers = bucket.list_all(&takeover_directory(&directory)).await?;
         if let Some(other) = takeovers.first() {
             return Err(TaskError::Other(format!(
@@ -167,8 +171,10 @@ impl RemoteStorage {
             Some(problem) => Some(Err(problem)),
             None => self.is_up().then_some(Ok(())),
         };
-        let impact = self.replicas.cluster().impact();
-        impact.set_remote_storage_status(status);
+        self.replicas
+            .cluster()
+            .impact()
+            .set_remote_storage_status(status);
     }
 }
 

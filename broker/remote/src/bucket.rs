@@ -111,8 +111,11 @@ impl Bucket {
             range,
             ..GetOptions::default()
         };
-        let response = self.store.get_opts(&self.location(key), options).await;
-        let response = response.map_err(&failure)?;
+        let response = self
+            .store
+            .get_opts(&self.location(key), options)
+            .await
+            .map_err(&failure)?;
         if response.range.end - response.range.start > max_bytes {
             let reason = "it is larger than any object that Millrace writes";
             return Err(StoreError::corrupt(self.url(key), reason));
@@ -137,8 +140,12 @@ impl Bucket {
     pub async fn footer(&self, directory: &str, name: ObjectName) -> Result<Footer, StoreError> {
         let key = object_key(directory, name);
         // Azure cannot return the end of an object without its size.
-        let head = self.store.head(&self.location(&key)).await;
-        let size = head.map_err(self.failure(Operation::Download, &key))?.size;
+        let size = self
+            .store
+            .head(&self.location(&key))
+            .await
+            .map_err(self.failure(Operation::Download, &key))?
+            .size;
         let range = GetRange::Offset(size.saturating_sub(TRAILER_BYTES));
         let trailer = self.get(&key, Some(range), TRAILER_BYTES).await?;
         let footer_bytes = Footer::size_from_trailer(&trailer)
@@ -157,8 +164,9 @@ impl Bucket {
         let key = object_key(directory, footer.entry().object);
         let range = Some(GetRange::Bounded(location.bytes.clone()));
         let records = self.get(&key, range, MAX_BLOCK_BYTES.into()).await?;
-        let verified = footer.verify(location, records);
-        verified.map_err(|error| StoreError::corrupt(self.url(&key), error))
+        footer
+            .verify(location, records)
+            .map_err(|error| StoreError::corrupt(self.url(&key), error))
     }
 
     /// Lists the objects in a directory, and in any subdirectories.
@@ -170,8 +178,8 @@ impl Bucket {
             name: object.location.filename().unwrap_or_default().to_owned(),
             modified_ms: object.last_modified.timestamp_millis(),
         };
-        let objects = self.store.list(Some(&self.location(directory)));
-        objects
+        self.store
+            .list(Some(&self.location(directory)))
             .map_ok(listed)
             .map_err(self.failure(Operation::List, directory))
     }
@@ -191,11 +199,11 @@ impl Bucket {
 
     /// Returns the names of the directories at the top of the bucket.
     pub async fn top_directories(&self) -> Result<Vec<String>, StoreError> {
-        let listed = self
+        let directories = self
             .store
             .list_with_delimiter(Some(&self.location("")))
-            .await;
-        let directories = listed.map_err(self.failure(Operation::List, ""))?;
+            .await
+            .map_err(self.failure(Operation::List, ""))?;
         let names = directories.common_prefixes.iter().flat_map(Path::filename);
         Ok(names.map(str::to_owned).collect())
     }
@@ -240,12 +248,16 @@ impl WritableBucket {
         let location = source.location(from);
         // On a file system, the store would make a hard link, which is no independent copy.
         if source.base_url == self.base_url && !self.is_file_system() {
-            let copied = self.store.copy(&location, &self.location(to)).await;
-            return copied.map_err(self.failure(Operation::Upload, to));
+            return self
+                .store
+                .copy(&location, &self.location(to))
+                .await
+                .map_err(self.failure(Operation::Upload, to));
         }
         let failure = source.failure(Operation::Download, from);
         let response = source.store.get(&location).await.map_err(&failure)?;
-        let (mut chunks, mut sink) = (response.into_stream(), self.create(to));
+        let mut chunks = response.into_stream();
+        let mut sink = self.create(to);
         while let Some(chunk) = chunks.next().await {
             sink.write(chunk.map_err(&failure)?).await?;
         }
@@ -266,14 +278,18 @@ impl WritableBucket {
     /// Lists everything below a directory, in pages for [`Self::delete_page`].
     pub fn list_tree(&self, directory: &str) -> BoxStream<'static, Result<Vec<Path>, StoreError>> {
         let failure = self.failure(Operation::List, directory);
-        let objects = self.store.list(Some(&self.location(directory)));
-        let pages = objects.map_ok(|it| it.location).try_chunks(PAGE_OBJECTS);
-        pages.map_err(move |error| failure(error.1)).boxed()
+        self.store
+            .list(Some(&self.location(directory)))
+            .map_ok(|it| it.location)
+            .try_chunks(PAGE_OBJECTS)
+            .map_err(move |error| failure(error.1))
+            .boxed()
     }
 
     pub async fn delete_page(&self, directory: &str, page: Vec<Path>) -> Result<u64, StoreError> {
         let locations = stream::iter(page).map(Ok).boxed();
-        let (mut results, mut count) = (self.store.delete_stream(locations), 0);
+        let mut results = self.store.delete_stream(locations);
+        let mut count = 0;
         while let Some(result) = results.next().await {
             match result {
                 Ok(_) => count += 1,
@@ -298,8 +314,10 @@ impl ObjectSink {
             .writer
             .as_mut()
             .expect("only `finish` takes the writer");
-        let written = writer.put(bytes).await;
-        written.map_err(|error| StoreError::new(Operation::Upload, self.url.clone(), &error))
+        writer
+            .put(bytes)
+            .await
+            .map_err(|error| StoreError::new(Operation::Upload, self.url.clone(), &error))
     }
 
     pub async fn finish(mut self) -> Result<(), StoreError> {

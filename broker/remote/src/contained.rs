@@ -25,8 +25,9 @@ fn panic_error() -> object_store::Error {
 }
 
 async fn contain<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
-    let result = millrace_process::contain_panic(request).await;
-    result.unwrap_or_else(|| Err(panic_error()))
+    millrace_process::contain_panic(request)
+        .await
+        .unwrap_or_else(|| Err(panic_error()))
 }
 
 /// Ends the stream with an error at its first panic.

@@ -80,8 +80,9 @@ impl RemoteStorage {
             if result.is_ok() {
                 last = Some((image.version, Instant::now()));
             }
-            let failure = result.err();
-            let problem = failure.and_then(|it| self.report("cannot back up the metadata", &it));
+            let problem = result
+                .err()
+                .and_then(|it| self.report("cannot back up the metadata", &it));
             self.access.lock().backup_problem = problem;
         }
     }
@@ -90,7 +91,8 @@ impl RemoteStorage {
     /// URL or the endpoint then leads to another store. A backup there would let the brokers
     /// upload, and split the topics' records between two stores.
     async fn check_is_same_store(&self, image: &MetadataImage) -> Result<(), TaskError> {
-        let (bucket, directory) = (&self.bucket, &image.remote.directory);
+        let bucket = &self.bucket;
+        let directory = &image.remote.directory;
         if !list_backups(bucket, directory).await?.is_empty() {
             return Ok(());
         }
@@ -115,12 +117,15 @@ impl RemoteStorage {
 
     async fn upload_backup(&self, image: Arc<MetadataImage>, term: u64) -> Result<(), TaskError> {
         self.check_is_same_store(&image).await?;
-        let (directory, index) = (image.remote.directory.clone(), image.version);
+        let directory = image.remote.directory.clone();
+        let index = image.version;
         let rewound_at = image.last_rewind.index;
-        let (cluster_id, now_s) = (self.cluster_id.clone(), now_ms().unsigned_abs() / 1_000);
+        let cluster_id = self.cluster_id.clone();
+        let now_s = now_ms().unsigned_abs() / 1_000;
         let header = BackupHeader::new(cluster_id, self.config.node_id, (term, index), now_s);
-        let encoded = blocking(move || Backup::of(&image, header).encode()).await?;
-        let bytes = encoded.map_err(TaskError::Other)?;
+        let bytes = blocking(move || Backup::of(&image, header).encode())
+            .await?
+            .map_err(TaskError::Other)?;
         let key = backup_key(&directory, index);
         self.bucket.put(&key, bytes.into()).await?;
         // The backups from before a rewind may describe topics that this metadata does not know.
@@ -168,7 +173,8 @@ impl RemoteStorage {
         if restores.any(|restore| restore.source_directory == directory) {
             return Ok(());
         }
-        let (mut pages, mut count) = (self.bucket.list_tree(directory), 0);
+        let mut pages = self.bucket.list_tree(directory);
+        let mut count = 0;
         while let Some(page) = pages.try_next().await? {
             // A topic that uses the directory again must not lose what it has uploaded since.
             self.metadata.linearizable_read_barrier().await?;

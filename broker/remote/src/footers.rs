@@ -62,8 +62,11 @@ impl FooterCache {
             times.sort_unstable();
             let median = times[(times.len() - 1) / 2];
             cached.by_key.retain(|_, (_, used_at)| *used_at > median);
-            let sizes = cached.by_key.values();
-            cached.bytes = sizes.map(|(footer, _)| footer.memory_bytes()).sum();
+            cached.bytes = cached
+                .by_key
+                .values()
+                .map(|(footer, _)| footer.memory_bytes())
+                .sum();
         }
     }
 }

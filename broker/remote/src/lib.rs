@@ -143,6 +143,7 @@ impl RemoteStorage {
         };
         let bucket = WritableBucket::open(url, &config)
             .map_err(|reason| format!("millrace.remote.storage.url: {reason}"))?;
+
         // Signing, encrypting and verifying objects takes CPU time that requests must not wait for.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -156,6 +157,7 @@ impl RemoteStorage {
             stop: parts.stop,
             tasks: parts.tasks,
         };
+
         let rule = ShareRule::new(config.principal_share_percent);
         let download_bytes = parts.memory.share(MemoryHolder::RemoteDownloads);
         let footer_bytes = download_bytes / FOOTER_CACHE_DIVISOR;
@@ -188,6 +190,7 @@ impl RemoteStorage {
             spawner,
             runtime: Some(runtime),
         });
+
         storage.apply_rate_limits();
         storage.spawner.spawn(storage.clone().keep_house());
         storage.spawner.spawn(storage.clone().check_access());
@@ -282,6 +285,7 @@ impl Drop for RemoteStorage {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, TaskError> {
-    let result = tokio::task::spawn_blocking(work).await;
-    result.map_err(|_| TaskError::Interrupted)
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|_| TaskError::Interrupted)
 }

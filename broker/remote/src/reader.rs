@@ -239,7 +239,8 @@ impl RemoteReader {
         timestamp_ms: i64,
         holder: &Holder,
     ) -> Result<Option<Offset>, StoreError> {
-        let (footers, from) = (self.footers.clone(), offsets.start);
+        let footers = self.footers.clone();
+        let from = offsets.start;
         let manifest = partition.view().manifest().unwrap_or_default();
         // A lookup that needs no object must not wait behind the caller's downloads.
         if manifest.timestamp_bound(&offsets) < Some(timestamp_ms) {
@@ -294,16 +295,20 @@ impl RemoteReader {
         if self.spawner.stop.is_cancelled() {
             return RemoteRead::Failed(self.shutdown_error());
         }
+
         let key = download.key(download.offset);
         // If tiering was disabled and enabled again, the new objects have other block boundaries.
         let manifest = download.partition.view().manifest();
         let first_sequence = manifest.map_or(0, |manifest| manifest.first_sequence);
         let mut slots = self.slots.lock();
-        let earlier = slots.range(download.key(Offset(0))..=key).rev();
-        let mut blocks = earlier.filter_map(|(_, slot)| match slot {
-            Slot::Ready(cached) if cached.sequence >= first_sequence => Some(cached),
-            _ => None,
-        });
+        let mut blocks =
+            slots
+                .range(download.key(Offset(0))..=key)
+                .rev()
+                .filter_map(|(_, slot)| match slot {
+                    Slot::Ready(cached) if cached.sequence >= first_sequence => Some(cached),
+                    _ => None,
+                });
         if let Some(cached) = blocks
             .next()
             .filter(|it| it.block.offsets.end > download.offset)
@@ -315,6 +320,7 @@ impl RemoteReader {
             Some(Slot::Failed(error, _)) => return RemoteRead::Failed(error.clone()),
             Some(Slot::Ready(_)) | None => {}
         }
+
         let task = if download.is_speculative() {
             self.tasks.try_reserve_spare(&download.holder, 1)
         } else {
@@ -326,7 +332,9 @@ impl RemoteReader {
         let ended = CancellationToken::new();
         slots.insert(key, Slot::Downloading(ended.clone()));
         drop(slots);
-        let (reader, guard) = (self.clone(), ended.clone().drop_guard());
+
+        let reader = self.clone();
+        let guard = ended.clone().drop_guard();
         self.spawner.spawn(async move {
             let slot = reader.download(&download).await;
             let mut slots = reader.slots.lock();
@@ -340,15 +348,18 @@ impl RemoteReader {
     /// Returns `None` if the block is no longer needed, or is speculative and does not fit in
     /// memory.
     async fn download(&self, download: &Download) -> Option<(SlotKey, Slot)> {
-        let (partition, offset) = (&download.partition, download.offset);
+        let partition = &download.partition;
+        let offset = download.offset;
         let failed = |offsets, error: StoreError| {
             // An outage must not keep delaying the consumer's other partitions.
             self.missed.lock().remove(&download.key(offset));
             let is_needed = self.report(partition, offsets, &error);
             is_needed.then(|| (download.key(offset), Slot::Failed(error, Instant::now())))
         };
+
         let manifest = partition.view().manifest().unwrap_or_default();
-        let (source, offsets) = (self.footers.of(&manifest.directory), offset..offset + 1);
+        let source = self.footers.of(&manifest.directory);
+        let offsets = offset..offset + 1;
         let bucket = &self.footers.bucket;
         let found = search::first_block(&source, &manifest, offsets.clone(), i64::MIN).await;
         let (footer, location) = match found {
@@ -360,6 +371,7 @@ impl RemoteReader {
             }
             Err(error) => return failed(offset..manifest.end_of_entry_at(offset), error),
         };
+
         let bytes = location.bytes.end - location.bytes.start;
         let memory = self.reserve(download, bytes as usize).await?;
         self.rate.wait(bytes).await;
@@ -368,9 +380,12 @@ impl RemoteReader {
             Err(error) => return failed(offset..Offset(footer.entry().next_offset), error),
         };
         stats::add(&self.stats.downloaded_bytes, bytes);
+
         let local_start = partition.positions().local_start;
-        let ends = footer.blocks().map(|block| block.offsets.end);
-        let following = ends.filter(|end| (location.offsets.end..local_start).contains(end));
+        let following = footer
+            .blocks()
+            .map(|block| block.offsets.end)
+            .filter(|end| (location.offsets.end..local_start).contains(end));
         let cached = CachedBlock {
             key: download.key(block.offsets.start),
             requested: (!download.is_speculative()).then(|| download.key(offset)),

@@ -39,8 +39,9 @@ pub(crate) fn open_cloud(scheme: &str, name: &str, config: &BrokerConfig) -> Res
     };
     store.or_else(|reason| {
         // Every request of this client fails before it is sent, whatever the real store is.
-        let builder = AmazonS3Builder::new().with_bucket_name("none");
-        let builder = builder.with_credentials(Arc::new(InvalidCredentials(reason)));
+        let builder = AmazonS3Builder::new()
+            .with_bucket_name("none")
+            .with_credentials(Arc::new(InvalidCredentials(reason)));
         shared(builder.build())
     })
 }
@@ -109,7 +110,8 @@ fn endpoint(config: &BrokerConfig) -> Option<&str> {
 fn variables<K: FromStr>(prefix: &str) -> Result<Vec<(K, String)>, String> {
     let mut variables = Vec::new();
     for (name, value) in std::env::vars_os() {
-        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        let name = name.to_string_lossy();
+        let value = value.to_string_lossy();
         let key = name.to_ascii_lowercase().parse().ok();
         let value = value.trim();
         let Some(key) = key.filter(|_| name.starts_with(prefix) && !value.is_empty()) else {

@@ -71,11 +71,14 @@ impl Access {
         if !self.is_restricted {
             return true;
         }
-        let (mut has_acls, mut is_allowed) = (false, false);
+        let mut has_acls = false;
+        let mut is_allowed = false;
         for pattern in acls.applying_to(kind, name) {
             has_acls = true;
-            let own = pattern.entries(self.principal.as_str()).iter();
-            let entries = own.chain(pattern.entries(WILDCARD_PRINCIPAL));
+            let entries = pattern
+                .entries(self.principal.as_str())
+                .iter()
+                .chain(pattern.entries(WILDCARD_PRINCIPAL));
             for entry in entries.filter(|entry| covers(entry, operation) && self.is_at(&entry.host))
             {
                 match entry.permission {
@@ -137,10 +140,10 @@ impl Access {
                 &[]
             }
         };
-        let allowed = operations
+        operations
             .iter()
-            .filter(|it| self.allows(acls, **it, kind, name));
-        allowed.fold(0, |bits, operation| bits | 1 << operation.code())
+            .filter(|it| self.allows(acls, **it, kind, name))
+            .fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
     /// Addresses are compared by value, so every notation of an IPv6 address matches.

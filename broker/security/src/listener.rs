@@ -56,17 +56,25 @@ impl ListenerSecurity {
     ) -> Result<ListenerSecurity, SecurityLoadError> {
         let settings = config.listener_settings[name].clone();
         let listener = || name.to_owned();
-        let certificates = settings.tls.clone().map(Certificates::load).transpose();
-        let certificates = certificates.map_err(|error| SecurityLoadError::Tls {
-            listener: listener(),
-            error,
-        })?;
-        let oauth = settings.sasl.as_ref().and_then(|sasl| sasl.oauth.clone());
-        let token_validator = oauth.map(TokenValidator::new).transpose();
-        let token_validator = token_validator.map_err(|reason| SecurityLoadError::OAuth {
-            listener: listener(),
-            reason,
-        })?;
+        let certificates = settings
+            .tls
+            .clone()
+            .map(Certificates::load)
+            .transpose()
+            .map_err(|error| SecurityLoadError::Tls {
+                listener: listener(),
+                error,
+            })?;
+        let token_validator = settings
+            .sasl
+            .as_ref()
+            .and_then(|sasl| sasl.oauth.clone())
+            .map(TokenValidator::new)
+            .transpose()
+            .map_err(|reason| SecurityLoadError::OAuth {
+                listener: listener(),
+                reason,
+            })?;
         let name = Arc::from(name);
         Ok(ListenerSecurity {
             counters: metrics.connections.listener(&name),

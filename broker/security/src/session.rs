@@ -57,8 +57,11 @@ struct Credentials {
 
 impl Credentials {
     fn settings(&self) -> &SaslSettings {
-        let settings = self.listener.settings.sasl.as_ref();
-        settings.expect("sessions exist only on SASL listeners")
+        self.listener
+            .settings
+            .sasl
+            .as_ref()
+            .expect("sessions exist only on SASL listeners")
     }
 }
 
@@ -158,6 +161,7 @@ impl SaslSession {
             .await;
             return response;
         }
+
         if let Some(login) = &self.login {
             let is_too_soon = self
                 .last_reauthentication
@@ -167,6 +171,7 @@ impl SaslSession {
             }
             self.last_reauthentication = Some(Instant::now());
         }
+
         let enabled = &self.credentials.settings().mechanisms;
         response.mechanisms = enabled
             .keys()
@@ -200,6 +205,7 @@ impl SaslSession {
             );
         };
         let mechanism = *mechanism;
+
         let max_bytes = match mechanism {
             Mechanism::OAuthBearer => max_bytes,
             _ => MAX_PASSWORD_MESSAGE_BYTES,
@@ -208,6 +214,7 @@ impl SaslSession {
             let reason = format!("the SASL message is larger than {max_bytes} bytes");
             return self.reject(mechanism, None, &reason).await;
         }
+
         let is_reported = server.pending_failure().is_some();
         match server.step(message, &self.credentials).await {
             Ok(SaslStep::Challenge(challenge)) => {

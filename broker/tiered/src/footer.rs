@@ -141,7 +141,8 @@ impl Footer {
     }
 
     pub fn blocks(&self) -> impl Iterator<Item = BlockLocation> + '_ {
-        let (mut offset, mut position) = (Offset(self.entry().base_offset), 0);
+        let mut offset = Offset(self.entry().base_offset);
+        let mut position = 0;
         self.blocks.iter().map(move |block| {
             let location = BlockLocation {
                 offsets: offset..Offset(block.next_offset),
@@ -175,7 +176,8 @@ impl Footer {
     /// Returns the end of the object: this footer and the trailer.
     pub fn to_bytes(&self) -> Bytes {
         let mut bytes = self.encode_to_vec();
-        let (length, checksum) = (bytes.len() as u32, crc32c(&bytes));
+        let length = bytes.len() as u32;
+        let checksum = crc32c(&bytes);
         bytes.put_u32(length);
         bytes.put_u32(checksum);
         bytes.put_slice(MAGIC);
@@ -235,7 +237,8 @@ fn split_trailer(bytes: &[u8]) -> Result<(&[u8], u32, u32), FormatError> {
         .split_last_chunk::<{ TRAILER_BYTES as usize }>()
         .ok_or(FormatError::NoTrailer)?;
     let (words, _) = trailer.as_chunks::<4>();
-    let (length, checksum) = (u32::from_be_bytes(words[0]), u32::from_be_bytes(words[1]));
+    let length = u32::from_be_bytes(words[0]);
+    let checksum = u32::from_be_bytes(words[1]);
     match words[2] {
         [magic @ .., _] if magic != *MAGIC => Err(FormatError::NoTrailer),
         [.., VERSION] => Ok((body, length, checksum)),
@@ -254,7 +257,9 @@ impl Block {
     /// Returns whole batches, starting with the first that reaches `from`, and the offset after
     /// them. The first batch is returned even if it exceeds `max_bytes` (KIP-74).
     pub fn read(&self, from: Offset, max_bytes: u64) -> (Bytes, Offset) {
-        let (mut start, mut end, mut next) = (0, 0, from);
+        let mut start = 0;
+        let mut end = 0;
+        let mut next = from;
         let is_before = |batch: &BatchHeader| batch.next_offset() <= from.0;
         for batch in headers(&self.records) {
             if is_before(&batch) {

@@ -135,8 +135,10 @@ impl Manifest {
 
     /// Returns the end of the entry that contains `offset`, or else the next offset.
     pub fn end_of_entry_at(&self, offset: Offset) -> Offset {
-        let found = self.entries.iter().find(|it| it.next_offset > offset.0);
-        found.map_or(offset + 1, |entry| Offset(entry.next_offset))
+        self.entries
+            .iter()
+            .find(|it| it.next_offset > offset.0)
+            .map_or(offset + 1, |entry| Offset(entry.next_offset))
     }
 
     /// Returns an upper bound for the timestamps in `offsets`, if any of them is in an object.
@@ -144,8 +146,11 @@ impl Manifest {
         let overlaps = |entry: &&ManifestEntry| {
             entry.base_offset.max(offsets.start.0) < entry.next_offset.min(offsets.end.0)
         };
-        let entries = self.entries.iter().filter(overlaps);
-        entries.map(|entry| entry.max_timestamp_ms).max()
+        self.entries
+            .iter()
+            .filter(overlaps)
+            .map(|entry| entry.max_timestamp_ms)
+            .max()
     }
 
     /// Returns the record bytes that the partition has ever uploaded.
@@ -264,7 +269,8 @@ impl Manifest {
                 && self.first_sequence <= first.object.sequence
                 && self.next_sequence == last.object.sequence + 1
         };
-        let (entries, ends) = (&self.entries, self.entries.first().zip(self.entries.last()));
+        let entries = &self.entries;
+        let ends = self.entries.first().zip(self.entries.last());
         if (self.first_sequence..MAX_COUNTER).contains(&self.next_sequence)
             && self.expired_bytes < MAX_COUNTER
             && self.uploaded_at_ms >= 0

@@ -32,8 +32,10 @@ async fn first_object<S: FooterSource>(
         if entry.level == 0 {
             return Ok(Some(entry));
         }
-        let footer = source.footer(&entry).await;
-        let footer = footer.map_err(|error| (entry, error))?;
+        let footer = source
+            .footer(&entry)
+            .await
+            .map_err(|error| (entry, error))?;
         remaining.extend(footer.unfold(&entry).into_iter().rev());
     }
     Ok(None)
@@ -47,8 +49,9 @@ pub async fn first_live<S: FooterSource>(
     manifest: &Manifest,
     log_start: Offset,
 ) -> Option<ManifestEntry> {
-    let found = first_object(source, manifest, |entry| entry.next_offset > log_start.0).await;
-    found.unwrap_or_else(|(folded, _)| Some(folded))
+    first_object(source, manifest, |entry| entry.next_offset > log_start.0)
+        .await
+        .unwrap_or_else(|(folded, _)| Some(folded))
 }
 
 /// Returns the object that was committed with `sequence`, unless it has expired.
@@ -59,8 +62,9 @@ pub async fn by_sequence<S: FooterSource>(
 ) -> Result<Option<ManifestEntry>, S::Error> {
     let contains =
         |entry: &ManifestEntry| (entry.first_sequence..=entry.object.sequence).contains(&sequence);
-    let found = first_object(source, manifest, contains).await;
-    found.map_err(|(_, error)| error)
+    first_object(source, manifest, contains)
+        .await
+        .map_err(|(_, error)| error)
 }
 
 /// Returns the first block that overlaps `offsets` and whose largest timestamp is at least

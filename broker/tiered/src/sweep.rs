@@ -56,7 +56,9 @@ pub fn witness_of_lost_deletions(manifest: &Manifest, listed: &[ObjectName]) -> 
     // Recoveries without an upload between them count as one.
     let previous = earlier.iter().rfind(|it| it.sequence < latest.sequence);
     let first_term = previous.map_or(0, |recovery| recovery.term);
-    let lost = listed.iter().copied();
-    lost.filter(|name| latest.may_have_lost(*name) && name.term >= first_term)
+    listed
+        .iter()
+        .copied()
+        .filter(|name| latest.may_have_lost(*name) && name.term >= first_term)
         .max_by_key(ObjectName::recency)
 }

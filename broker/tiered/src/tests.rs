@@ -31,8 +31,9 @@ impl FooterSource for FakePartition {
 
     async fn footer(&self, entry: &ManifestEntry) -> Result<Arc<Footer>, String> {
         let object = self.objects.get(&entry.object).ok_or("missing")?;
-        let footer = Footer::from_bytes(entry.object, &object[entry.footer_position as usize..]);
-        footer.map(Arc::new).map_err(|error| error.to_string())
+        Footer::from_bytes(entry.object, &object[entry.footer_position as usize..])
+            .map(Arc::new)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -124,7 +125,8 @@ proptest! {
             partition.log_start = Offset(end.min(partition.log_start.0 + (deleted - 8).max(0)));
             partition.upload(2, &timestamps);
             partition.sweep(2);
-            let (start, manifest) = (partition.log_start, &partition.manifest);
+            let start = partition.log_start;
+            let manifest = &partition.manifest;
 
             let live = || (start.0..).zip(&partition.timestamps[start.0 as usize..]);
             let expected = live().find(|(_, timestamp_ms)| **timestamp_ms >= target_ms);

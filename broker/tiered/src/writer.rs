@@ -38,7 +38,8 @@ impl ObjectWriter {
         (term, attempt): (u64, u64),
         now_ms: i64,
     ) -> ObjectWriter {
-        let (sequence, base) = (current.next_sequence, current.end_offset().max(log_start));
+        let sequence = current.next_sequence;
+        let base = current.end_offset().max(log_start);
         let entry = ManifestEntry {
             object: ObjectName {
                 sequence,
@@ -55,6 +56,7 @@ impl ObjectWriter {
             max_timestamp_ms: -1,
             retention_time_ms: -1,
         };
+
         let first = first_live.unwrap_or(entry);
         // The search result may be a folded entry that begins with objects that have expired.
         let mut manifest = Manifest {
@@ -69,6 +71,7 @@ impl ObjectWriter {
         manifest
             .entries
             .retain(|entry| entry.object.sequence >= first.first_sequence);
+
         ObjectWriter {
             manifest,
             entry,

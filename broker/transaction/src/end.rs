@@ -31,6 +31,7 @@ impl TransactionStateMachine {
         if producer != current.producer || producer.epoch > ProducerEpoch::LAST {
             return Err(ErrorCode::ProducerFenced.into());
         }
+
         let mut next = current.clone();
         match current.state {
             Ongoing => {}
@@ -39,6 +40,7 @@ impl TransactionStateMachine {
             _ if protocol == Protocol::V2 && !is_commit => next.start_ms = step.now_ms,
             _ => return Err(ErrorCode::InvalidTxnState.into()),
         }
+
         next.state = if is_commit {
             PrepareCommit
         } else {
@@ -52,6 +54,7 @@ impl TransactionStateMachine {
             next.recoverable_epoch = Some(producer.epoch);
             next.producer.epoch += 1;
         }
+
         let producer = next.next_id.map_or(next.producer, ProducerEpoch::first);
         self.write(step, id, Some(next));
         Ok(producer)

@@ -21,11 +21,12 @@ impl TransactionStateMachine {
             self.write(step, id, Some(Transaction::new(producer, timeout_ms)));
             return Ok(producer);
         };
+
         if current.state.is_prepared() {
             return Err(Rejection::Completing);
         }
         let is_ongoing = current.state == TransactionState::Ongoing;
-        // The sender missed the last bump, so it receives that epoch and no further one.
+        // A producer that missed the last epoch bump gets the current epoch, without another bump.
         let missed_bump = expected.is_some_and(|expected| {
             !is_ongoing
                 && current.recoverable_epoch == Some(expected.epoch)
@@ -34,10 +35,12 @@ impl TransactionStateMachine {
         if !missed_bump && expected.is_some_and(|expected| expected != current.producer) {
             return Err(ErrorCode::ProducerFenced.into());
         }
+
         if is_ongoing {
             self.abort_and_bump(step, id, expected.is_some());
             return Err(ErrorCode::ConcurrentTransactions.into());
         }
+
         let mut next = Transaction {
             owner: current.owner.clone(),
             previous_id: current.previous_id,
@@ -50,6 +53,7 @@ impl TransactionStateMachine {
             Some(epoch @ ..=ProducerEpoch::LAST) if is_reusable => next.producer.epoch = epoch,
             _ => next.replace_producer_id(new_id?),
         }
+
         let producer = next.producer;
         self.write(step, id, Some(next));
         Ok(producer)

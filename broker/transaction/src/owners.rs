@@ -42,13 +42,15 @@ fn id_bytes(id: &str, owner: &str) -> usize {
 
 /// Returns the memory of those `partitions` that are not `present`.
 fn added_bytes(partitions: &Partitions, present: Option<&Partitions>) -> usize {
-    let topics = partitions.iter().map(|(topic, indexes)| {
-        match present.and_then(|present| present.get(topic)) {
-            Some(present) => indexes.difference(present).count() * PARTITION_BYTES,
-            None => TOPIC_BYTES + topic.len() + indexes.len() * PARTITION_BYTES,
-        }
-    });
-    topics.sum()
+    partitions
+        .iter()
+        .map(
+            |(topic, indexes)| match present.and_then(|present| present.get(topic)) {
+                Some(present) => indexes.difference(present).count() * PARTITION_BYTES,
+                None => TOPIC_BYTES + topic.len() + indexes.len() * PARTITION_BYTES,
+            },
+        )
+        .sum()
 }
 
 impl TransactionStateMachine {

@@ -89,8 +89,7 @@ impl TransactionStateMachine {
     /// Lists the transactions that an earlier coordinator left prepared. Call this once, after
     /// replaying the last record.
     pub fn resume(&self, step: &mut Step) {
-        let unfinished = self.unfinished.iter();
-        let prepared = unfinished.filter(|id| {
+        let prepared = self.unfinished.iter().filter(|id| {
             let transaction = &self.transactions[*id];
             transaction.state.is_prepared() && transaction.position < self.replayed_end
         });
@@ -162,11 +161,12 @@ impl TransactionStateMachine {
             transaction.state == TransactionState::Ongoing
                 && step.now_ms - transaction.start_ms > i64::from(transaction.timeout_ms)
         };
-        let due = self
+        let due: Vec<Name> = self
             .unfinished
             .iter()
-            .filter(|id| is_due(&self.transactions[*id]));
-        let due: Vec<Name> = due.cloned().collect();
+            .filter(|id| is_due(&self.transactions[*id]))
+            .cloned()
+            .collect();
         for id in &due {
             self.abort_and_bump(step, id, true);
         }

@@ -147,7 +147,8 @@ fn new_id_starts_at_epoch_zero() {
 
 #[test]
 fn v1_commit_keeps_the_epoch_and_can_be_retried() {
-    let (mut harness, own) = (Harness::ongoing(3), producer(1, 3));
+    let mut harness = Harness::ongoing(3);
+    let own = producer(1, 3);
     assert_eq!(harness.end(own, true, Protocol::V1), Ok(own));
     assert_eq!(harness.state(), PrepareCommit);
     assert_eq!(harness.add(own), Err(Rejection::Completing));
@@ -159,7 +160,9 @@ fn v1_commit_keeps_the_epoch_and_can_be_retried() {
 
 #[test]
 fn delayed_v2_end_does_not_end_the_next_transaction() {
-    let (mut harness, old, new) = (Harness::ongoing(3), producer(1, 3), producer(1, 4));
+    let mut harness = Harness::ongoing(3);
+    let old = producer(1, 3);
+    let new = producer(1, 4);
     assert_eq!(harness.end(old, true, Protocol::V2), Ok(new));
     assert_eq!(
         harness.end(old, true, Protocol::V2),
@@ -175,7 +178,8 @@ fn delayed_v2_end_does_not_end_the_next_transaction() {
 
 #[test]
 fn only_a_v2_abort_succeeds_without_an_open_transaction() {
-    let (mut harness, own) = (Harness::at_epoch(3), producer(1, 3));
+    let mut harness = Harness::at_epoch(3);
+    let own = producer(1, 3);
     assert_eq!(harness.end(own, false, Protocol::V1), INVALID);
     assert_eq!(harness.end(own, true, Protocol::V2), INVALID);
     assert_eq!(harness.end(own, false, Protocol::V2), Ok(producer(1, 4)));
@@ -183,7 +187,8 @@ fn only_a_v2_abort_succeeds_without_an_open_transaction() {
 
 #[test]
 fn zombie_is_fenced_and_changes_nothing() {
-    let (mut harness, zombie) = (Harness::ongoing(3), producer(1, 3));
+    let mut harness = Harness::ongoing(3);
+    let zombie = producer(1, 3);
     assert_eq!(harness.init(None), Err(ConcurrentTransactions.into()));
     assert!(!harness.complete().is_commit);
     assert_eq!(harness.init(Some(zombie)), FENCED);
@@ -203,7 +208,8 @@ fn zombie_is_fenced_and_changes_nothing() {
 
 #[test]
 fn verification_reports_partitions_outside_the_transaction() {
-    let (harness, own) = (Harness::ongoing(0), producer(1, 0));
+    let harness = Harness::ongoing(0);
+    let own = producer(1, 0);
     assert_eq!(
         harness.machine.verify(ID, own, &partition(0)),
         Ok(Partitions::new())
@@ -216,7 +222,8 @@ fn verification_reports_partitions_outside_the_transaction() {
 
 #[test]
 fn producer_recovers_from_a_timeout_but_cannot_commit() {
-    let (mut harness, old) = (Harness::ongoing(3), producer(1, 3));
+    let mut harness = Harness::ongoing(3);
+    let old = producer(1, 3);
     harness.time_out();
     assert_eq!(harness.state(), CompleteAbort);
     assert_eq!(harness.end(old, true, Protocol::V1), FENCED);
@@ -226,7 +233,9 @@ fn producer_recovers_from_a_timeout_but_cannot_commit() {
 
 #[test]
 fn commit_at_the_last_epoch_changes_the_producer_id() {
-    let (mut harness, old, new) = (Harness::ongoing(LAST), producer(1, LAST), producer(2, 0));
+    let mut harness = Harness::ongoing(LAST);
+    let old = producer(1, LAST);
+    let new = producer(2, 0);
     assert_eq!(harness.end(old, true, Protocol::V2), Ok(new));
     assert_eq!(harness.add(new), Err(Rejection::Completing));
     assert_eq!(harness.complete().producer, producer(1, i16::MAX));
@@ -236,7 +245,8 @@ fn commit_at_the_last_epoch_changes_the_producer_id() {
 
 #[test]
 fn init_at_the_last_epoch_changes_the_producer_id_once() {
-    let (mut harness, old) = (Harness::at_epoch(LAST - 1), producer(1, LAST - 1));
+    let mut harness = Harness::at_epoch(LAST - 1);
+    let old = producer(1, LAST - 1);
     for _ in 0..2 {
         assert_eq!(harness.init(Some(old)), Ok(producer(1, LAST)));
     }
@@ -248,7 +258,8 @@ fn init_at_the_last_epoch_changes_the_producer_id_once() {
 #[test]
 fn reserved_epoch_is_never_given_to_a_producer() {
     for aborts in [false, true] {
-        let (mut harness, old) = (Harness::ongoing(LAST), producer(1, LAST));
+        let mut harness = Harness::ongoing(LAST);
+        let old = producer(1, LAST);
         harness.time_out();
         assert_eq!(
             harness.add(producer(1, i16::MAX)),
@@ -282,7 +293,8 @@ fn only_idle_ids_expire() {
 #[test]
 fn owner_pays_only_for_growth_and_another_tenant_for_everything() {
     let machine = Harness::owned_by_alice().machine;
-    let (alice, bob) = (Holder::tenant("alice"), Holder::tenant("bob"));
+    let alice = Holder::tenant("alice");
+    let bob = Holder::tenant("bob");
     assert_eq!(machine.id_growth(&alice, ID), 0);
     assert_eq!(machine.partition_growth(&alice, ID, &partition(0)), 0);
     assert_ne!(machine.partition_growth(&alice, ID, &partition(1)), 0);

@@ -115,12 +115,14 @@ impl LookupState {
             }
             Ok(None) => {}
         }
+
         // Uncommitted offsets are in range, and the fetch waits for them. A follower also accepts
         // offsets beyond its log end, because the leader may have them.
         let is_beyond = replica.positions.is_serving_leader() && offset > replica.positions.log_end;
         if offset < replica.positions.log_start || is_beyond {
             return LookupState::Failed(ErrorCode::OffsetOutOfRange);
         }
+
         match env.preferred_replica(&replica, target.key.partition) {
             Some(preferred_replica) => LookupState::Redirected {
                 replica: Box::new(replica),
@@ -250,8 +252,10 @@ impl PartitionLookup {
             LookupState::Readable(replica) if self.has_records(limits) => {
                 let limit = replica.positions.at(limits.mark);
                 let max = self.max_bytes.max(1);
-                let bytes = replica.handle.bytes_between(self.offset, limit, max);
-                bytes.clamp(1, max)
+                replica
+                    .handle
+                    .bytes_between(self.offset, limit, max)
+                    .clamp(1, max)
             }
             _ => self
                 .downloaded_bytes(self.max_bytes)

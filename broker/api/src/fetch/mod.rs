@@ -91,6 +91,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         Ok(fetch_context) => fetch_context,
         Err(error) => return Reply::Response(error_response(error)),
     };
+
     let max_bytes = u64::try_from(request.max_bytes).unwrap_or(0);
     let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0);
     let quota_bytes = ctx.max_bytes(QuotaKind::Fetch).unwrap_or(u64::MAX);
@@ -112,8 +113,11 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
     let mut wait =
         Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     ctx.release_request(request);
-    let targets = fetch_context.targets().iter();
-    let bytes = targets
+
+    // Reserve the memory that the fetch holds while it waits for records.
+    let bytes = fetch_context
+        .targets()
+        .iter()
         .map(|target| PARTITION_BYTES + target.key.name.len())
         .sum();
     let waiting = ctx
@@ -133,6 +137,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         }
     }
     ctx.offload_by_cost(bytes).await;
+
     let deadline = Instant::now() + wait;
     let plan = FetchPlan {
         targets: fetch_context.targets(),
@@ -143,6 +148,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         may_wait_longer: !is_contended,
     };
     let parts = fetch(ctx, &plan, &limits).await;
+
     if exceeds_quota(ctx, &parts) {
         // A client over its quota gets an empty response. Sending the records would cost both the
         // broker and the client, which must still wait out the throttle time.
@@ -207,17 +213,20 @@ async fn fetch(
     plan: &FetchPlan<'_>,
     limits: &FetchLimits,
 ) -> Vec<PartitionResult> {
-    let (min_bytes, mut remote_deadline, mut missed_deadline) = (plan.min_bytes, None, None);
+    let min_bytes = plan.min_bytes;
+    let mut remote_deadline = None;
+    let mut missed_deadline = None;
     loop {
         let (partitions, respond_now) = look_up(ctx, plan, limits);
         let mut deadline = plan.deadline;
-        // As in Kafka, a download gets its time even if the client asked for a shorter wait.
+        // As in Kafka, a download from tiered storage may extend the client's maximum wait.
         if partitions.iter().any(PartitionLookup::is_downloading) && plan.may_wait_longer {
             deadline = deadline.max(*remote_deadline.get_or_insert_with(|| {
                 let wait = Duration::from_millis(ctx.broker.config().remote_fetch_max_wait_ms);
                 Instant::now() + wait.min(MAX_WAIT)
             }));
         }
+
         // Responding with only the other partitions' records could starve this one for good.
         let is_stopping = ctx.broker.stopping.is_cancelled();
         let mut lookups = partitions
@@ -233,6 +242,7 @@ async fn fetch(
                 continue;
             }
         }
+
         let available = lookup::readable_bytes(&partitions, limits, min_bytes);
         if Instant::now() >= deadline
             || is_stopping
@@ -244,6 +254,7 @@ async fn fetch(
         {
             return read::read_all(ctx, partitions, limits).await;
         }
+
         let until = if available > 0 {
             plan.deadline
         } else {
@@ -339,9 +350,12 @@ fn build_response(
             }
         }
     }
+
     let (session_id, parts) = ctx.broker.sessions.end(fetch_context, parts);
     let mut response = FetchResponse::default();
     response.session_id = session_id;
+
+    // Small responses copy their records. All others pass them on as separate frame parts.
     let is_deferred = |part: &PartitionResult| matches!(part.records, FramePart::Deferred(_));
     let should_copy = !parts.iter().any(is_deferred)
         && parts
@@ -360,6 +374,7 @@ fn build_response(
             FramePart::Ready(records) if should_copy => data.records = Some(records),
             records => separate_records.push(records),
         }
+
         let is_same = |topic: &FetchableTopicResponse| {
             if by_id {
                 topic.topic_id == key.id
@@ -380,6 +395,7 @@ fn build_response(
             topic.partitions.push(data);
         }
     }
+
     if has_leader_hints && ctx.version >= FIRST_VERSION_WITH_ENDPOINTS {
         response.node_endpoints = endpoints(ctx);
     }
@@ -390,7 +406,8 @@ fn build_response(
 /// Returns whether any was added.
 fn add_leader_hints(ctx: &RequestContext, parts: &mut [PartitionResult], by_id: bool) -> bool {
     let has_leader_error = |part: &&mut PartitionResult| {
-        let (moved, fenced) = (ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch);
+        let moved = ErrorCode::NotLeaderOrFollower;
+        let fenced = ErrorCode::FencedLeaderEpoch;
         [moved.code(), fenced.code()].contains(&part.data.error_code)
     };
     let mut misdirected = parts.iter_mut().filter(has_leader_error).peekable();

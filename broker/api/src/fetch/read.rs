@@ -56,6 +56,7 @@ pub async fn read_all(
 ) -> Vec<PartitionResult> {
     let mut remaining = limits.max_bytes;
     let readable = limit_to_estimates(&mut partitions, limits);
+
     // Reserve memory for all partitions at once. Two requests that each hold some and wait for more
     // would deadlock.
     if readable > 0 {
@@ -80,6 +81,7 @@ pub async fn read_all(
         }
         ctx.reserve_records(needed(remaining)).await;
     }
+
     let mut progress = ResponseProgress {
         remaining,
         discarded_bytes: 0,
@@ -105,6 +107,7 @@ pub async fn read_all(
             parts.push(progress.record(read.await));
         }
     }
+
     // The largest batch may have been discarded, or be smaller than its estimate.
     let read_bytes: usize = parts.iter().map(PartitionResult::record_bytes).sum();
     ctx.shrink_records(read_bytes.max(readable.min(remaining) as usize));
@@ -208,12 +211,15 @@ async fn read_partition(
         max_bytes,
         state,
     } = partition;
+
     let mut data = PartitionData::default();
     data.partition_index = key.partition;
     data.records = Some(Bytes::new());
     // Only `read_committed` consumers get this list.
     data.aborted_transactions = None;
-    let (mut fetched, mut fills_response) = (FetchedRecords::default(), false);
+    let mut fetched = FetchedRecords::default();
+    let mut fills_response = false;
+
     match state {
         LookupState::Failed(error) => set_error(&mut data, error),
         LookupState::Diverges {
@@ -290,6 +296,7 @@ async fn read_partition(
             }
         }
     }
+
     let records = fetched.records;
     PartitionRead {
         part: PartitionResult { key, data, records },
@@ -307,7 +314,8 @@ fn read_block(
     progress: ResponseProgress,
     data: &mut PartitionData,
 ) -> FetchedRecords {
-    let (block, max_bytes) = (&cached.block, max_bytes.min(progress.remaining));
+    let block = &cached.block;
+    let max_bytes = max_bytes.min(progress.remaining);
     let (mut records, to) = block.read(from, max_bytes);
     if records.len() as u64 > max_bytes && !progress.is_first {
         return FetchedRecords::default();
@@ -336,7 +344,8 @@ async fn read_records(
     progress: ResponseProgress,
     data: &mut PartitionData,
 ) -> Result<(FetchedRecords, bool), ApiError> {
-    let (from, limit) = (range.from, replica.positions.at(range.mark));
+    let from = range.from;
+    let limit = replica.positions.at(range.mark);
     if limit <= from {
         return Ok(Default::default());
     }
@@ -346,12 +355,14 @@ async fn read_records(
         }
         return Ok(Default::default());
     }
+
     let is_limited = progress.remaining < range.max_bytes;
     range.max_bytes = range.max_bytes.min(progress.remaining);
     let fetched = read(ctx, replica, range, progress).await?;
     let records = &fetched.records;
     replica.topic.counters.fetched(records.remaining_bytes());
     replica.handle.count_fetched(records.remaining_bytes());
+
     let to = match records {
         FramePart::Deferred(records) => records.end_offset(),
         FramePart::Ready(records) => {
@@ -392,10 +403,12 @@ async fn read(
             FramePart::Ready(records).into()
         }
     };
+
     let prefetch = ctx.caller.read_ahead.take(range);
     if let Some(records) = replica.handle.read_cached(from, mark, max_bytes) {
         return Ok(fitting(records));
     }
+
     // Do not defer for a consumer that is far behind on a few partitions. Prefetching overlaps the
     // read with that consumer's work, which a deferred read cannot do.
     if let Some(records) = replica.handle.defer_read(from, mark, max_bytes)
@@ -403,15 +416,17 @@ async fn read(
     {
         return Ok(FramePart::Deferred(Box::new(records)).into());
     }
+
     if let Some(records) = prefetch.await {
         return Ok(fitting(records));
     }
+
     let handle = replica.handle.clone();
     // The reading thread drops a batch that does not fit, so that it takes memory only briefly.
-    let work = ctx.read_from_disk(move || -> Result<_, ReadError> {
-        handle.read(from, mark, max_bytes).map(fitting)
-    });
-    let records = work
+    let records = ctx
+        .read_from_disk(move || -> Result<_, ReadError> {
+            handle.read(from, mark, max_bytes).map(fitting)
+        })
         .await
         .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
     Ok(records)
@@ -434,7 +449,8 @@ fn prefetch_next(
 
 /// Prefetches `range` if it holds at least about half of the client's limit.
 fn prefetch(ctx: &RequestContext, replica: &LocalReplica, range: read_ahead::ReadRange) {
-    let (threshold, limit) = (prefetch_threshold(&range), replica.positions.at(range.mark));
+    let threshold = prefetch_threshold(&range);
+    let limit = replica.positions.at(range.mark);
     if threshold <= range.max_bytes
         && !ctx.caller.read_ahead.is_full()
         && replica.handle.bytes_between(range.from, limit, threshold) >= threshold
@@ -489,10 +505,11 @@ async fn aborted_transactions(
         Some(found) => found,
         None => {
             let handle = replica.handle.clone();
-            let work = ctx.read_from_disk(move || handle.aborted_in(from, to));
-            work.await.map_err(|error| {
-                ApiError::new(ErrorCode::UnknownServerError, error.to_string())
-            })??
+            ctx.read_from_disk(move || handle.aborted_in(from, to))
+                .await
+                .map_err(|error| {
+                    ApiError::new(ErrorCode::UnknownServerError, error.to_string())
+                })??
         }
     };
     Ok(to_response(&found))

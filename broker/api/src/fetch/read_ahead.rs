@@ -70,6 +70,7 @@ impl ReadAhead {
         let Some(reservation) = reserve() else {
             return;
         };
+
         let handle = handle.clone();
         let task = tokio::task::spawn_blocking(move || {
             // Errors are ignored here. The on-demand read will hit them again and report them.
@@ -86,6 +87,7 @@ impl ReadAhead {
             started: Instant::now(),
             task,
         });
+
         if !prefetches.has_expiry_task {
             prefetches.has_expiry_task = true;
             tokio::spawn(self.clone().expire());
@@ -125,8 +127,9 @@ impl ReadAhead {
             position(&prefetch.range) == position(&range)
                 && prefetch.range.max_bytes <= range.max_bytes
         };
-        let prefetch = index.map(|index| prefetches.swap_remove(index));
-        let prefetch = prefetch.filter(is_usable);
+        let prefetch = index
+            .map(|index| prefetches.swap_remove(index))
+            .filter(is_usable);
         async move {
             let (records, _) = prefetch?.task.await.ok()??;
             (!records.is_empty()).then_some(records)

@@ -102,16 +102,22 @@ impl FetchSessions {
         request: &FetchRequest,
         holder: &Holder,
     ) -> Result<FetchContext, ErrorCode> {
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         let forgotten = &request.forgotten_topics_data;
-        let names = request.topics.iter().map(|topic| &topic.topic);
-        let is_cacheable = names
+        let is_cacheable = request
+            .topics
+            .iter()
+            .map(|topic| &topic.topic)
             .chain(forgotten.iter().map(|topic| &topic.topic))
             .all(|name| name.len() <= MAX_TOPIC_NAME_BYTES);
         let targets = request_targets(request);
+
         let inner = &mut *self.inner.lock();
-        let session = inner.sessions.get_mut(&id);
-        let session = session.filter(|session| session.owner == *holder.name());
+        let session = inner
+            .sessions
+            .get_mut(&id)
+            .filter(|session| session.owner == *holder.name());
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             if session.is_some() {
                 inner.remove(id);
@@ -126,6 +132,8 @@ impl FetchSessions {
                 targets,
             });
         }
+
+        // The fetch is incremental, so it must continue an existing session.
         let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
         if session.epoch != epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
@@ -133,6 +141,7 @@ impl FetchSessions {
         if uses_topic_ids(request).is_some_and(|by_id| by_id != session.by_id) {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
+
         let old_bytes = session_bytes(session);
         // Every fetch needs this lock, and an update hashes the topic name of each partition. An
         // update that is larger than any session of this holder is therefore not applied.
@@ -143,6 +152,7 @@ impl FetchSessions {
             inner.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
+
         session.update(targets, forgotten);
         session.epoch = next_epoch(epoch);
         session.last_used = Instant::now();
@@ -156,6 +166,7 @@ impl FetchSessions {
             inner.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
+
         let targets = Vec::from_iter(session.targets().cloned());
         // An empty session is closed.
         if targets.is_empty() {

@@ -201,8 +201,10 @@ fn full_cache_admits_only_larger_sessions() {
 /// Opens a session for a tenant, and returns its ID.
 fn open_as(sessions: &FetchSessions, tenant: &str, partitions: i32) -> i32 {
     let partitions = Vec::from_iter((0..partitions).map(|partition| ("a", partition, 0)));
-    let context = sessions.begin(&request(0, 0, &partitions), &Holder::tenant(tenant));
-    context.expect("a full fetch").session_id
+    sessions
+        .begin(&request(0, 0, &partitions), &Holder::tenant(tenant))
+        .expect("a full fetch")
+        .session_id
 }
 
 #[test]
@@ -274,8 +276,9 @@ fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
     let id = open(&sessions, partitions);
     let context = sessions.begin(&request(id, 1, &[]), &administrator());
     assert_eq!(sessions.end_throttled(context.expect("the next epoch")), id);
-    let context = sessions.begin(&request(id, 2, &[]), &administrator());
-    let context = context.expect("the epoch after");
+    let context = sessions
+        .begin(&request(id, 2, &[]), &administrator())
+        .expect("the epoch after");
     let parts = vec![part("a", 0, 7, ""), part("a", 1, 0, "")];
     assert_eq!(respond(&sessions, context, parts), ["a-0"]);
 }

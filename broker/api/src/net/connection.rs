@@ -68,7 +68,9 @@ async fn serve_halves<R: AsyncRead + Unpin>(
     );
     let blocks_others = || broker.memory.is_blocked_by(&caller.memory_holder(&broker));
     let writes = write_all(writer, queued, limits.idle, blocks_others);
-    let (reads, writes) = (std::pin::pin!(reads), std::pin::pin!(writes));
+
+    let reads = std::pin::pin!(reads);
+    let writes = std::pin::pin!(writes);
     match futures_util::future::select(reads, writes).await {
         futures_util::future::Either::Left((result, writes)) => {
             // The queue is closed. Finish writing the responses that are still in it.
@@ -119,6 +121,7 @@ async fn read_all<R: AsyncRead + Unpin>(
             () = stop.cancelled() => return Ok(()),
             length = next_length(&mut reader, &limits, &queue) => length?,
         };
+
         // Do not reserve memory while an earlier request that may wait for a long time, such as a
         // Fetch, keeps this one from starting.
         drop(pipeline_lock.read().await);
@@ -126,6 +129,7 @@ async fn read_all<R: AsyncRead + Unpin>(
         if !wait_until_unmuted(&broker, &caller, &limits, stop).await? {
             return Ok(());
         }
+
         let holder = caller.memory_holder(&broker);
         let (mut request, memory) = if length > frame::UNRESERVED_BYTES {
             let key = frame::read_api_key(&mut reader).await?;
@@ -142,6 +146,7 @@ async fn read_all<R: AsyncRead + Unpin>(
         } else {
             frame::read_body(&mut reader, length, 0, &broker.memory.data.frames, &holder).await?
         };
+
         let header = decode_request_header(&mut request);
         let is_pipelined = header
             .as_ref()
@@ -164,6 +169,7 @@ async fn read_all<R: AsyncRead + Unpin>(
                 },
             }
         };
+
         // An earlier Produce request may have muted the connection in the meantime. A request that
         // holds shared memory does not wait for that, and the next one waits instead.
         if memory.is_none() && !wait_until_unmuted(&broker, &caller, &limits, stop).await? {
@@ -179,6 +185,7 @@ async fn read_all<R: AsyncRead + Unpin>(
                 .admit(api)
                 .map_err(ReadFrameError::NotAdmitted)?;
         }
+
         let started = StartedFlag::default();
         let mut future: ResponseFuture = match header {
             Ok(header) => crate::serve(
@@ -200,6 +207,7 @@ async fn read_all<R: AsyncRead + Unpin>(
             Poll::Pending => Poll::Ready(None),
         })
         .await;
+
         let in_flight = InFlight {
             future,
             outcome,

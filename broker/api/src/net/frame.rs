@@ -200,7 +200,8 @@ mod tests {
             let body: Vec<u8> = (0..length).map(|n| n as u8).collect();
             assert_eq!(read(&frame(&body)).await.unwrap(), body);
             let sent = [&body[..], b"next"].concat();
-            let (mut socket, budget) = (&sent[..], MemoryBudget::new(8 << 20, ShareRule::DEFAULT));
+            let mut socket = &sent[..];
+            let budget = MemoryBudget::new(8 << 20, ShareRule::DEFAULT);
             let whole = read_body(&mut socket, length, sent.len(), &budget, &HOLDER).await;
             assert!(budget.reserved_bytes() >= length);
             assert_eq!(whole.unwrap().0, body);

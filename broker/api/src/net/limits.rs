@@ -210,6 +210,7 @@ impl ConnectionSlot {
     ) -> Result<(), String> {
         let mut counts = self.limits.open.0.lock();
         counts.end_authentication(Holder::address(self.address).name(), self.id);
+
         let total = counts.established.len();
         if total >= usize::try_from(config.max_connections).unwrap_or(0) {
             return Err(format!(
@@ -221,6 +222,7 @@ impl ConnectionSlot {
                 "the broker already has {total} connections (open file limit, ulimit -n)"
             ));
         }
+
         let rule = ShareRule::new(config.principal_share_percent);
         let capacity = self.limits.shared_capacity(config);
         if !holder.is_administrator()
@@ -232,6 +234,7 @@ impl ConnectionSlot {
                 exceeded.held
             ));
         }
+
         let open = counts.by_listener.entry(listener.name.clone()).or_default();
         if let Some(capacity) = listener.settings.max_connections
             && let Err(exceeded) = open.check(rule, capacity, holder, 1)
@@ -244,6 +247,7 @@ impl ConnectionSlot {
                 exceeded.limit
             ));
         }
+
         open.add(holder.name(), 1);
         counts.by_principal.add(holder.name(), 1);
         let connection = EstablishedConnection {
@@ -263,11 +267,11 @@ impl Drop for ConnectionSlot {
         counts.end_authentication(Holder::address(self.address).name(), self.id);
         if let Some(connection) = counts.established.remove(&self.id) {
             counts.by_principal.subtract(&connection.principal, 1);
-            let open = counts
+            counts
                 .by_listener
                 .entry(connection.listener.clone())
-                .or_default();
-            open.subtract(&connection.principal, 1);
+                .or_default()
+                .subtract(&connection.principal, 1);
             counts.draining.push(connection);
             counts
                 .draining

@@ -38,7 +38,8 @@ fn address(last: u8) -> IpAddr {
 
 #[test]
 fn connections_are_limited_in_total_and_per_address() {
-    let (limits, config) = (limits(), config());
+    let limits = limits();
+    let config = config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
     let authenticating = limits.admit(&config, address(4)).unwrap();
     authenticating.begin_authentication(CancellationToken::new());
@@ -60,7 +61,8 @@ fn connections_are_limited_in_total_and_per_address() {
 
 #[test]
 fn tenants_share_the_connections_that_memory_allows_and_leave_room() {
-    let (limits, mut config) = (limits(), config());
+    let limits = limits();
+    let mut config = config();
     config.max_connections = i32::MAX;
     config.max_connections_per_ip = i32::MAX;
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
@@ -107,7 +109,8 @@ fn address_with_the_most_handshakes_loses_its_oldest() {
 
 #[test]
 fn closed_connection_is_remembered_until_its_requests_have_ended() {
-    let (limits, config) = (limits(), config());
+    let limits = limits();
+    let config = config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
     let slot = limits.admit(&config, address(1)).unwrap();
     slot.establish(&config, &listener, &Holder::administrator("bob"))

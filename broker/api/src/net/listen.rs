@@ -76,8 +76,10 @@ impl BoundListener {
             security,
             log_limiter: LogLimiter::default(),
         });
-        let (counters, own_throttle) = (&listener.security.counters, ConnectionThrottle::default());
+        let counters = &listener.security.counters;
+        let own_throttle = ConnectionThrottle::default();
         let own_rate = listener.security.settings.max_connection_creation_rate;
+
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => return,
@@ -98,6 +100,7 @@ impl BoundListener {
                     continue;
                 }
             };
+
             let wait = limits
                 .throttle
                 .accept_delay(&broker, broker.config().max_connection_creation_rate);
@@ -114,6 +117,7 @@ impl BoundListener {
                     () = tokio::time::sleep(wait) => {}
                 }
             }
+
             if let Some(delay) = limits.throttle.close_delay(&broker, address.ip()) {
                 counters.delayed.fetch_add(1, Ordering::Relaxed);
                 let ms = delay.as_millis() as u64;
@@ -127,6 +131,7 @@ impl BoundListener {
                 }
                 continue;
             }
+
             let closing = stop.child_token();
             let admitted = limits
                 .admit(&broker.config(), address.ip())
@@ -167,7 +172,9 @@ impl Listener {
     ) {
         // Latency matters more than small packets. Any socket error will surface on the next read.
         let _ = socket.set_nodelay(true);
-        let (listener, ended) = (self.clone(), slot.ended.clone().drop_guard());
+
+        let listener = self.clone();
+        let ended = slot.ended.clone().drop_guard();
         // The future is boxed, so that an established connection does not keep its memory.
         let login = Box::pin(async move {
             let handshake = Handshake::new(&listener.broker, &listener.security, address);
@@ -185,6 +192,7 @@ impl Listener {
         let Some((stream, caller)) = established else {
             return;
         };
+
         if self.security.has_handshake()
             && let Err(reason) = slot.establish(
                 &self.broker.config(),
@@ -194,6 +202,7 @@ impl Listener {
         {
             return self.reject(address, &reason);
         }
+
         let served = connection::serve(
             stream,
             self.broker.clone(),
@@ -215,7 +224,8 @@ impl Listener {
     }
 
     fn anonymous_holder(&self, address: SocketAddr) -> Holder {
-        let (config, settings) = (&self.broker.static_config, &self.security.settings);
+        let config = &self.broker.static_config;
+        let settings = &self.security.settings;
         Access::new(config, settings, Principal::anonymous(), address.ip())
             .holder(&self.broker.metadata.acls())
     }

@@ -78,6 +78,7 @@ pub async fn run(
                 "the handshake took more than {timeout:?} (millrace.authentication.timeout.ms)"
             )))
         });
+
     let (stream, principal) = match result {
         Ok(established) => established,
         Err(LoginError::Closed) => return None,
@@ -86,6 +87,7 @@ pub async fn run(
             return None;
         }
     };
+
     let address_name = || Holder::address(handshake.address.ip()).name().clone();
     let caller = Caller {
         anonymous_name: principal.is_anonymous().then(address_name),
@@ -179,8 +181,10 @@ impl<'a> Handshake<'a> {
                         .into()
                 }
             };
+
             socket.write_all(&response).await?;
             socket.flush().await?;
+
             if session.has_failed() {
                 return Err(LoginError::Closed);
             }
@@ -206,12 +210,12 @@ impl<'a> Handshake<'a> {
         ) -> Result<Bytes, LoginError> {
             Ok(encode_response(api, version, id, response)?.freeze())
         }
-        let (api, version, id) = (
-            ApiKey::try_from(header.api_key)?,
-            header.api_version,
-            header.correlation_id,
-        );
+
+        let api = ApiKey::try_from(header.api_key)?;
+        let version = header.api_version;
+        let id = header.correlation_id;
         session.admit(api).map_err(LoginError::Failed)?;
+
         match api {
             ApiKey::ApiVersions if !api.versions().contains(&version) => {
                 encode(api, 0, id, &api_versions::unsupported())

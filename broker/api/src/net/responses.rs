@@ -56,6 +56,7 @@ pub async fn write_all(
         {
             return Ok(());
         }
+
         let next = match ready {
             Some(next) => next,
             None => next.await,
@@ -146,7 +147,8 @@ async fn write(
     mut transfer: Transfer,
     is_contended: impl Fn() -> bool,
 ) -> io::Result<WriteResult> {
-    let (mut chunk, mut chunks) = (FrameParts::default(), 0usize);
+    let mut chunk = FrameParts::default();
+    let mut chunks = 0usize;
     let mut is_flushed = frame.is_empty();
     while !is_flushed {
         if !chunk.has_remaining() && !frame.is_empty() {
@@ -159,6 +161,7 @@ async fn write(
                 Err(reason) => return Ok(WriteResult::Unreadable(reason)),
             };
         }
+
         let progress = async {
             if chunk.has_remaining() {
                 writer.write_buf(&mut chunk).await.map(Some)
@@ -207,7 +210,8 @@ mod tests {
     /// second, and the writer's result if it has finished.
     async fn written_before(third: ResponseFuture) -> (Vec<u8>, Option<Result<(), String>>) {
         let respond = |bytes: &str| -> ResponseFuture {
-            let (frame, reservation) = (ResponseFrame::from(BytesMut::from(bytes)), Vec::new());
+            let frame = ResponseFrame::from(BytesMut::from(bytes));
+            let reservation = Vec::new();
             Box::pin(std::future::ready(RequestOutcome::Response {
                 frame,
                 reservations: reservation,
@@ -246,10 +250,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unread_response_times_out_sooner_under_memory_pressure() {
-        let (budget, holder) = (
-            MemoryBudget::new(0, ShareRule::DEFAULT),
-            Holder::tenant("a"),
-        );
+        let budget = MemoryBudget::new(0, ShareRule::DEFAULT);
+        let holder = Holder::tenant("a");
         let reservation = budget.reserve(&holder, 1).await;
         assert!(matches!(
             write_to_stalled_client(&reservation).await,

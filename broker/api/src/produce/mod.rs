@@ -75,15 +75,16 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     // Charge the quota before any wait, because the connection may read its next request before
     // this one completes.
     ctx.charge_bytes(QuotaKind::Produce, ctx.request_bytes);
+
     let acks = request.acks;
     let hosting = ctx.broker.replicas.hosted();
     let mut now_ms = clock::now_ms();
     // As in Kafka, a timeout of zero or less expires immediately.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut record_errors_left = MAX_RECORD_ERRORS;
+
     // Without an authorized ID, every transactional batch is rejected.
-    let transactional_id = request.transactional_id.as_deref();
-    let transactional_id = transactional_id.filter(|id| {
+    let transactional_id = request.transactional_id.as_deref().filter(|id| {
         ctx.authorize(Operation::Write, ResourceType::TransactionalId, id)
             .is_ok()
     });
@@ -92,12 +93,15 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     } else {
         Ok(())
     };
+
     let mut transactional = TransactionalAppends::new(transactional_id, ctx.version);
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let mut validator = BatchValidator::new(&ctx.broker.memory.codecs, ctx.request_bytes);
     let executor = ctx.executor();
     let mut backpressure_deadline = None;
     let slot_deadline = Instant::now() + RAFT_SLOT_TIMEOUT;
+
+    // Start every append before waiting for the result of any.
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
@@ -123,6 +127,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 tokio::time::sleep_until(Instant::from_std(resume_at).min(deadline)).await;
                 now_ms = clock::now_ms();
             }
+
             let params = AppendParams {
                 holder: ctx.memory_holder.clone(),
                 acks,
@@ -139,12 +144,14 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         }
         started.push((name, topic_id, appends));
     }
+
     transactional.submit(ctx).await;
     ctx.move_to(executor).await;
     ctx.mark_started();
     if acks == 0 {
         return unacknowledged(started);
     }
+
     let mut response = ProduceResponse::default();
     let mut has_leader_hints = false;
     // One deadline is shared by all partitions.
@@ -159,9 +166,11 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 .partition_responses
                 .push(finish_append(index, state).await);
         }
-        let misdirected = topic.partition_responses.iter_mut();
-        let misdirected =
-            misdirected.filter(|entry| entry.error_code == ErrorCode::NotLeaderOrFollower.code());
+
+        let misdirected = topic
+            .partition_responses
+            .iter_mut()
+            .filter(|entry| entry.error_code == ErrorCode::NotLeaderOrFollower.code());
         for partition in misdirected {
             // Include the current leader, if known (KIP-951).
             let Ok(topic) = topics::find(&hosting, &name, &topic_id, by_id) else {
@@ -180,12 +189,14 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
             .partition_responses
             .iter()
             .any(|partition| partition.current_leader.leader_id.0 >= 0);
+
         match ctx.version {
             FIRST_VERSION_WITH_TOPIC_IDS.. => topic.topic_id = topic_id,
             _ => topic.name = name,
         }
         response.responses.push(topic);
     }
+
     if has_leader_hints && ctx.version >= 10 {
         response.node_endpoints = endpoints(ctx);
     }
@@ -245,6 +256,7 @@ async fn start_append(
             };
         }
     };
+
     let policy = BatchPolicy::for_topic(&leader_replica.topic.config, params.now_ms);
     let producer = batch.as_ref().ok().and_then(transactional::producer_of);
     let offload = ctx.move_to(Executor::RequestPool);
@@ -260,9 +272,12 @@ async fn start_append(
         .as_ref()
         .is_err_and(|rejected| rejected.code == ErrorCode::RequestTimedOut)
     {
-        let view = leader_replica.handle.view();
-        view.record_retriable_rejection_of(Some(&params.holder));
+        leader_replica
+            .handle
+            .view()
+            .record_retriable_rejection_of(Some(&params.holder));
     }
+
     match validated {
         Err(rejected) => AppendState::Rejected {
             rejected,
@@ -300,16 +315,20 @@ async fn append(
     let slot = match slot.await {
         Ok(slot) => slot,
         Err(failure) => {
-            let view = leader_replica.handle.view();
-            view.record_retriable_rejection_of(Some(&params.holder));
+            leader_replica
+                .handle
+                .view()
+                .record_retriable_rejection_of(Some(&params.holder));
             return AppendState::Rejected {
                 rejected: AppendError::Failed(failure).into(),
                 log_start: None,
             };
         }
     };
+
     let (sender, completion) = oneshot::channel();
-    let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
+    let counters = leader_replica.topic.counters.clone();
+    let bytes = batch.len();
     leader_replica.handle.count_produced(bytes);
     let is_replicated = leader_replica.handle.members().len() > 1;
     leader_replica.handle.submit_append(
@@ -318,8 +337,10 @@ async fn append(
         params.now_ms,
         ack,
         |append| {
-            let append = append.with_guard(guard).charged_to(params.holder);
-            append.holding_while_queued(slot)
+            append
+                .with_guard(guard)
+                .charged_to(params.holder)
+                .holding_while_queued(slot)
         },
         move |result| {
             if let Ok(appended) = &result {
@@ -330,6 +351,7 @@ async fn append(
             let _ = sender.send(result);
         },
     );
+
     // As in Kafka, the timeout bounds the wait for other replicas, not the local disk write.
     let deadline = match ack {
         Ack::Committed { .. } if is_replicated => Some(Instant::now() + params.timeout),
@@ -356,6 +378,7 @@ fn check(
     if !is_denied && !(-1..=1).contains(&acks) {
         return Err(ErrorCode::InvalidRequiredAcks.into());
     }
+
     let topic = topic?;
     let leader_replica = topics::leader_replica(topic, data.index, -1)?;
     let batch = single_batch::decode_single_batch(ctx.version, data.records.unwrap_or_default());
@@ -369,6 +392,7 @@ fn check(
             reason,
         ));
     }
+
     let partition = &topic.topic.partitions[data.index as usize];
     let min_isr = topic.required_voters(data.index);
     if acks == -1 && min_isr > 1 {
@@ -386,6 +410,7 @@ fn check(
             ));
         }
     }
+
     let ack = match acks {
         0 => Ack::Proposed,
         1 => Ack::Persisted,

@@ -132,11 +132,13 @@ impl BatchValidator<'_> {
             )
             .with_message());
         }
+
         let mut offload = Some(offload);
         if let Some(offload) = offload.take_if(|_| self.inline_time > MAX_INLINE_TIME) {
             offload.await;
             self.inline_time = Duration::ZERO;
         }
+
         let started = Instant::now();
         let validated = validate_inline(&batch, &policy);
         self.inline_time += started.elapsed();
@@ -144,6 +146,7 @@ impl BatchValidator<'_> {
             self.spend(&validated, MAX_INLINE_DECOMPRESSED_BYTES);
             return fix_header(batch, validated, &policy);
         }
+
         let _reservation = self
             .memory
             .reserve(holder, memory_bytes(&batch, &policy))

@@ -232,7 +232,8 @@ async fn batches_of_a_request_share_one_budget() {
     let memory = MemoryBudget::new(32 << 20, Default::default());
     let batch = batch_of(compressed(Compression::Zstd), &[&vec![0; BASE_BUDGET / 4]]);
     let mut validator = BatchValidator::new(&memory, 0);
-    let (mut turns, mut errors) = (0, Vec::new());
+    let mut turns = 0;
+    let mut errors = Vec::new();
     for _ in 0..6 {
         let validated = validator
             .validate(batch.clone(), policy(&[]), &holder(), async { turns += 1 })

@@ -93,13 +93,13 @@ impl ProduceRejection {
         let records = self
             .records
             .into_iter()
-            .flat_map(|records| records.reported);
-        let records = records.map(|record| {
-            let mut error = BatchIndexAndErrorMessage::default();
-            error.batch_index = i32::try_from(record.index).unwrap_or(i32::MAX);
-            error.batch_index_error_message = Some(text(record.to_string()));
-            error
-        });
+            .flat_map(|records| records.reported)
+            .map(|record| {
+                let mut error = BatchIndexAndErrorMessage::default();
+                error.batch_index = i32::try_from(record.index).unwrap_or(i32::MAX);
+                error.batch_index_error_message = Some(text(record.to_string()));
+                error
+            });
         response.record_errors = records.collect();
         response
     }
@@ -170,8 +170,7 @@ impl From<ProducedRecordsError> for ProduceRejection {
 }
 
 fn summary(records: &InvalidRecords) -> String {
-    let first = records.reported.iter().take(3);
-    let first = first.map(|record| {
+    let first = records.reported.iter().take(3).map(|record| {
         let index = record.index;
         format!("record {index}: {record}")
     });

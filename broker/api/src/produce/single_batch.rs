@@ -14,6 +14,7 @@ pub fn decode_single_batch(version: i16, records: Bytes) -> Result<Batch, Produc
         let reason = format!("Invalid Produce v{version} request: {reason}.");
         ProduceRejection::without_log_start(ErrorCode::InvalidRecord, reason)
     };
+
     let header = BatchHeader::decode(&records).map_err(|error| match error {
         Error::Truncated { .. } => invalid("the record batch is truncated"),
         Error::OldMagic { .. } => {
@@ -32,6 +33,7 @@ pub fn decode_single_batch(version: i16, records: Bytes) -> Result<Batch, Produc
         | Error::UnknownCompression { .. }
         | Error::TrailingBytes { .. } => ProduceRejection::corrupt(error),
     })?;
+
     if header.size_bytes < records.len() {
         return Err(invalid(
             "the partition has more than one record batch, but only one is allowed",
@@ -51,13 +53,16 @@ pub fn decode_single_batch(version: i16, records: Bytes) -> Result<Batch, Produc
             Err(error) => return Err(unsupported(error.to_string())),
         }
     }
+
     Batch::decode(records).map_err(ProduceRejection::corrupt)
 }
 
 /// Returns the bytes of the first batch, according to its length field.
 fn first_batch_bytes(records: &[u8]) -> &[u8] {
-    let length = records.get(8..).and_then(|tail| tail.first_chunk());
-    let length = length.map_or(0, |length| i32::from_be_bytes(*length));
+    let length = records
+        .get(8..)
+        .and_then(|tail| tail.first_chunk())
+        .map_or(0, |length| i32::from_be_bytes(*length));
     let end = usize::try_from(length).unwrap_or(0).saturating_add(12);
     &records[..end.min(records.len())]
 }

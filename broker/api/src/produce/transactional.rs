@@ -55,12 +55,12 @@ pub(super) struct TransactionalAppends {
 
 /// Returns true if the first batch of any partition has the transactional flag.
 pub(super) fn has_transactional_batch(request: &ProduceRequest) -> bool {
-    let partitions = request
+    request
         .topic_data
         .iter()
-        .flat_map(|topic| &topic.partition_data);
-    let mut headers = partitions.filter_map(|it| BatchHeader::decode(it.records.as_deref()?).ok());
-    headers.any(|header| header.attributes.is_transactional())
+        .flat_map(|topic| &topic.partition_data)
+        .filter_map(|it| BatchHeader::decode(it.records.as_deref()?).ok())
+        .any(|header| header.attributes.is_transactional())
 }
 
 /// Returns the batch's producer if the batch is transactional.
@@ -109,7 +109,8 @@ impl TransactionalAppends {
         else {
             return;
         };
-        let (batches, version) = (self.batches, self.version);
+        let batches = self.batches;
+        let version = self.version;
         let protocol = Protocol::of(version, FIRST_V2_VERSION);
         let skips = protocol == Protocol::V1
             && injected::is_active(InjectedBug::SkipTransactionVerification);
@@ -120,6 +121,7 @@ impl TransactionalAppends {
                 is_v2: protocol == Protocol::V2,
             }
         };
+
         let deferred = &ctx.caller.deferred_appends;
         let is_verified = batches.iter().all(|(it, _)| {
             it.leader_replica
@@ -134,8 +136,11 @@ impl TransactionalAppends {
             }
             return;
         }
+
+        // Verify in a task, which first waits for the connection's previous deferred appends.
         let (done, next) = oneshot::channel();
-        let (previous, broker) = (deferred.0.lock().replace(next), ctx.broker.clone());
+        let previous = deferred.0.lock().replace(next);
+        let broker = ctx.broker.clone();
         let write = TransactionalWrite {
             transactional_id,
             producer,
@@ -150,11 +155,14 @@ impl TransactionalAppends {
             if batches.iter().all(|(_, state)| state.is_closed()) {
                 return;
             }
-            let leaders = batches.iter().map(|(it, _)| {
-                let replica = &it.leader_replica;
-                (&*replica.topic.topic.name, it.index, replica.handle.view())
-            });
-            let leaders: Vec<_> = leaders.collect();
+
+            let leaders: Vec<_> = batches
+                .iter()
+                .map(|(it, _)| {
+                    let replica = &it.leader_replica;
+                    (&*replica.topic.topic.name, it.index, replica.handle.view())
+                })
+                .collect();
             let results = broker.transactions.verify(&owner, &write, &leaders).await;
             for ((batch, state), result) in batches.into_iter().zip(results) {
                 let _ = state.send(match result {
@@ -184,8 +192,10 @@ impl TransactionalBatch {
         rejected(match error {
             // Every producer retries this error without looking up its coordinator again.
             ErrorCode::CoordinatorNotAvailable => {
-                let view = self.leader_replica.handle.view();
-                view.record_retriable_rejection_of(Some(&self.params.holder));
+                self.leader_replica
+                    .handle
+                    .view()
+                    .record_retriable_rejection_of(Some(&self.params.holder));
                 let reason =
                     "The transaction coordinator could not confirm the transaction in time.";
                 with_reason(ErrorCode::NotEnoughReplicas, reason)

@@ -21,7 +21,8 @@ use std::collections::HashMap;
 const MAX_FAILED_TARGETS: usize = 32;
 
 pub fn run(model: &mut Model<'_>, metric: Metric) {
-    let (shares, disk) = (Shares::new(model, metric), Shares::new(model, Metric::Disk));
+    let shares = Shares::new(model, metric);
+    let disk = Shares::new(model, Metric::Disk);
     let sources = negative_first(model, |node| shares.headroom(model, node));
     for from in sources {
         let mut has_swapped = true;
@@ -55,7 +56,8 @@ fn must_shed(model: &Model<'_>, shares: &Shares, node: usize) -> bool {
 
 /// Returns whether any replicas were swapped. All `pairs` have the same source.
 fn swap_replicas<'a>(model: &mut Model<'_>, pairs: impl Iterator<Item = BrokerPair<'a>>) -> bool {
-    let (mut has_swapped, mut failed_targets) = (false, 0);
+    let mut has_swapped = false;
+    let mut failed_targets = 0;
     let mut open_racks = HashMap::new();
     for pair in pairs {
         if failed_targets == MAX_FAILED_TARGETS || !must_shed(model, pair.shares, pair.from) {

@@ -36,7 +36,9 @@ impl BrokerPair<'_> {
     /// Swaps some of `on_source` for some of `on_target`, until the source is within its limit or
     /// the target has its share. Returns whether there was a swap.
     pub fn swap(&self, model: &mut Model<'_>, on_source: &[usize], on_target: &[usize]) -> bool {
-        let (shares, from, to) = (self.shares, self.from, self.to);
+        let shares = self.shares;
+        let from = self.from;
+        let to = self.to;
         let mut lights = self.light_partitions(model, on_target);
         let movable = on_source
             .iter()

@@ -95,10 +95,12 @@ impl ClusterSpec {
         cluster.add_dedicated_controller();
         for topic in &self.topics {
             let assignment = topic.partitions.iter().map(|(order, _)| {
-                let used = order
+                order
                     .iter()
-                    .filter(|id| (**id as usize) < self.used_brokers);
-                used.copied().take(topic.replicas).collect()
+                    .filter(|id| (**id as usize) < self.used_brokers)
+                    .copied()
+                    .take(topic.replicas)
+                    .collect()
             });
             let id = cluster.create_topic_on(assignment.collect(), topic.is_pinned);
             cluster.set_loads(id, topic.partitions.iter().map(|(_, load)| *load));

@@ -98,9 +98,10 @@ fn moves_to_new_brokers_share_a_scan_and_involve_every_broker() {
     let cluster = grown_from_three(5, PARTITIONS);
     let plan = full_plan(&cluster, 6_000 * MAX_MOVES);
     let count = |broker: BrokerId| {
-        let moves = plan.moves.iter();
-        let involved = moves.filter(|it| it.from.contains(&broker) != it.to.contains(&broker));
-        involved.count()
+        plan.moves
+            .iter()
+            .filter(|it| it.from.contains(&broker) != it.to.contains(&broker))
+            .count()
     };
     let counts = [0, 1, 2, 3, 4].map(count);
     assert!(counts.iter().all(|count| *count > 600), "{counts:?}");

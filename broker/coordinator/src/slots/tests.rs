@@ -44,8 +44,10 @@ impl Partition {
         let mut options = options(&[directory.path()]);
         options.raft.max_uncommitted_bytes = MAX_UNCOMMITTED_BYTES;
         let engine = Engine::open(&options, &|_| TopicConfig::default()).expect("the engine opens");
-        let created = engine.create(&[(GroupId(1), TopicConfig::default())]);
-        let handle = created.expect("a partition").remove(0);
+        let handle = engine
+            .create(&[(GroupId(1), TopicConfig::default())])
+            .expect("a partition")
+            .remove(0);
         wait_until("a leader", || handle.positions().is_serving_leader());
         let verifications = handle.view().verifications();
         assert!(verifications.begin(PRODUCER.id, PRODUCER.epoch).confirm(0));
@@ -97,8 +99,11 @@ impl Partition {
 
     /// Appends a record behind all appends in flight, and returns its offset.
     async fn append_sentinel(&self) -> Offset {
-        let appended = self.handle.append(batch("key", &["value"]), 1000, ALL);
-        appended.await.expect("an append").base_offset
+        self.handle
+            .append(batch("key", &["value"]), 1000, ALL)
+            .await
+            .expect("an append")
+            .base_offset
     }
 }
 
@@ -125,14 +130,17 @@ fn commit_params(offset: i64) -> CommitParams<'static> {
 
 async fn commit(coordinator: &GroupCoordinator, offset: i64) -> Result<(), ErrorCode> {
     let params = commit_params(offset);
-    let step =
-        coordinator.step(|groups, now, effects| groups.commit(now, effects, "group", params));
-    step.await?.map(drop)
+    coordinator
+        .step(|groups, now, effects| groups.commit(now, effects, "group", params))
+        .await?
+        .map(drop)
 }
 
 async fn commit_pending(coordinator: &Arc<GroupCoordinator>, offset: i64) -> Result<(), ErrorCode> {
-    let committed = coordinator.commit_in_transaction("group", commit_params(offset), PRODUCER);
-    committed.await.map(drop)
+    coordinator
+        .commit_in_transaction("group", commit_params(offset), PRODUCER)
+        .await
+        .map(drop)
 }
 
 /// Returns whether the coordinator acknowledged the marker.
@@ -147,8 +155,11 @@ async fn write_commit_marker(coordinator: &Arc<GroupCoordinator>) -> bool {
         transaction_version: 1,
     };
     let batch = marker.batch(0, millrace_process::clock::now_ms());
-    let written = coordinator.write_marker(marker, (origin, TransactionGuard::None), None, batch);
-    written.await.expect("a result").is_ok()
+    coordinator
+        .write_marker(marker, (origin, TransactionGuard::None), None, batch)
+        .await
+        .expect("a result")
+        .is_ok()
 }
 
 /// A state machine that writes a record on every tick, and tracks the open transactions.

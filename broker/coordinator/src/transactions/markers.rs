@@ -97,8 +97,10 @@ impl TransactionCoordinators {
         mut remaining: Partitions,
     ) -> bool {
         let coordinator_epoch = leader_epoch_of(coordinator.term).unwrap_or(0);
-        let (mut backoff, mut warned_at) = (MIN_RETRY_BACKOFF, Instant::now());
+        let mut backoff = MIN_RETRY_BACKOFF;
+        let mut warned_at = Instant::now();
         let holder = holder_of(coordinator, id);
+
         while !coordinator.has_failed() {
             self.remove_deleted(&mut remaining).await;
             let requests = self
@@ -122,6 +124,7 @@ impl TransactionCoordinators {
             if remaining.is_empty() {
                 return true;
             }
+
             if warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
                 tracing::warn!(
@@ -225,7 +228,8 @@ impl TransactionCoordinators {
             .partitions
             .iter()
             .map(async |(topic, index, leader_epoch)| {
-                let (marker, epoch) = (request.marker, request.coordinator_epoch);
+                let marker = request.marker;
+                let epoch = request.coordinator_epoch;
                 let write =
                     self.write_marker(topic, *index, *leader_epoch, marker, epoch, next_slot());
                 // Leave time for the response, so that one slow partition does not fail the others.
@@ -255,12 +259,13 @@ impl TransactionCoordinators {
         let hosted = self.replicas.hosted();
         let hosted = hosted
             .topic(topic)
-            .filter(|hosted| hosted.has_partition(index));
-        let hosted = hosted.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            .filter(|hosted| hosted.has_partition(index))
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let handle = hosted
             .partition(index)
-            .filter(|it| it.positions().is_serving_leader());
-        let handle = handle.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            .filter(|it| it.positions().is_serving_leader())
+            .ok_or(ErrorCode::NotLeaderOrFollower)?;
+
         let now_ms = clock::now_ms();
         let batch = marker.batch(coordinator_epoch, now_ms);
         let origin = AppendOrigin::TransactionMarkers {
@@ -274,9 +279,13 @@ impl TransactionCoordinators {
                     prepared_at,
                 }
             });
+
         let appended = if topic == OFFSETS_TOPIC {
-            let coordinator = self.groups.coordinator_at(index).await;
-            let coordinator = coordinator.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+            let coordinator = self
+                .groups
+                .coordinator_at(index)
+                .await
+                .map_err(|_| ErrorCode::NotLeaderOrFollower)?;
             coordinator.write_marker(marker, (origin, guard), slot.await, batch)
         } else {
             let slot = slot.await;
@@ -296,6 +305,7 @@ impl TransactionCoordinators {
         };
         let appended = appended.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
         let result = appended.map(drop).map_err(|error| marker_error(&error));
+
         // The coordinator takes this error as final, but a deposed leader cannot see a transaction
         // that its successor has opened.
         if result == Err(ErrorCode::InvalidProducerEpoch) {

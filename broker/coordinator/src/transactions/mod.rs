@@ -148,8 +148,9 @@ impl TransactionCoordinators {
         id: &str,
         read: impl Fn(Option<&Transaction>) -> T,
     ) -> Result<T, ErrorCode> {
-        let result = self.request(id, |transactions, _| Ok(read(transactions.get(id))));
-        result.await.map_err(Rejection::code)
+        self.request(id, |transactions, _| Ok(read(transactions.get(id))))
+            .await
+            .map_err(Rejection::code)
     }
 
     /// Adds partitions to the producer's transaction, and returns the coordinator's log position.

@@ -115,7 +115,8 @@ impl TransactionCoordinators {
 
     /// Returns the label and the ledger of each pool, for metrics.
     pub fn pools(&self) -> [(&'static str, Ledger); 5] {
-        let (budgets, usage) = (&self.budgets, self.usage());
+        let budgets = &self.budgets;
+        let usage = self.usage();
         [
             budgets.ids.report(usage.ids),
             budgets.partitions.report(usage.partitions),
@@ -147,7 +148,8 @@ impl TransactionCoordinators {
             ids, partitions, ..
         } = &self.budgets;
         let is_admitted = ids.admit(holder, bytes, Instant::now(), || {
-            let (usage, reserved) = (self.usage(), partitions.limit_bytes() - ids.limit_bytes());
+            let usage = self.usage();
+            let reserved = partitions.limit_bytes() - ids.limit_bytes();
             with_unavailable(usage.ids, usage.partitions.total().saturating_sub(reserved))
         });
         is_admitted.then_some(()).ok_or(ErrorCode::PolicyViolation)
@@ -170,8 +172,10 @@ impl TransactionCoordinators {
             )
         });
         self.admit_id_bytes(holder, id_bytes)?;
-        let budget = &self.budgets.partitions;
-        let is_admitted = budget.admit(holder, bytes, Instant::now(), || self.partition_usage());
+        let is_admitted = self
+            .budgets
+            .partitions
+            .admit(holder, bytes, Instant::now(), || self.partition_usage());
         // Markers release this memory again, so the client may retry.
         is_admitted.then_some(()).ok_or(Rejection::Completing)
     }

@@ -38,11 +38,11 @@ impl StraySurvey {
     }
 
     fn possible_holder(&self, topic: &str) -> Option<BrokerId> {
-        let holder = self
-            .reports
+        self.reports
             .iter()
-            .find(|(_, report)| report.contains_key(topic));
-        holder.map(|(broker, _)| *broker).or(self.awaited)
+            .find(|(_, report)| report.contains_key(topic))
+            .map(|(broker, _)| *broker)
+            .or(self.awaited)
     }
 }
 
@@ -90,6 +90,7 @@ impl TransactionCoordinators {
         if Instant::now() < latest.1 {
             return latest.0.clone();
         }
+
         let image = self.metadata.image();
         // A broker that is newer than the metadata connects before it registers.
         let mut brokers = self.replicas.cluster().up();
@@ -100,11 +101,13 @@ impl TransactionCoordinators {
                 .get(id)
                 .is_none_or(|node| !node.is_dedicated_controller)
         });
+
         let mut requests = Vec::new();
         for broker in &brokers {
             requests.push(self.strays_of(*broker));
         }
         let reports = join_all(requests).await;
+
         let mut survey = StraySurvey::default();
         for (broker, report) in brokers.into_iter().zip(reports) {
             let previous = latest.0.reports.get(&broker).cloned();
@@ -116,6 +119,7 @@ impl TransactionCoordinators {
                 survey.awaited = Some(broker);
             }
         }
+
         let survey = Arc::new(survey);
         *latest = (survey.clone(), Instant::now() + MAX_AGE);
         survey

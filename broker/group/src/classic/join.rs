@@ -28,7 +28,8 @@ pub struct JoinParams {
 
 impl ClassicGroup {
     pub fn join(&mut self, ctx: &mut StepContext<'_>, join: JoinParams) {
-        let (ticket, member_id) = (join.ticket, join.member_id.clone());
+        let ticket = join.ticket;
+        let member_id = join.member_id.clone();
         if !self.has_capacity_for(&member_id, ctx.settings.max_size) {
             self.remove_member(ctx, &member_id);
             let error = ErrorCode::GroupMaxSizeReached;
@@ -95,6 +96,7 @@ impl ClassicGroup {
         if !self.supports(&join.protocol_type, &join.protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
+
         let id = join.member_id.clone();
         if self.pending_joins.contains_key(&id) {
             // Static members never receive `MEMBER_ID_REQUIRED`, so they cannot be pending.
@@ -104,6 +106,7 @@ impl ClassicGroup {
             self.add_member(ctx, id, join);
             return Ok(());
         }
+
         let member = self.validate_member(MemberIdentity {
             member_id: &id,
             instance_id: join.instance_id.as_deref(),

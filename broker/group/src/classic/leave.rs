@@ -44,10 +44,11 @@ impl ClassicGroup {
         member: &LeavingMember,
     ) -> Result<(), ErrorCode> {
         let id = match &member.instance_id {
-            Some(instance) if member.member_id.is_empty() => {
-                let id = self.instances.get(instance);
-                id.cloned().ok_or(ErrorCode::UnknownMemberId)?
-            }
+            Some(instance) if member.member_id.is_empty() => self
+                .instances
+                .get(instance)
+                .cloned()
+                .ok_or(ErrorCode::UnknownMemberId)?,
             _ if self.pending_joins.contains_key(&member.member_id) => {
                 self.remove_pending(ctx, &member.member_id);
                 return Ok(());
@@ -67,10 +68,10 @@ impl ClassicGroup {
 
     /// Returns the ID and the owner of each member, including those that have only received an ID.
     pub(crate) fn member_owners(&self) -> Vec<(&Name, &Name)> {
-        let members = self
-            .members()
-            .map(|member| (&member.id, &member.client.owner));
-        members.chain(&self.pending_joins).collect()
+        self.members()
+            .map(|member| (&member.id, &member.client.owner))
+            .chain(&self.pending_joins)
+            .collect()
     }
 
     /// Removes members with one rebalance. A group without other members is empty at once.

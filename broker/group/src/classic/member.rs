@@ -35,8 +35,8 @@ pub struct Member {
 impl Member {
     /// Returns the member's metadata for a protocol.
     pub fn metadata(&self, protocol: &str) -> Option<&Bytes> {
-        let mut protocols = self.protocols.iter();
-        protocols
+        self.protocols
+            .iter()
             .find(|(name, _)| **name == *protocol)
             .map(|(_, metadata)| metadata)
     }

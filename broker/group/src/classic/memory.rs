@@ -39,8 +39,10 @@ impl ClassicGroup {
             .instance_id
             .as_ref()
             .and_then(|id| self.instances.get(id));
-        let present = self.members.get(replaced.unwrap_or(&join.member_id));
-        let present = present.filter(|member| !holder.pays_to_take_from(&member.client.owner));
+        let present = self
+            .members
+            .get(replaced.unwrap_or(&join.member_id))
+            .filter(|member| !holder.pays_to_take_from(&member.client.owner));
         let present_bytes = present.map_or(0, |member| self.member_bytes(member));
         let mut growth = MemberGrowth {
             state_bytes: join.member_bytes(&self.id).saturating_sub(present_bytes),

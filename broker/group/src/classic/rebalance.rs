@@ -151,10 +151,10 @@ impl ClassicGroup {
                 *votes.entry(best).or_default() += 1;
             }
         }
-        let winner = votes
+        votes
             .into_iter()
-            .max_by(|(a, votes), (b, other_votes)| votes.cmp(other_votes).then_with(|| b.cmp(a)));
-        winner.map(|(name, _)| name.clone())
+            .max_by(|(a, votes), (b, other_votes)| votes.cmp(other_votes).then_with(|| b.cmp(a)))
+            .map(|(name, _)| name.clone())
     }
 
     fn send_join_responses(&mut self, ctx: &mut StepContext<'_>) {

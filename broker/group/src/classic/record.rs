@@ -59,8 +59,8 @@ impl ClassicGroup {
 
     /// Returns each member's assignment, as submitted by the leader.
     pub(super) fn assignments(&self) -> HashMap<Name, Bytes> {
-        let members = self.members.values();
-        members
+        self.members
+            .values()
             .map(|member| (member.id.clone(), member.assignment.clone()))
             .collect()
     }
@@ -73,6 +73,7 @@ impl ClassicGroup {
         group.protocol_type = Some(name(&value.protocol_type)).filter(|kind| !kind.is_empty());
         group.protocol = value.protocol.as_ref().map(name);
         group.leader = value.leader.as_ref().map(name);
+
         let protocol = group.protocol.clone().unwrap_or_default();
         for member in &value.members {
             let id = name(&member.member_id);
@@ -103,6 +104,7 @@ impl ClassicGroup {
             };
             group.members.insert(id, member);
         }
+
         if !group.members.is_empty() {
             group.state = if value
                 .unknown_tagged_fields

@@ -125,9 +125,11 @@ impl ClassicGroup {
 
     /// Returns a member's metadata for the selected protocol.
     pub fn metadata_of(&self, member: &Member) -> Bytes {
-        let chosen = self.protocol.as_ref();
-        let metadata = chosen.and_then(|protocol| member.metadata(protocol));
-        metadata.cloned().unwrap_or_default()
+        self.protocol
+            .as_ref()
+            .and_then(|protocol| member.metadata(protocol))
+            .cloned()
+            .unwrap_or_default()
     }
 
     pub(super) fn is_leader(&self, member_id: &str) -> bool {
@@ -184,20 +186,22 @@ impl ClassicGroup {
 
     /// Returns the group's rebalance timeout, which is the largest of its members' timeouts.
     pub(super) fn rebalance_timeout_ms(&self) -> u64 {
-        let longest = self
-            .members
+        self.members
             .values()
-            .map(|member| member.rebalance_timeout_ms);
-        longest.max().map_or(0, |ms| u64::try_from(ms).unwrap_or(0))
+            .map(|member| member.rebalance_timeout_ms)
+            .max()
+            .map_or(0, |ms| u64::try_from(ms).unwrap_or(0))
     }
 
     pub(super) fn session_timer(&self, member: &Name) -> Timer {
-        let (group, member) = (self.id.clone(), member.clone());
+        let group = self.id.clone();
+        let member = member.clone();
         Timer::Session { group, member }
     }
 
     pub(super) fn pending_timer(&self, member: &Name) -> Timer {
-        let (group, member) = (self.id.clone(), member.clone());
+        let group = self.id.clone();
+        let member = member.clone();
         Timer::Pending { group, member }
     }
 

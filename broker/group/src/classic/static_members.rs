@@ -22,6 +22,8 @@ impl ClassicGroup {
         };
         self.fence(ctx, &mut member);
         ctx.timers.cancel(&self.session_timer(old_id));
+
+        // Replace the old member ID with the new one throughout the group.
         if self.pending_syncs.remove(old_id) {
             self.pending_syncs.insert(new_id.clone());
         }
@@ -34,9 +36,12 @@ impl ClassicGroup {
         }
         member.id = new_id.clone();
         self.members.insert(new_id.clone(), member);
-        let (ticket, can_skip) = (join.ticket, join.can_skip_assignment);
+
+        let ticket = join.ticket;
+        let can_skip = join.can_skip_assignment;
         self.update_member(ctx, &new_id, join);
         self.reset_session_timer(ctx, &new_id);
+
         match self.state {
             // The protocol metadata is not compared. Consumers list their owned partitions in it,
             // and a restarted consumer owns none.

@@ -48,6 +48,7 @@ impl ClassicGroup {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
+
         match self.state {
             ClassicGroupState::Empty => return Err(ErrorCode::UnknownMemberId),
             ClassicGroupState::PreparingRebalance => return Err(ErrorCode::RebalanceInProgress),
@@ -75,6 +76,7 @@ impl ClassicGroup {
                 }
             }
         }
+
         if self.pending_syncs.is_empty() {
             ctx.timers.cancel(&self.sync_timer());
         }
@@ -82,8 +84,7 @@ impl ClassicGroup {
     }
 
     pub(super) fn record_size(&self, assignments: &HashMap<Name, Bytes>) -> usize {
-        let members = self.members.values();
-        let metadata_sizes = members.map(|member| {
+        let metadata_sizes = self.members.values().map(|member| {
             let names = [&member.id, &member.client.id, &member.client.owner];
             names_bytes(names.into_iter().chain(&member.instance_id))
                 + self.metadata_of(member).len()

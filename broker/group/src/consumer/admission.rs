@@ -64,6 +64,7 @@ impl ConsumerGroup {
             .get(instance)
             .and_then(|id| self.members.get(id));
         let id = &request.member_id;
+
         match owner {
             // This may also be an existing member that had no instance ID before.
             None if request.epoch == JOIN_EPOCH => self.admit_dynamic(request),

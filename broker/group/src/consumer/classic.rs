@@ -23,10 +23,9 @@ pub(super) fn key_by_topic_id(
     partitions: &millrace_wire::consumer_protocol::Partitions,
     catalog: &TopicCatalog,
 ) -> Partitions {
-    let topics = partitions
+    partitions
         .iter()
-        .filter(|(_, partitions)| !partitions.is_empty());
-    topics
+        .filter(|(_, partitions)| !partitions.is_empty())
         .filter_map(|(name, partitions)| {
             Some((catalog.topic_by_name(name)?.id, partitions.clone()))
         })
@@ -60,9 +59,11 @@ impl ConsumerGroup {
                 join.new_member_id,
             ));
         }
+
         let (protocol, metadata) = join.protocols.first().ok_or(inconsistent)?;
         let protocol = protocol.clone();
         let subscription = Subscription::decode(metadata.clone()).map_err(|_| inconsistent)?;
+
         let id = if join.member_id.is_empty() {
             join.new_member_id.clone()
         } else {
@@ -81,6 +82,7 @@ impl ConsumerGroup {
         if is_new && self.members.len() >= ctx.settings.consumer.max_size {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
+
         let owned = key_by_topic_id(&subscription.owned, ctx.catalog);
         let rebalance_timeout_ms = join.rebalance_timeout_ms;
         let member_metadata = metadata_from_join(join, subscription);
@@ -96,11 +98,13 @@ impl ConsumerGroup {
             None => self.update_metadata(ctx, &id, member_metadata),
         };
         self.reconcile_member(ctx, &id, subscription_changed, Some(&owned), None);
+
         self.reset_session_timer(ctx, &id);
         ctx.timers.cancel(&self.rejoin_timer(&id));
         let timeout_ms = u64::try_from(rebalance_timeout_ms).unwrap_or(0);
         ctx.timers
             .set(self.sync_timer(&id), ctx.now.monotonic_ms + timeout_ms);
+
         Ok(JoinResult {
             error: None,
             generation: self
@@ -151,6 +155,7 @@ impl ConsumerGroup {
         if differs(&sync.protocol_type, PROTOCOL_TYPE) || differs(&sync.protocol, protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
+
         // A member that is revoking partitions has already joined, and rejoins once it has revoked
         // them.
         if member.current.epoch < self.target.epoch
@@ -159,6 +164,7 @@ impl ConsumerGroup {
             self.schedule_rejoin_timeout(ctx, member);
             return Err(ErrorCode::RebalanceInProgress);
         }
+
         let synced = SyncResult {
             error: None,
             protocol_type: Some(PROTOCOL_TYPE.into()),
@@ -198,10 +204,12 @@ impl ConsumerGroup {
 
     /// Returns true if no other member owns any partition in this member's target assignment.
     fn is_target_released(&self, member: &Member) -> bool {
-        let target = self.target_of(&member.id).iter();
-        let mut partitions_in_target = target.flat_map(|(topic, partitions)| {
-            partitions.iter().map(|partition| (*topic, *partition))
-        });
+        let mut partitions_in_target =
+            self.target_of(&member.id)
+                .iter()
+                .flat_map(|(topic, partitions)| {
+                    partitions.iter().map(|partition| (*topic, *partition))
+                });
         partitions_in_target.all(|key| {
             self.owners
                 .get(&key)
@@ -309,12 +317,14 @@ impl ConsumerGroup {
     }
 
     pub(super) fn rejoin_timer(&self, member: &Name) -> Timer {
-        let (group, member) = (self.id.clone(), member.clone());
+        let group = self.id.clone();
+        let member = member.clone();
         Timer::Rejoining { group, member }
     }
 
     pub(super) fn sync_timer(&self, member: &Name) -> Timer {
-        let (group, member) = (self.id.clone(), member.clone());
+        let group = self.id.clone();
+        let member = member.clone();
         Timer::Syncing { group, member }
     }
 }

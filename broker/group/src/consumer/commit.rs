@@ -27,8 +27,10 @@ impl ConsumerGroup {
         if identity.generation < 0 && self.members.is_empty() {
             return Ok(CommitValidator::AcceptAll);
         }
-        let member = self.members.get(identity.member_id);
-        let member = member.ok_or(ErrorCode::UnknownMemberId)?;
+        let member = self
+            .members
+            .get(identity.member_id)
+            .ok_or(ErrorCode::UnknownMemberId)?;
         let is_classic = member.metadata.classic.is_some();
         if !is_classic && version < MIN_VERSION_WITH_MEMBER_EPOCH {
             return Err(ErrorCode::UnsupportedVersion);

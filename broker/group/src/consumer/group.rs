@@ -145,8 +145,11 @@ impl ConsumerGroup {
         let pattern = member.metadata.pattern.as_ref();
         let matches = pattern.and_then(|pattern| self.patterns.get(pattern));
         let matched = matches.into_iter().flat_map(|matches| &matches.topics);
-        let names = member.metadata.topics.iter().chain(matched);
-        names
+        member
+            .metadata
+            .topics
+            .iter()
+            .chain(matched)
             .filter_map(|name| Some(catalog.topic_by_name(name)?.id))
             .collect()
     }
@@ -271,12 +274,14 @@ impl ConsumerGroup {
     }
 
     pub(super) fn session_timer(&self, member: &Name) -> Timer {
-        let (group, member) = (self.id.clone(), member.clone());
+        let group = self.id.clone();
+        let member = member.clone();
         Timer::Session { group, member }
     }
 
     pub(super) fn revocation_timer(&self, member: &Name) -> Timer {
-        let (group, member) = (self.id.clone(), member.clone());
+        let group = self.id.clone();
+        let member = member.clone();
         Timer::Revocation { group, member }
     }
 }

@@ -112,6 +112,7 @@ impl ConsumerGroup {
     ) -> Result<HeartbeatResult, GroupRejection> {
         let admission = self.admit(ctx, request)?;
         self.check_matched_topics(request)?;
+
         let id = &request.member_id;
         let subscription_changed = match admission {
             Admission::New => {
@@ -124,6 +125,7 @@ impl ConsumerGroup {
                 self.apply_heartbeat(ctx, id, request)
             }
         };
+
         let assignment_changed = self.reconcile_member(
             ctx,
             id,
@@ -132,6 +134,7 @@ impl ConsumerGroup {
             request.matches.as_ref(),
         );
         self.reset_session_timer(ctx, id);
+
         let member = self.member(id)?;
         let include_assignment =
             request.epoch == JOIN_EPOCH || request.is_full() || assignment_changed;
@@ -238,6 +241,7 @@ impl ConsumerGroup {
     ) -> bool {
         self.maybe_bump_epoch(ctx, subscription_changed, matches);
         self.maybe_update_target(ctx);
+
         let Some(member) = self.members.get(id) else {
             return false;
         };
@@ -245,6 +249,7 @@ impl ConsumerGroup {
         if member.current.is_reconciled_to(self.target.epoch) && !subscription_changed {
             return false;
         }
+
         let subscribed = self.subscribed_topic_ids(member, ctx.catalog);
         let is_free = |topic: &uuid::Uuid, partition: i32| {
             let owner = self.owners.get(&(*topic, partition));
@@ -262,6 +267,7 @@ impl ConsumerGroup {
         let Some(next) = reconciler.next() else {
             return false;
         };
+
         let assignment_changed = {
             let old = member
                 .current
@@ -281,6 +287,7 @@ impl ConsumerGroup {
                 ctx.timers.cancel(&self.revocation_timer(id))
             }
         }
+
         let record = self.current_assignment_record(id, &next);
         ctx.effects.records.push(record);
         self.set_current_assignment(id, next);

@@ -99,8 +99,10 @@ impl Default for CurrentAssignment {
 impl CurrentAssignment {
     /// Returns the partitions that the member owns: those assigned and those pending revocation.
     pub fn owned_partitions(&self) -> impl Iterator<Item = (uuid::Uuid, i32)> {
-        let both = self.assigned.iter().chain(&self.revoking);
-        both.flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
+        self.assigned
+            .iter()
+            .chain(&self.revoking)
+            .flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
     }
 
     /// Returns true if the member is fully reconciled to this epoch.
@@ -140,8 +142,8 @@ impl CurrentAssignment {
 
     /// Returns the assigned partitions, without their epochs.
     pub fn assignment(&self) -> Partitions {
-        let topics = self.assigned.iter();
-        topics
+        self.assigned
+            .iter()
             .map(|(topic, partitions)| (*topic, partitions.keys().copied().collect()))
             .collect()
     }

@@ -28,10 +28,17 @@ impl ConsumerGroup {
     /// Adds the cost of the members to their owners' usage. The topics that match a pattern are
     /// charged to its first subscriber.
     pub(crate) fn measure_members(&self, catalog: &TopicCatalog, usage: &mut Holdings) {
-        let (mut charged_patterns, mut charged_topics) = (BTreeSet::new(), BTreeSet::new());
+        let mut charged_patterns = BTreeSet::new();
+        let mut charged_topics = BTreeSet::new();
         for (id, Member { metadata, .. }) in &self.members {
-            let target = self.target.members.get(id).into_iter().flatten();
-            let mut assigned: usize = target.map(|(_, partitions)| partitions.len()).sum();
+            let mut assigned: usize = self
+                .target
+                .members
+                .get(id)
+                .into_iter()
+                .flatten()
+                .map(|(_, partitions)| partitions.len())
+                .sum();
             let pattern = metadata
                 .pattern
                 .as_ref()
@@ -109,9 +116,11 @@ impl ConsumerGroup {
         catalog: &TopicCatalog,
         topics: impl Iterator<Item = &'a Name>,
     ) -> usize {
-        let topics = topics.filter_map(|topic| catalog.topic_by_name(topic));
-        let unassigned = topics.filter(|topic| !self.owners.contains_key(&(topic.id, 0)));
-        unassigned.map(|topic| topic.racks.len()).sum()
+        topics
+            .filter_map(|topic| catalog.topic_by_name(topic))
+            .filter(|topic| !self.owners.contains_key(&(topic.id, 0)))
+            .map(|topic| topic.racks.len())
+            .sum()
     }
 
     /// Returns the part of a member's cost for which `holder` needs no further room.

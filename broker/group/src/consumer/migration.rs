@@ -27,8 +27,8 @@ impl ConsumerGroup {
         for member in group.members() {
             Subscription::decode(subscription_bytes(group, member))
                 .map_err(|error| error.to_string())?;
-            let classic_assignment = Assignment::decode(member.assignment.clone());
-            let classic_assignment = classic_assignment.map_err(|error| error.to_string())?;
+            let classic_assignment =
+                Assignment::decode(member.assignment.clone()).map_err(|error| error.to_string())?;
             if classic_assignment
                 .user_data
                 .is_some_and(|data| !data.is_empty())
@@ -49,13 +49,16 @@ impl ConsumerGroup {
         let mut upgraded = ConsumerGroup::new(group.id.clone(), group.owner.clone());
         upgraded.epoch = group.generation().max(0);
         upgraded.target.epoch = upgraded.epoch;
+
         for member in group.members() {
             let subscription = Subscription::decode(subscription_bytes(group, member))?;
             let classic_assignment = Assignment::decode(member.assignment.clone())?;
             let assigned = upgraded
                 .unowned_partitions(key_by_topic_id(&classic_assignment.partitions, ctx.catalog));
-            let target = assigned.iter();
-            let target = target.map(|(topic, epochs)| (*topic, epochs.keys().copied().collect()));
+
+            let target = assigned
+                .iter()
+                .map(|(topic, epochs)| (*topic, epochs.keys().copied().collect()));
             upgraded
                 .target
                 .members
@@ -74,6 +77,7 @@ impl ConsumerGroup {
                     current: CurrentAssignment::default(),
                 },
             );
+
             let current = CurrentAssignment {
                 state: MemberState::Stable,
                 epoch: upgraded.epoch,
@@ -83,12 +87,14 @@ impl ConsumerGroup {
             };
             upgraded.set_current_assignment(&member.id, current);
         }
+
         // The joining member does not bump the epoch if it only replaces a static member.
         if group.state() != ClassicGroupState::Stable || !upgraded.is_fully_assigned(ctx.catalog) {
             upgraded.epoch = upgraded.epoch.saturating_add(1);
         }
         upgraded.metadata_hash = upgraded.compute_metadata_hash(ctx.catalog);
         upgraded.catalog_version = ctx.catalog.version;
+
         upgraded.write_all_records(&mut ctx.effects.records);
         let ids: Vec<_> = upgraded.members.keys().cloned().collect();
         for id in &ids {
@@ -164,11 +170,12 @@ impl ConsumerGroup {
         let member_bytes = |member: &Member| {
             let metadata = &member.metadata;
             let names = [&member.id, &metadata.client.id, &metadata.client.owner];
-            let protocols = metadata
+            let subscription = metadata
                 .classic
                 .iter()
-                .flat_map(|classic| &classic.protocols);
-            let subscription = protocols.map(|(_, subscription)| subscription.len()).max();
+                .flat_map(|classic| &classic.protocols)
+                .map(|(_, subscription)| subscription.len())
+                .max();
             let assigned = member.current.assigned.iter().map(|(topic, partitions)| {
                 let name = catalog.topic_by_id(topic).map(|topic| &topic.name);
                 names_bytes(name) + partitions.len() * size_of::<i32>()

@@ -88,9 +88,11 @@ impl PatternQuery {
             GroupRejection::new(ErrorCode::InvalidRegularExpression, message)
         };
         let compiled = Pattern::new(&self.pattern, Syntax::Re2).map_err(|error| invalid(&error))?;
+
         let previous = self.previous.as_ref();
         let start = previous.and_then(|previous| previous.resume_at.as_ref());
-        let (mut topics, mut resume_at) = (BTreeSet::new(), None);
+        let mut topics = BTreeSet::new();
+        let mut resume_at = None;
         for topic in self
             .catalog
             .topics()
@@ -107,6 +109,7 @@ impl PatternQuery {
                 }
             }
         }
+
         let resumed = previous.filter(|_| start.is_some());
         Ok(PatternMatches {
             pattern: self.pattern,
@@ -144,10 +147,10 @@ impl ConsumerGroup {
                 .get(pattern)
                 .map_or(0, |resolved| resolved.topics.len()),
         };
-        let others = self
+        let patterns = self
             .members()
-            .filter(|member| member.id != request.member_id);
-        let patterns = others.filter_map(|member| member.metadata.pattern.as_ref());
+            .filter(|member| member.id != request.member_id)
+            .filter_map(|member| member.metadata.pattern.as_ref());
         let total: usize = patterns.chain(own).map(count).sum();
         let limit = MAX_MATCHED_TOPICS * if own == previous { 2 } else { 1 };
         if total <= limit {

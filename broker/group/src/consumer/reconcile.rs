@@ -90,6 +90,8 @@ impl Reconciler<'_> {
         if self.owns_any(&revoking) {
             return self.transition(MemberState::Unrevoked, self.current.epoch, kept, revoking);
         }
+
+        // Nothing is left to revoke, so add the target partitions that are free.
         let mut is_complete = true;
         for (topic, partitions) in self.target {
             if !self.subscribed.contains(topic) {
@@ -103,13 +105,15 @@ impl Reconciler<'_> {
                     continue;
                 }
                 if (self.is_free)(topic, *partition) {
-                    let kept = kept.entry(*topic).or_default();
-                    kept.insert(*partition, self.target_epoch);
+                    kept.entry(*topic)
+                        .or_default()
+                        .insert(*partition, self.target_epoch);
                 } else {
                     is_complete = false;
                 }
             }
         }
+
         let state = if is_complete {
             MemberState::Stable
         } else {

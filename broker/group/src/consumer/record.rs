@@ -84,13 +84,15 @@ fn pattern_key(group: &str, pattern: &str) -> ConsumerGroupRegularExpressionKey 
 }
 
 fn encode_partitions(epochs: &PartitionEpochs) -> Vec<TopicPartitions> {
-    let topics = epochs.iter().map(|(topic, partitions)| {
-        TopicPartitions::default()
-            .with_topic_id(*topic)
-            .with_partitions(partitions.keys().copied().collect())
-            .with_assignment_epochs(Some(partitions.values().copied().collect()))
-    });
-    topics.collect()
+    epochs
+        .iter()
+        .map(|(topic, partitions)| {
+            TopicPartitions::default()
+                .with_topic_id(*topic)
+                .with_partitions(partitions.keys().copied().collect())
+                .with_assignment_epochs(Some(partitions.values().copied().collect()))
+        })
+        .collect()
 }
 
 /// Decodes partitions and their assignment epochs. Older records have no such epochs, so the member
@@ -98,13 +100,16 @@ fn encode_partitions(epochs: &PartitionEpochs) -> Vec<TopicPartitions> {
 fn decode_partitions(topics: &[TopicPartitions], member_epoch: i32) -> PartitionEpochs {
     let topics = topics.iter().map(|topic| {
         let epochs = topic.assignment_epochs.as_deref().unwrap_or_default();
-        let partitions = topic.partitions.iter().enumerate();
-        let partitions = partitions.map(|(index, partition)| {
-            (
-                *partition,
-                epochs.get(index).copied().unwrap_or(member_epoch),
-            )
-        });
+        let partitions = topic
+            .partitions
+            .iter()
+            .enumerate()
+            .map(|(index, partition)| {
+                (
+                    *partition,
+                    epochs.get(index).copied().unwrap_or(member_epoch),
+                )
+            });
         (topic.topic_id, partitions.collect())
     });
     topics.collect()
@@ -256,8 +261,7 @@ impl ConsumerGroup {
                 let id = name(&key.member_id);
                 match value {
                     Some(value) => {
-                        let topics = value.topic_partitions.iter();
-                        let target = topics.map(|topic| {
+                        let target = value.topic_partitions.iter().map(|topic| {
                             (topic.topic_id, topic.partitions.iter().copied().collect())
                         });
                         self.target.members.insert(id, target.collect());

@@ -49,6 +49,7 @@ impl ConsumerGroup {
         if self.epoch <= self.target.epoch || self.next_assignment_in_ms(ctx) > 0 {
             return;
         }
+
         let members: Vec<Subscriber<'_>> = self
             .members
             .values()
@@ -65,6 +66,7 @@ impl ConsumerGroup {
             })
             .collect();
         let assigned = self.assignor(ctx.settings).assign(&members, ctx.catalog);
+
         let ids: Vec<Name> = members.iter().map(|member| member.id.clone()).collect();
         for (id, target) in ids.into_iter().zip(assigned) {
             if self.target.members.get(&id) != Some(&target) {
@@ -72,6 +74,7 @@ impl ConsumerGroup {
                 self.target.members.insert(id, target);
             }
         }
+
         self.target.epoch = self.epoch;
         self.target.computed_at_ms = ctx.now.wall_ms;
         ctx.effects.records.push(self.target_epoch_record());

@@ -36,21 +36,23 @@ pub struct ClassicMemberDescription {
 
 impl GroupStateMachine {
     pub fn list(&self) -> Vec<GroupListing> {
-        let listed = self.groups.iter().map(|(id, group)| match group {
-            Group::Classic(group) => GroupListing {
-                id: id.clone(),
-                protocol_type: group.protocol_type().cloned().unwrap_or_default(),
-                state: group.state().name(),
-                kind: "classic",
-            },
-            Group::Consumer(group) => GroupListing {
-                id: id.clone(),
-                protocol_type: "consumer".into(),
-                state: group.state().name(),
-                kind: "consumer",
-            },
-        });
-        listed.collect()
+        self.groups
+            .iter()
+            .map(|(id, group)| match group {
+                Group::Classic(group) => GroupListing {
+                    id: id.clone(),
+                    protocol_type: group.protocol_type().cloned().unwrap_or_default(),
+                    state: group.state().name(),
+                    kind: "classic",
+                },
+                Group::Consumer(group) => GroupListing {
+                    id: id.clone(),
+                    protocol_type: "consumer".into(),
+                    state: group.state().name(),
+                    kind: "consumer",
+                },
+            })
+            .collect()
     }
 
     pub fn describe(&self, group: &str) -> Result<ClassicGroupDescription, GroupRejection> {
@@ -65,6 +67,7 @@ impl GroupStateMachine {
             }
             None => return Err(not_found(group)),
         };
+
         // Member metadata and assignments are reported only while the group is stable.
         let is_stable = group.state() == ClassicGroupState::Stable;
         let members = group.members().map(|member| ClassicMemberDescription {
@@ -83,6 +86,7 @@ impl GroupStateMachine {
                 Bytes::new()
             },
         });
+
         let protocol = group.protocol().filter(|_| is_stable);
         Ok(ClassicGroupDescription {
             state: group.state().name(),
@@ -94,8 +98,10 @@ impl GroupStateMachine {
 
     /// Deletes an empty group and its offsets.
     pub fn delete(&mut self, effects: &mut Effects, group: &str) -> Result<(), ErrorCode> {
-        let found = self.groups.get_key_value(group);
-        let (id, group) = found.ok_or(ErrorCode::GroupIdNotFound)?;
+        let (id, group) = self
+            .groups
+            .get_key_value(group)
+            .ok_or(ErrorCode::GroupIdNotFound)?;
         if !group.is_empty() {
             return Err(ErrorCode::NonEmptyGroup);
         }

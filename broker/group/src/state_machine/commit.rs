@@ -74,6 +74,7 @@ impl GroupStateMachine {
             None => return Err(ErrorCode::IllegalGeneration),
         };
         self.groups.entry(id.clone()).and_modify(Group::note_commit);
+
         let catalog = self.catalog.clone();
         let validator = match self.group_with_context(now, effects, &id) {
             None => return Err(ErrorCode::UnknownServerError),
@@ -98,6 +99,7 @@ impl GroupStateMachine {
                 validator.check(&topic, entry.partition).err()
             })
             .collect();
+
         let expire_ms =
             (commit.retention_ms >= 0).then(|| now.wall_ms.saturating_add(commit.retention_ms));
         let mut results = Vec::with_capacity(commit.partitions.len());
@@ -111,6 +113,7 @@ impl GroupStateMachine {
                 results.push(Some(ErrorCode::OffsetMetadataTooLarge));
                 continue;
             }
+
             let committed = CommittedOffset {
                 offset: entry.offset,
                 leader_epoch: entry.leader_epoch,
@@ -122,7 +125,8 @@ impl GroupStateMachine {
             };
             let record = committed.record(&id, &creator, &entry.topic, entry.partition);
             effects.records.push(record);
-            let (topic, partition) = (entry.topic, entry.partition);
+            let topic = entry.topic;
+            let partition = entry.partition;
             match producer_id {
                 Some(producer_id) => {
                     self.pending
@@ -159,8 +163,10 @@ impl GroupStateMachine {
         group: &str,
         partitions: &[(Name, i32)],
     ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
-        let found = self.groups.get_key_value(group);
-        let (id, group) = found.ok_or(ErrorCode::GroupIdNotFound)?;
+        let (id, group) = self
+            .groups
+            .get_key_value(group)
+            .ok_or(ErrorCode::GroupIdNotFound)?;
         let uses_consumer_protocol = group.uses_consumer_protocol();
         if group.member_count() > 0 && !uses_consumer_protocol {
             return Err(ErrorCode::NonEmptyGroup);

@@ -58,6 +58,7 @@ impl GroupStateMachine {
         if self.pending.has_group(id) {
             return;
         }
+
         let rule = expiry_rule(group);
         let topics = group.subscribed_topics();
         let is_empty = group.is_empty();
@@ -82,6 +83,7 @@ impl GroupStateMachine {
                         None => is_expired(since_ms),
                     }
                 });
+
         if no_offsets_left && is_empty {
             effects.records.extend(group.tombstones(id));
             self.groups.remove(id);

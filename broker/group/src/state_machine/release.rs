@@ -31,8 +31,8 @@ impl Group {
     }
 
     fn members_of(&self, owner: &str) -> Vec<Name> {
-        let members = self.member_owners().into_iter();
-        members
+        self.member_owners()
+            .into_iter()
             .filter(|(_, other)| ***other == *owner)
             .map(|(id, _)| id.clone())
             .collect()
@@ -137,8 +137,12 @@ impl GroupStateMachine {
 
     /// Returns the owner of each committed and pending offset of a group.
     fn offset_owners(&self, id: &str) -> impl Iterator<Item = &Name> {
-        let topics = self.offsets.for_group(id).into_iter().flatten();
-        let committed = topics.flat_map(|(_, partitions)| partitions.values());
+        let committed = self
+            .offsets
+            .for_group(id)
+            .into_iter()
+            .flatten()
+            .flat_map(|(_, partitions)| partitions.values());
         let pending = self.pending.offsets(id).map(|(_, offset)| offset);
         committed.chain(pending).map(|offset| &offset.owner)
     }

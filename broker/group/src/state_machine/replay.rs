@@ -14,10 +14,13 @@ impl GroupStateMachine {
         if let Some(group) = ConsumerGroup::group_id_of(record) {
             return self.replay_consumer(&Name::from(group), record);
         }
+
         match record {
             GroupRecord::OffsetCommit(key, value) => {
                 self.offsets.replay(key, value.as_ref());
-                let (group, topic, partition) = (&*key.group, &*key.topic, key.partition);
+                let group = &*key.group;
+                let topic = &*key.topic;
+                let partition = key.partition;
                 if let Some(value) = value {
                     self.pending.supersede(group, topic, partition);
                     self.ensure_group(

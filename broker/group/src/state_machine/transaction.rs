@@ -41,7 +41,8 @@ impl GroupStateMachine {
     /// Applies the next record of the log, which is in a transactional batch.
     pub fn replay_in_transaction(&mut self, producer_id: i64, record: &GroupRecord) {
         if let GroupRecord::OffsetCommit(key, Some(value)) = record {
-            let (group, topic) = (Name::from(&*key.group), Name::from(&*key.topic));
+            let group = Name::from(&*key.group);
+            let topic = Name::from(&*key.topic);
             let committed = CommittedOffset::from_record(value);
             self.ensure_group(
                 &group,

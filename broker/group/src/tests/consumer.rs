@@ -661,10 +661,8 @@ fn member_that_leaves_a_large_group_loses_its_pattern_at_the_next_heartbeat() {
     for index in 0..40 {
         harness.run(&format!("beat g m{index} 0 topics=t"));
     }
-    let (left, next) = (
-        harness.run("quit g first -1"),
-        harness.run("beat g m0 0 topics=t"),
-    );
+    let left = harness.run("quit g first -1");
+    let next = harness.run("beat g m0 0 topics=t");
     assert!(
         !left.contains("unused") && next.contains("unused"),
         "{left}{next}"

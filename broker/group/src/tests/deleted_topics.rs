@@ -35,7 +35,8 @@ fn commit(topic_id: Uuid, retention_ms: i64) -> CommitParams<'static> {
 fn reload_keeps_both_the_topic_id_and_the_retention_time() {
     for topic_id in [DELETED, Uuid::nil()] {
         for retention_ms in [-1, 0, 50, i64::MAX] {
-            let (mut harness, mut effects) = (Harness::new(), Effects::default());
+            let mut harness = Harness::new();
+            let mut effects = Effects::default();
             let groups = &mut harness.state_machine;
             groups
                 .commit(
@@ -58,8 +59,10 @@ fn reload_keeps_both_the_topic_id_and_the_retention_time() {
 
 #[test]
 fn pending_offset_of_a_deleted_topic_leaves_the_new_topics_offset_alone() {
-    let (mut harness, mut effects) = (Harness::new(), Effects::default());
-    let (groups, now) = (&mut harness.state_machine, harness.now);
+    let mut harness = Harness::new();
+    let mut effects = Effects::default();
+    let groups = &mut harness.state_machine;
+    let now = harness.now;
     groups
         .commit_in_transaction(now, &mut effects, "g", commit(DELETED, -1), PRODUCER_ID)
         .unwrap();

@@ -338,7 +338,8 @@ impl Harness {
         let ["beat", group, member, epoch] = line.words[..] else {
             panic!("not a heartbeat: {text}");
         };
-        let (groups, budget) = (&self.state_machine, WorkBudget::new(usize::MAX));
+        let groups = &self.state_machine;
+        let budget = WorkBudget::new(usize::MAX);
         let mut beat = self.heartbeat_request(&line, member, epoch);
         let query = groups.pattern_query(group, &beat);
         beat.matches = query.map(|query| query.run(&budget, |_| true).unwrap());
@@ -588,11 +589,13 @@ fn format_assignment(bytes: &[u8]) -> String {
         Ok(assignment) if bytes.starts_with(b"\0") => assignment,
         _ => return String::from_utf8_lossy(bytes).into_owned(),
     };
-    let topics = assignment.partitions.into_iter();
-    let topics = topics.map(|(topic, partitions)| {
-        let partitions: Vec<String> = partitions.iter().map(i32::to_string).collect();
-        format!("{topic}/{}", partitions.join(","))
-    });
+    let topics = assignment
+        .partitions
+        .into_iter()
+        .map(|(topic, partitions)| {
+            let partitions: Vec<String> = partitions.iter().map(i32::to_string).collect();
+            format!("{topic}/{}", partitions.join(","))
+        });
     topics.collect::<Vec<_>>().join(" ")
 }
 
@@ -646,8 +649,11 @@ fn format_consumer_record(record: &GroupRecord) -> String {
         }
         GroupRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
             let count = value.as_ref().map(|value| {
-                let topics = value.topic_partitions.iter();
-                topics.map(|topic| topic.partitions.len()).sum::<usize>()
+                value
+                    .topic_partitions
+                    .iter()
+                    .map(|topic| topic.partitions.len())
+                    .sum::<usize>()
             });
             format!("target of {}: {count:?}", &*key.member_id)
         }

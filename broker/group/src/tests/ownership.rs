@@ -459,10 +459,9 @@ impl Simulation {
     fn decode_assignment(&self, assignment: Bytes) -> Partitions {
         let names: consumer_protocol::Partitions =
             Assignment::decode(assignment).unwrap().partitions;
-        let topics = names
+        names
             .into_iter()
-            .filter(|(_, partitions)| !partitions.is_empty());
-        topics
+            .filter(|(_, partitions)| !partitions.is_empty())
             .filter_map(|(topic, partitions)| {
                 let topic = self.state_machine.catalog().topic_by_name(&topic)?;
                 Some((topic.id, partitions))

@@ -85,8 +85,9 @@ pub struct Subscription {
 
 impl Subscription {
     fn includes(&self, metric: &str) -> bool {
-        let mut prefixes = self.metrics.iter();
-        prefixes.any(|prefix| prefix == ALL_METRICS || metric.starts_with(prefix.as_str()))
+        self.metrics
+            .iter()
+            .any(|prefix| prefix == ALL_METRICS || metric.starts_with(prefix.as_str()))
     }
 }
 
@@ -189,8 +190,9 @@ impl TelemetryState {
             (name.to_owned(), ClientMetricsSettings::from_stored(pairs))
         });
         let all: BTreeMap<String, ClientMetricsSettings> = all.collect();
-        let current = self.subscriptions.iter();
-        let is_same = current
+        let is_same = self
+            .subscriptions
+            .iter()
             .map(|(name, entry)| (name, &entry.settings))
             .eq(all.iter());
         if is_same {
@@ -272,8 +274,10 @@ impl TelemetryState {
                 self.instance_ledger.add(client.holder.name(), 1);
             }
         }
-        let instance = self.instances.get_mut(&client.instance);
-        let instance = instance.expect("the instance exists or was just inserted");
+        let instance = self
+            .instances
+            .get_mut(&client.instance)
+            .expect("the instance exists or was just inserted");
         instance.last_seen = now;
         Ok(instance)
     }
@@ -300,8 +304,11 @@ impl TelemetryState {
 
     /// Evicts the holder's oldest instance or, if it has none, that of the largest holder.
     fn evict_for(&mut self, holder: &Holder) {
-        let holdings = self.instance_ledger.holdings().iter();
-        let owner = holdings.max_by_key(|(name, held)| (*name == holder.name(), *held));
+        let owner = self
+            .instance_ledger
+            .holdings()
+            .iter()
+            .max_by_key(|(name, held)| (*name == holder.name(), *held));
         let Some(owner) = owner.map(|(name, _)| name.clone()) else {
             return;
         };
@@ -461,7 +468,8 @@ impl Telemetry {
         subscription: &Subscription,
         payload: &[u8],
     ) -> Result<(), MalformedPayload> {
-        let (mut samples, mut dropped) = (Vec::new(), 0);
+        let mut samples = Vec::new();
+        let mut dropped = 0;
         otlp::walk(payload, &mut |sample| {
             if samples.len() < MAX_SAMPLES_PER_PUSH {
                 samples.push(sample);

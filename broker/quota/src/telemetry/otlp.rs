@@ -123,7 +123,8 @@ fn walk_histogram<'a>(
     };
     for_each_message(histogram, 1, &mut |point| {
         // As always in protobuf, the last value of a repeated scalar field wins.
-        let (mut count, mut sum) = (None, None);
+        let mut count = None;
+        let mut sum = None;
         for field in Fields(point) {
             match field? {
                 (4, Field::Fixed64(number)) => count = Some(("count", number as f64)),
@@ -180,7 +181,8 @@ fn sample<'a>(
 /// Decodes an attribute. List and byte values are returned as empty strings.
 fn attribute(pair: &[u8]) -> Result<(&str, Cow<'_, str>), MalformedPayload> {
     let text = |bytes| std::str::from_utf8(bytes).map_err(|_| MalformedPayload);
-    let (mut key, mut formatted) = ("", Cow::Borrowed(""));
+    let mut key = "";
+    let mut formatted = Cow::Borrowed("");
     for field in Fields(pair) {
         match field? {
             (1, Field::Bytes(bytes)) => key = text(bytes)?,

@@ -56,6 +56,7 @@ impl SeriesStore {
                 client_id: client_id.chars().take(MAX_CLIENT_ID_CHARACTERS).collect(),
                 series: BTreeMap::new(),
             });
+
         let Some(attributes) = sample.attributes else {
             self.dropped += 1;
             return;
@@ -64,6 +65,7 @@ impl SeriesStore {
             self.dropped += 1;
             return;
         }
+
         let key = (sample.metric.into_owned(), attributes);
         let is_full =
             self.ledger.check(holder, 1).is_err() || entry.series.len() >= MAX_SERIES_PER_CLIENT;
@@ -72,6 +74,7 @@ impl SeriesStore {
             self.dropped += 1;
             return;
         }
+
         let previous_value = previous.map_or(0.0, |(_, value)| value);
         let (is_counter, value) = match sample.value {
             Value::Gauge(value) => (false, value),
@@ -83,6 +86,7 @@ impl SeriesStore {
             self.dropped += 1;
             return;
         }
+
         if entry.series.insert(key, (is_counter, value)).is_none() {
             self.ledger.add(entry.holder.name(), 1);
         }
@@ -97,9 +101,12 @@ impl SeriesStore {
 
     pub fn all(&self) -> Vec<Series> {
         let client_series = |(instance, entry): (&Uuid, &ClientSeries)| {
-            let (instance, client_id) = (*instance, entry.client_id.clone());
-            let series = entry.series.clone().into_iter();
-            series
+            let instance = *instance;
+            let client_id = entry.client_id.clone();
+            entry
+                .series
+                .clone()
+                .into_iter()
                 .map(move |((metric, attributes), (is_counter, value))| Series {
                     metric,
                     client_id: client_id.clone(),

@@ -84,7 +84,8 @@ fn matching_subscriptions_are_merged() {
 #[test]
 fn early_requests_are_rejected() {
     let mut state = state(&[("a", &[("metrics", "x"), ("interval.ms", "1000")])]);
-    let (start, sender) = (Instant::now(), client(1));
+    let start = Instant::now();
+    let sender = client(1);
     let id = state.get_subscription(start, &sender).unwrap().id;
     assert_eq!(
         state.get_subscription(start + ms(999), &sender),
@@ -114,7 +115,8 @@ fn early_requests_are_rejected() {
 #[test]
 fn invalid_push_is_rejected_and_subscription_can_be_refetched() {
     let mut state = state(&[("a", &[("metrics", "x"), ("interval.ms", "1000")])]);
-    let (start, sender) = (Instant::now(), client(1));
+    let start = Instant::now();
+    let sender = client(1);
     let id = state.get_subscription(start, &sender).unwrap().id;
     let push = PushInfo {
         subscription_id: id,
@@ -159,7 +161,9 @@ fn inactive_instance_expires_with_its_metrics() {
         "a",
         &[("metrics", "x"), ("interval.ms", "30000")],
     )])));
-    let (start, sender, image) = (Instant::now(), client(1), MetadataImage::default());
+    let start = Instant::now();
+    let sender = client(1);
+    let image = MetadataImage::default();
     telemetry.state().version = Some(image.version);
     let subscription = telemetry.get_subscription(start, &image, &sender).unwrap();
     // Two gauges, x and y, each with the value 1.0.
@@ -213,7 +217,8 @@ fn instance_count_is_bounded() {
 #[test]
 fn subscription_change_bypasses_push_interval() {
     let mut state = state(&[]);
-    let (start, sender) = (Instant::now(), client(1));
+    let start = Instant::now();
+    let sender = client(1);
     state.get_subscription(start, &sender).unwrap();
     assert_eq!(
         state.get_subscription(start + ms(5), &sender),
@@ -233,7 +238,8 @@ fn instances_share_their_list_of_metrics() {
 
 #[test]
 fn tenant_can_neither_evict_nor_use_the_instance_of_another_principal() {
-    let (mut state, start) = (TelemetryState::new(ShareRule::new(1)), Instant::now());
+    let mut state = TelemetryState::new(ShareRule::new(1));
+    let start = Instant::now();
     state.get_subscription(start, &client(0)).unwrap();
     let tenant = |id| TelemetryClient {
         holder: Holder::tenant("alice"),

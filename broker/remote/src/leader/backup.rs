@@ -26,7 +26,8 @@ const KEPT_BACKUPS: usize = 2;
 
 impl Pass {
     pub(super) async fn back_up(&self) -> Result<(), TaskError> {
-        let (storage, is_offsets) = (&*self.storage, self.topic.topic.name == OFFSETS_TOPIC);
+        let storage = &*self.storage;
+        let is_offsets = self.topic.topic.name == OFFSETS_TOPIC;
         // Offsets change all the time. A schema changes rarely, and records are useless without it.
         let interval_ms = storage.config.remote_storage_backup_interval_ms;
         let interval = Duration::from_millis(if is_offsets { interval_ms } else { 0 });
@@ -47,8 +48,11 @@ impl Pass {
         }
         upload.finish(Vec::new()).await?;
         self.state.lock().backed_up = Some((end, Instant::now()));
-        let listed = storage.bucket.list_objects(&directory);
-        let mut obsolete: Vec<ObjectName> = listed.try_collect().await?;
+        let mut obsolete: Vec<ObjectName> = storage
+            .bucket
+            .list_objects(&directory)
+            .try_collect()
+            .await?;
         // The backups from before a recovery may have records that it lost.
         let manifest = self.handle.view().manifest().unwrap_or_default();
         let recorded = manifest.recoveries.last().map_or(0, |last| last.term);
@@ -64,7 +68,8 @@ impl Pass {
         let mut from = self.positions()?.local_start;
         while from < end {
             self.positions()?;
-            let (handle, base) = (self.handle.clone(), upload.writer.next_offset());
+            let handle = self.handle.clone();
+            let base = upload.writer.next_offset();
             let read = blocking(move || {
                 let (records, aborted) = handle.read_stable(from, end, BLOCK_BYTES)?;
                 let next = millrace_replica::next_offset(&records, from);
@@ -100,6 +105,7 @@ fn renumber(
         if is_aborted || header.attributes.is_control() {
             continue;
         }
+
         let mut builder = BatchBuilder::new(BatchSettings {
             base_offset: base.0,
             compression: header.attributes.compression().map_err(TaskError::other)?,
@@ -113,6 +119,7 @@ fn renumber(
                 builder.push_record(header.timestamp_ms(&record), record);
             }
         }
+
         if builder.record_count() > 0 {
             base = base + i64::from(builder.record_count());
             renumbered.extend_from_slice(&builder.build().map_err(TaskError::other)?);

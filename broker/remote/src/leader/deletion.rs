@@ -19,7 +19,8 @@ const FULL_SWEEP_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 impl Pass {
     /// Advances the log start past the objects that the topic's total retention has expired.
     pub(super) async fn enforce_retention(&self) -> Result<(), TaskError> {
-        let (config, positions) = (self.handle.config(), self.positions()?);
+        let config = self.handle.config();
+        let positions = self.positions()?;
         let ms = |ms: i64| Duration::from_millis(ms.unsigned_abs());
         let interval = ms(self.storage.config.log_retention_check_interval_ms);
         // After a restore of the metadata, this is the time to correct an outdated retention.
@@ -35,7 +36,8 @@ impl Pass {
         }
         self.state.lock().retention_checked_at = Some(Instant::now());
         let _permit = self.storage.leaders.store_tasks.acquire().await;
-        let (manifest, handle) = (self.manifest(), self.handle.clone());
+        let manifest = self.manifest();
+        let handle = self.handle.clone();
         let pending = manifest.end_offset()..positions.high_watermark;
         let retention = ObjectRetention {
             cutoff_ms: config.retention_ms.map(|ms| now_ms().saturating_sub(ms)),
@@ -96,26 +98,34 @@ impl Pass {
         if !(is_full || has_expired) {
             return Ok(());
         }
+
         let _permit = self.storage.leaders.store_tasks.acquire().await;
         self.positions()?;
-        let (bucket, manifest) = (&self.storage.bucket, self.manifest());
+        let bucket = &self.storage.bucket;
+        let manifest = self.manifest();
         // A topic without a directory has never uploaded, in any term that the metadata knows of.
         if manifest.directory.is_empty() || !self.can_upload() {
             return Ok(());
         }
+
         let is_wanted = |name: &ObjectName| {
             let is_expired = name.sequence < manifest.first_sequence;
             std::future::ready(Ok(is_expired || is_full || bucket.is_file_system()))
         };
-        let listed = bucket.list_objects(&manifest.directory);
-        let listed: Vec<_> = listed.try_take_while(is_wanted).try_collect().await?;
+        let listed: Vec<_> = bucket
+            .list_objects(&manifest.directory)
+            .try_take_while(is_wanted)
+            .try_collect()
+            .await?;
         if is_full {
             self.skip_lost_deletions(&manifest, &listed).await?;
         }
+
         let footers = self.storage.footers.of(&manifest.directory);
         let deletable = sweep::deletable(&footers, &manifest, self.term, &listed).await;
         let count = bucket.delete(&manifest.directory, deletable).await?;
         stats::add(&self.storage.stats.deleted_objects, count);
+
         let mut state = self.state.lock();
         state.swept_to = manifest.first_sequence;
         if is_full {

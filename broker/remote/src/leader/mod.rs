@@ -146,7 +146,8 @@ impl RemoteStorage {
 
     /// Starts the passes, and returns the states of the partitions that this broker still leads.
     async fn scan(self: &Arc<Self>, mut previous: StatesByTerm) -> StatesByTerm {
-        let (mut states, mut totals) = (StatesByTerm::new(), LeaderTotals::default());
+        let mut states = StatesByTerm::new();
+        let mut totals = LeaderTotals::default();
         let mut problems = (None, 0);
         let hosted = self.replicas.hosted();
         for topic in hosted.topics.values() {
@@ -160,6 +161,7 @@ impl RemoteStorage {
                 if !has_work || !positions.is_serving_leader() || handle.is_offline() {
                     continue;
                 }
+
                 let key = (handle.group(), positions.term);
                 let state = previous.remove(&key).unwrap_or_else(|| {
                     Arc::new(Mutex::new(PartitionState {
@@ -168,6 +170,7 @@ impl RemoteStorage {
                     }))
                 });
                 states.insert(key, state.clone());
+
                 let mut current = state.lock();
                 let manifest = handle.view().manifest();
                 totals.stored_bytes += manifest.map_or(0, |manifest| manifest.stored_bytes());
@@ -178,6 +181,7 @@ impl RemoteStorage {
                     problems.0.get_or_insert_with(|| problem.clone());
                     problems.1 += 1;
                 }
+
                 if !std::mem::replace(&mut current.is_running, true) {
                     let pass = Pass {
                         storage: self.clone(),
@@ -191,6 +195,7 @@ impl RemoteStorage {
                 }
             }
         }
+
         let problem = problems.0.map(|first| match problems.1 - 1 {
             0 => first,
             others => format!("{first} (and {others} more partitions)"),
@@ -204,7 +209,8 @@ impl RemoteStorage {
     }
 
     fn backs_up(&self, topic: &HostedTopic) -> bool {
-        let (name, listed) = (&topic.topic.name, &self.config.remote_storage_backup_topics);
+        let name = &topic.topic.name;
+        let listed = &self.config.remote_storage_backup_topics;
         let is_compacted = topic.config.cleanup_policy.compacts && !topic.config.tiering.is_enabled;
         is_compacted && (name == OFFSETS_TOPIC || listed.contains(name))
     }
@@ -245,8 +251,9 @@ impl Pass {
             let uploaded = self.upload_if_due().await;
             let swept = Box::pin(self.sweep_if_due()).await;
             let current = self.storage.replicas.hosted();
-            let current = current.topic_by_id(&self.topic.topic.id);
-            let is_unchanged = current.is_some_and(|it| it.config == self.topic.config);
+            let is_unchanged = current
+                .topic_by_id(&self.topic.topic.id)
+                .is_some_and(|it| it.config == self.topic.config);
             let result = expired.and(swept).and(self.check_cleanup_policy());
             if !(uploaded? && is_unchanged) {
                 return result;

@@ -32,10 +32,14 @@ impl Pass {
         let Some(restore) = self.topic.topic.restore().filter(|_| !is_early) else {
             return Ok(());
         };
-        let name = restore.pending.get(&self.index);
-        let name = name.and_then(|name| ObjectName::parse(name));
-        let name = name.ok_or_else(|| TaskError::other("the metadata names no valid object"))?;
+
+        let name = restore
+            .pending
+            .get(&self.index)
+            .and_then(|name| ObjectName::parse(name))
+            .ok_or_else(|| TaskError::other("the metadata names no valid object"))?;
         let directory = self.directory().await?;
+
         let permit = storage.leaders.store_tasks.acquire().await;
         let is_empty = self.positions()?.high_watermark == Offset(0);
         if restore.is_backup {
@@ -51,6 +55,7 @@ impl Pass {
             self.handle.submit_tiered(command).await?;
         }
         drop(permit);
+
         let restored = PartitionsRestored {
             id: self.topic.topic.id.as_bytes().to_vec(),
             partitions: vec![self.index],
@@ -73,6 +78,7 @@ impl Pass {
         let source =
             Bucket::open(&restore.source_url, &self.storage.config).map_err(TaskError::Other)?;
         let from = format!("{}/{}", restore.source_directory, self.index);
+
         let current_footer = async || {
             let names: Vec<_> = source.list_objects(&from).try_collect().await?;
             let footer = newest_footer(&source, &from, &names, &mut Vec::new()).await?;
@@ -92,6 +98,7 @@ impl Pass {
             Err(error) if error.is_damage() => current_footer().await?,
             footer => footer?,
         };
+
         // The groups' offsets would lie beyond an earlier end.
         if footer.entry().object.sequence < newest.sequence {
             let url = source.url(&object_key(&from, newest));
@@ -99,6 +106,7 @@ impl Pass {
                 "{url} has been lost since the restore began; put it back, or delete the topic"
             )));
         }
+
         let manifest = footer.manifest();
         let mut log_start = Offset(0);
         if !self.copy_objects(&source, &from, &manifest).await? {
@@ -123,7 +131,8 @@ impl Pass {
         from: &str,
         manifest: &Manifest,
     ) -> Result<bool, TaskError> {
-        let (storage, directory) = (&*self.storage, self.directory().await?);
+        let storage = &*self.storage;
+        let directory = self.directory().await?;
         let copied = || storage.bucket.list_objects(&directory);
         let copy = async |name: ObjectName| {
             let (from, to) = (object_key(from, name), object_key(&directory, name));
@@ -173,8 +182,10 @@ impl Pass {
                     Ack::Committed { voters: 1 },
                     move |result| drop(sender.send(result)),
                 );
-                let appended = receiver.await.map_err(|_| TaskError::Interrupted)?;
-                appended.map_err(TaskError::other)?;
+                receiver
+                    .await
+                    .map_err(|_| TaskError::Interrupted)?
+                    .map_err(TaskError::other)?;
             }
         }
         let is_committed = self.positions()?.high_watermark.0 >= footer.entry().next_offset;

@@ -26,7 +26,8 @@ struct UploadPlan {
 
 impl Pass {
     fn policy(&self) -> UploadPolicy {
-        let (config, tiering) = (&self.topic.config, &self.topic.config.tiering);
+        let config = &self.topic.config;
+        let tiering = &self.topic.config.tiering;
         UploadPolicy::new(
             (config.segment_bytes.into(), config.segment_ms),
             (tiering.local_retention_bytes, tiering.local_retention_ms),
@@ -36,7 +37,8 @@ impl Pass {
     /// Fails if the partition has records in a bucket, but this one has none of its objects. An
     /// upload would then split the log between two stores. This lists the objects once in a term.
     async fn check_is_same_store(&self, log_start: Offset) -> Result<(), TaskError> {
-        let (bucket, manifest) = (&self.storage.bucket, self.manifest());
+        let bucket = &self.storage.bucket;
+        let manifest = self.manifest();
         let has_records = manifest.has_objects() && log_start < manifest.end_offset();
         if has_records && !self.state.lock().has_checked_store {
             let _permit = self.storage.leaders.store_tasks.acquire().await;
@@ -110,7 +112,8 @@ impl Pass {
         if !self.can_upload() {
             return Err(TaskError::Interrupted);
         }
-        let (bucket, from) = (&self.storage.bucket, &manifest.directory);
+        let bucket = &self.storage.bucket;
+        let from = &manifest.directory;
         if !self.copy_objects(bucket, from, &manifest).await? {
             tracing::error!(
                 from = bucket.url(from),
@@ -125,11 +128,13 @@ impl Pass {
     /// Measures the records that are not in the bucket, and updates the partition's lag.
     async fn plan_upload(&self) -> Result<UploadPlan, TaskError> {
         let positions = self.positions()?;
-        let (from, now_ms) = (positions.upload_start(), now_ms());
+        let from = positions.upload_start();
+        let now_ms = now_ms();
         if from >= positions.high_watermark || self.topic.config.tiering.is_paused {
             self.state.lock().clear_lag();
             return Ok(UploadPlan::default());
         }
+
         let _permit = self.storage.leaders.measurements.acquire().await;
         let handle = self.handle.clone();
         let measured = blocking(move || {
@@ -140,20 +145,26 @@ impl Pass {
             Ok::<_, millrace_replica::ReadError>((stable_end, pending?, eligible?, stable?))
         });
         let (upto, pending_bytes, eligible_bytes, stable_bytes) = measured.await??;
+
         let mut state = self.state.lock();
         // A new leader does not know how long the records have waited. Counting from the last
         // upload keeps frequent leader changes from postponing the next one.
-        let manifest = self.handle.view().manifest();
-        let last_upload = manifest.filter(|it| it.has_objects() && !state.has_measured);
+        let last_upload = self
+            .handle
+            .view()
+            .manifest()
+            .filter(|it| it.has_objects() && !state.has_measured);
         let first_seen_ms = last_upload.map_or(now_ms, |it| it.uploaded_at_ms.min(now_ms));
         let waited_ms = now_ms - *state.pending_since_ms.get_or_insert(first_seen_ms);
         (state.pending_bytes, state.has_measured) = (pending_bytes, true);
+
         // An open transaction delays the upload without making it less due, so it shows as lag.
         let policy = self.policy();
         let due_since = state.due_since.unwrap_or_else(Instant::now);
         state.due_since = policy
             .is_due(eligible_bytes, waited_ms)
             .then_some(due_since);
+
         Ok(UploadPlan {
             upto,
             estimated_bytes: stable_bytes,
@@ -162,7 +173,8 @@ impl Pass {
     }
 
     async fn upload(&self, plan: &UploadPlan) -> Result<bool, TaskError> {
-        let (storage, object_bytes) = (&*self.storage, self.policy().object_bytes);
+        let storage = &*self.storage;
+        let object_bytes = self.policy().object_bytes;
         self.directory().await?;
         // The estimate assumes that the records of a sealed run have the same size.
         let max_bytes = object_bytes.min(2 * plan.estimated_bytes + BLOCK_BYTES);
@@ -170,7 +182,8 @@ impl Pass {
         if !self.can_upload() {
             return Err(TaskError::Interrupted);
         }
-        let (log_start, manifest) = (self.positions()?.log_start, self.manifest());
+        let log_start = self.positions()?.log_start;
+        let manifest = self.manifest();
         let footers = storage.footers.of(&manifest.directory);
         let first_live = search::first_live(&footers, &manifest, log_start).await;
         let attempt = (self.term, crate::upload::next_attempt());
@@ -178,10 +191,11 @@ impl Pass {
         let mut upload = storage.begin_upload(&manifest.directory, writer, memory);
         while upload.writer.next_offset() < plan.upto && !upload.writer.is_full(max_bytes) {
             self.positions()?;
-            let (handle, from, upto) =
-                (self.handle.clone(), upload.writer.next_offset(), plan.upto);
-            let read = blocking(move || handle.read_stable(from, upto, BLOCK_BYTES));
-            let (records, aborted) = read.await??;
+            let handle = self.handle.clone();
+            let from = upload.writer.next_offset();
+            let upto = plan.upto;
+            let (records, aborted) =
+                blocking(move || handle.read_stable(from, upto, BLOCK_BYTES)).await??;
             // Compaction, before the topic was tiered, has removed the remaining records.
             if records.is_empty() {
                 break;

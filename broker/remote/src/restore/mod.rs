@@ -78,8 +78,10 @@ impl std::fmt::Display for RestoreReport {
             writeln!(f, "  {line}")?;
         }
         writeln!(f, "Not restored:")?;
-        let mut missing = self.gaps.iter().chain(&self.notes);
-        missing.try_for_each(|line| writeln!(f, "  {line}"))
+        self.gaps
+            .iter()
+            .chain(&self.notes)
+            .try_for_each(|line| writeln!(f, "  {line}"))
     }
 }
 
@@ -100,9 +102,11 @@ impl RemoteStorage {
                 None => storage.restore_cluster(&request, None).await,
             }
         });
-        let result = task.await.ok().flatten();
-        let result = result.unwrap_or(Err(TaskError::Interrupted));
-        result.map_err(|error| error.to_string())
+        task.await
+            .ok()
+            .flatten()
+            .unwrap_or(Err(TaskError::Interrupted))
+            .map_err(|error| error.to_string())
     }
 
     /// Returns once the cluster has the topics and ACLs of
@@ -118,6 +122,7 @@ impl RemoteStorage {
         if request.cluster.is_none() {
             return;
         }
+
         let wait_until = Instant::now() + BROKER_WAIT_TIMEOUT;
         let mut has_logged_wait = false;
         loop {
@@ -133,8 +138,10 @@ impl RemoteStorage {
                 }
                 _ => {}
             }
+
             if self.controller_term().await.is_some() {
-                let (storage, request) = (self.clone(), request.clone());
+                let storage = self.clone();
+                let request = request.clone();
                 let task = self.spawner.spawn(async move {
                     storage.restore_cluster(&request, Some(wait_until)).await
                 });
@@ -171,6 +178,7 @@ impl RemoteStorage {
                 "topic {new_name} exists; restore it under another name with --as"
             )));
         }
+
         let source = Source::open(self, request).await?;
         let mut report = source.report();
         let topic = source
@@ -183,6 +191,7 @@ impl RemoteStorage {
                 "{url} has no readable objects of topic {name}"
             )));
         }
+
         survey.topic.name = new_name.to_owned();
         let id = millrace_wire::uuid::random();
         self.create_topic(&source, &survey, id, request, &mut report)
@@ -190,6 +199,7 @@ impl RemoteStorage {
         if report.topics.is_empty() {
             return Err(TaskError::Other(report.gaps.join("; ")));
         }
+
         report.notes.extend([
             UNUPLOADED_RECORDS.to_owned(),
             UNVERIFIED_OBJECTS.to_owned(),
@@ -211,6 +221,7 @@ impl RemoteStorage {
         check_is_new(&self.metadata.image(), &report.source)?;
         let image = source.newest_backup(&mut report).await?;
         check_source_is_whole(&image, &mut report)?;
+
         let mut topics =
             Vec::from_iter(image.topics.values().map(|it| SourceTopic::of(&image, it)));
         topics.retain(|topic| topic.name == OFFSETS_TOPIC || !is_reserved(&topic.name));
@@ -219,6 +230,7 @@ impl RemoteStorage {
         if wait_until.is_some_and(|until| brokers == 0 || lacks_brokers && Instant::now() < until) {
             return Err(TaskError::Interrupted);
         }
+
         source.check_takeover(self, request, &own_directory).await?;
         let mut state = ClusterRestore {
             source: report.source.clone(),
@@ -232,12 +244,14 @@ impl RemoteStorage {
                 source.take_over(self, &own_directory).await?;
             }
         }
+
         let surveys = survey::take_all(&source, topics).await?;
         // The ACLs come first, so that no topic is ever without them.
         self.restore_settings(&image, request, &mut report).await?;
         self.create_topics(&source, surveys, request, &mut report)
             .await?;
         report.notes.extend(CLUSTER_NOTES.map(str::to_owned));
+
         if !request.is_dry_run {
             let key = format!("{own_directory}/restore-report.txt");
             self.bucket.put(&key, report.to_string().into()).await?;
@@ -313,7 +327,9 @@ fn check_source_is_whole(
 }
 
 fn summarize(report: &RestoreReport, report_url: &str) -> String {
-    let (topics, source, gaps) = (report.topics.len(), &report.source, &report.gaps);
+    let topics = report.topics.len();
+    let source = &report.source;
+    let gaps = &report.gaps;
     // The URL comes early, because the operator cuts long summaries and compares what remains.
     let mut summary =
         format!("Restored {topics} topics from {source} (full report: {report_url}).");

@@ -28,14 +28,16 @@ impl RemoteStorage {
         request: &RestoreRequest,
         report: &mut RestoreReport,
     ) -> Result<(), TaskError> {
-        let (image, id) = (self.metadata.image(), self.restored_id(offsets.topic.id));
+        let image = self.metadata.image();
+        let id = self.restored_id(offsets.topic.id);
         if image.topic_by_id(&id).is_some() {
             return Ok(());
         }
+
         let mut by_name = HashMap::new();
         for survey in topics {
             let name = &*survey.topic.name;
-            // Such a topic may end earlier than this survey says.
+            // A topic that an earlier attempt created may end earlier than this survey says.
             if image
                 .topic_by_id(&self.restored_id(survey.topic.id))
                 .is_some()
@@ -46,8 +48,10 @@ impl RemoteStorage {
                 by_name.insert(name, survey);
             }
         }
+
         let source_directory = offsets.topic.directory.clone().unwrap_or_default();
-        let (mut groups, mut lowered) = (BTreeSet::new(), 0);
+        let mut groups = BTreeSet::new();
+        let mut lowered = 0;
         for (index, mut point) in std::mem::take(&mut offsets.points) {
             let directory = format!("{source_directory}/{index}");
             let mut records = match read_backup(source, &directory, &point).await {
@@ -57,6 +61,7 @@ impl RemoteStorage {
                 }
                 records => records?,
             };
+
             records.retain_mut(|record| {
                 let GroupRecord::OffsetCommit(key, Some(value)) = record else {
                     return false;
@@ -80,15 +85,18 @@ impl RemoteStorage {
                 groups.insert(key.group.clone());
                 true
             });
+
             if !request.is_dry_run {
                 let directory = format!("{}/{index}", image.remote.topic_directory(id));
-                let (sequence, term) = (point.object.sequence, point.object.term);
+                let sequence = point.object.sequence;
+                let term = point.object.term;
                 let mut upload = self.begin_backup(&directory, sequence, term).await;
                 push_records(&mut upload, records).await?;
                 point.object = upload.finish(Vec::new()).await?.entry().object;
             }
             offsets.points.insert(index, point);
         }
+
         report.restored.push(format!(
             "the offsets of {} consumer groups, of which {lowered} were lowered to the end of the \
              restored records",

@@ -61,8 +61,10 @@ fn commands(
 
     // A user with a new password must not also get the old one for another mechanism.
     let own_users = Vec::from_iter(own.scram.iter().map(|credential| &credential.user));
-    let credentials = source.scram.iter();
-    let credentials = credentials.filter(|it| own_users.binary_search(&&it.user).is_err());
+    let credentials = source
+        .scram
+        .iter()
+        .filter(|it| own_users.binary_search(&&it.user).is_err());
     let credentials = Vec::from_iter(credentials.cloned());
     let by_user = Vec::from_iter(credentials.chunk_by(|a, b| a.user == b.user));
     required.extend(by_user.chunks(ITEMS_PER_COMMAND).map(|users| {
@@ -73,8 +75,10 @@ fn commands(
         })
     }));
 
-    let quotas = source.quotas.iter();
-    let quotas = quotas.filter(|(entity, _)| !own.quotas.contains_key(entity));
+    let quotas = source
+        .quotas
+        .iter()
+        .filter(|(entity, _)| !own.quotas.contains_key(entity));
     let quotas = Vec::from_iter(quotas.map(|(entity, values)| QuotaAlteration {
         entity: entity.clone(),
         changes: as_changes(values),
@@ -82,10 +86,12 @@ fn commands(
     let chunks = quotas.chunks(ITEMS_PER_COMMAND);
     let mut optional = Vec::from_iter(chunks.map(|it| MetadataCommand::ChangeQuotas(it.to_vec())));
 
-    let groups = source.group_configs();
-    let groups = groups.map(|(name, _)| ConfigResource::Group(name.to_owned()));
-    let metrics = source.client_metrics();
-    let metrics = metrics.map(|(name, _)| ConfigResource::ClientMetrics(name.to_owned()));
+    let groups = source
+        .group_configs()
+        .map(|(name, _)| ConfigResource::Group(name.to_owned()));
+    let metrics = source
+        .client_metrics()
+        .map(|(name, _)| ConfigResource::ClientMetrics(name.to_owned()));
     let mut resources = 0;
     for resource in groups.chain(metrics).chain([ConfigResource::AllBrokers]) {
         let mut changes = source
@@ -109,8 +115,8 @@ fn commands(
 }
 
 fn as_changes<V: Clone>(values: &BTreeMap<String, V>) -> BTreeMap<String, Option<V>> {
-    let changes = values.iter();
-    changes
+    values
+        .iter()
         .map(|(name, value)| (name.clone(), Some(value.clone())))
         .collect()
 }

@@ -32,6 +32,7 @@ impl Source {
                 .map_err(|reason| TaskError::Other(format!("the URL to restore: {reason}")))?,
             None => (*storage.bucket).clone(),
         };
+
         let own = storage.cluster_directory().await?;
         let mut all = bucket.top_directories().await?;
         all.retain(|directory| request.topic.is_some() || *directory != own);
@@ -41,6 +42,7 @@ impl Source {
             let id = directory.rsplit_once('.').map(|(id, _)| id);
             wanted.is_some_and(|it| it == *directory || Some(&*access::directory_name(it)) == id)
         };
+
         let mut found = Vec::new();
         for directory in Vec::from_iter(all.iter().filter(matches)) {
             let backups = controller::list_backups(&bucket, directory).await?;
@@ -48,6 +50,7 @@ impl Source {
                 found.push((directory.clone(), backups));
             }
         }
+
         let url = bucket.url("");
         let reason = match (&found[..], wanted) {
             ([(directory, backups)], _) => {
@@ -134,12 +137,16 @@ impl Source {
             let Some(image) = self.backup(*index, report).await? else {
                 continue;
             };
-            let deleted = image.remote.deleted_topics.iter();
-            let deleted = deleted
+            let deleted = image
+                .remote
+                .deleted_topics
+                .iter()
                 .filter(|it| it.name == name)
                 .map(SourceTopic::deleted);
-            let current = image.topic(name).filter(|topic| topic.remote.is_some());
-            let current = current.map(|topic| SourceTopic::of(&image, topic));
+            let current = image
+                .topic(name)
+                .filter(|topic| topic.remote.is_some())
+                .map(|topic| SourceTopic::of(&image, topic));
             let mut topics = Vec::from_iter(deleted.chain(current));
             topics.retain(|topic| id.is_none_or(|id| topic.id_in_bucket() == id));
             if let Some(newest) = topics.pop() {

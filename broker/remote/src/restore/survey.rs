@@ -88,13 +88,17 @@ pub(super) async fn take_all(
     source: &Source,
     topics: Vec<SourceTopic>,
 ) -> Result<Vec<TopicSurvey>, StoreError> {
-    let surveys = stream::iter(topics).map(|topic| TopicSurvey::take(source, topic));
-    surveys.buffered(CONCURRENT_SURVEYS).try_collect().await
+    stream::iter(topics)
+        .map(|topic| TopicSurvey::take(source, topic))
+        .buffered(CONCURRENT_SURVEYS)
+        .try_collect()
+        .await
 }
 
 impl TopicSurvey {
     pub async fn take(source: &Source, topic: SourceTopic) -> Result<TopicSurvey, StoreError> {
-        let (mut points, mut gaps) = (BTreeMap::new(), Vec::new());
+        let mut points = BTreeMap::new();
+        let mut gaps = Vec::new();
         if let Some(directory) = &topic.directory {
             let surveys = stream::iter(0..topic.partitions).map(|index| async move {
                 let found =
@@ -108,6 +112,7 @@ impl TopicSurvey {
                 gaps.extend(missing.into_iter().map(describe));
             }
         }
+
         // After a takeover, the objects stay in the directory of the cluster that was taken over.
         let inherited = topic
             .directory
@@ -126,6 +131,7 @@ impl TopicSurvey {
                 topic.name, topic.unfinished
             ));
         }
+
         Ok(TopicSurvey {
             topic,
             points,

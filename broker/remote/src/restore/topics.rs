@@ -19,8 +19,11 @@ const MAX_RESTORED_PARTITIONS: usize = 50_000;
 
 /// Returns the number of brokers that accept new replicas.
 pub(super) fn broker_count(image: &MetadataImage) -> usize {
-    let nodes = image.brokers.values();
-    nodes.filter(|node| image.accepts_replicas(node.id)).count()
+    image
+        .brokers
+        .values()
+        .filter(|node| image.accepts_replicas(node.id))
+        .count()
 }
 
 impl RemoteStorage {
@@ -68,7 +71,8 @@ impl RemoteStorage {
         request: &RestoreRequest,
         report: &mut RestoreReport,
     ) -> Result<(), TaskError> {
-        let (topic, image) = (&survey.topic, self.metadata.image());
+        let topic = &survey.topic;
+        let image = self.metadata.image();
         if survey.points.len() > MAX_RESTORED_PARTITIONS {
             report.gaps.push(format!(
                 "topic {}, which has more than {MAX_RESTORED_PARTITIONS} partitions in the bucket",
@@ -76,6 +80,7 @@ impl RemoteStorage {
             ));
             return Ok(());
         }
+
         let replicas = topic.replication_factor.min(broker_count(&image)).max(1);
         let mut new = NewTopic {
             name: topic.name.clone(),
@@ -89,6 +94,7 @@ impl RemoteStorage {
             let enable = ("remote.storage.enable".to_owned(), "true".to_owned());
             new.configs.extend([enable]);
         }
+
         report.gaps.extend_from_slice(&survey.gaps);
         if image.topic_by_id(&id).is_some() {
             report.topics.push(topic.name.clone());
@@ -96,6 +102,7 @@ impl RemoteStorage {
             report.restored.push(line);
             return Ok(());
         }
+
         if !request.is_dry_run {
             let command = if survey.is_empty() {
                 MetadataCommand::CreateTopic(new)
@@ -113,6 +120,7 @@ impl RemoteStorage {
                 result => result?,
             };
         }
+
         if replicas < topic.replication_factor {
             report.gaps.push(format!(
                 "topic {}: {} of its {} replicas, because the cluster has too few brokers",
@@ -144,6 +152,7 @@ impl RemoteStorage {
                 .collect(),
             ..TopicRestore::default()
         };
+
         if survey.topic.name == OFFSETS_TOPIC {
             // `adjust_offsets` has written the objects.
         } else if restore.is_backup {
@@ -159,6 +168,7 @@ impl RemoteStorage {
             restore.source_url = source.bucket.url("");
             restore.source_directory = source_directory;
         }
+
         Ok(RemoteTopic {
             directory,
             restore: Some(restore),
@@ -168,7 +178,8 @@ impl RemoteStorage {
 }
 
 fn describe(survey: &TopicSurvey, report: &mut RestoreReport) {
-    let (name, partitions) = (&survey.topic.name, survey.topic.partitions);
+    let name = &survey.topic.name;
+    let partitions = survey.topic.partitions;
     report.topics.push(name.clone());
     if name == OFFSETS_TOPIC {
         return;

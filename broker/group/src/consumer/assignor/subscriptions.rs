@@ -69,8 +69,9 @@ impl<'a> Subscriptions<'a> {
         topic: &TopicInfo,
         partition: usize,
     ) -> impl Iterator<Item = usize> {
-        let names = topic.racks[partition].iter();
-        names.filter_map(|rack| self.racks_by_name.get(&**rack).copied())
+        topic.racks[partition]
+            .iter()
+            .filter_map(|rack| self.racks_by_name.get(&**rack).copied())
     }
 
     /// Reorders the assignments from the canonical member order to the caller's order.

@@ -61,8 +61,9 @@ impl Layout {
 /// If a member left, its slot stays free because the others keep their positions. Otherwise a slot
 /// opens in the middle, which moves fewer partitions than adding one at either end.
 fn slots(len: usize, spans: &[Option<Span>]) -> Vec<Option<usize>> {
-    let subscribers = spans.iter().enumerate();
-    let mut placed: Vec<(Span, usize)> = subscribers
+    let mut placed: Vec<(Span, usize)> = spans
+        .iter()
+        .enumerate()
         .filter_map(|(subscriber, span)| span.map(|span| (span, subscriber)))
         .collect();
     placed.sort_unstable();
@@ -80,7 +81,8 @@ fn slots(len: usize, spans: &[Option<Span>]) -> Vec<Option<usize>> {
 
 /// Returns the partition range of each slot.
 fn ranges(len: usize, spans: &[Option<Span>], slots: &[Option<usize>]) -> Vec<Range<usize>> {
-    let (min_len, mut longer) = (len / slots.len(), len % slots.len());
+    let min_len = len / slots.len();
+    let mut longer = len % slots.len();
     let ends = ends(len, spans, slots);
     let mut ranges = Vec::with_capacity(slots.len());
     let mut start = 0;
@@ -153,7 +155,9 @@ impl NewMembers {
     }
 
     fn remaining(&self) -> impl Iterator<Item = usize> {
-        let subscribers = self.is_waiting.iter().enumerate();
-        subscribers.filter_map(|(subscriber, is_waiting)| is_waiting.then_some(subscriber))
+        self.is_waiting
+            .iter()
+            .enumerate()
+            .filter_map(|(subscriber, is_waiting)| is_waiting.then_some(subscriber))
     }
 }

@@ -144,8 +144,9 @@ impl<'c> TopicClass<'c> {
                 .map(|previous| previous.range(start..end).count());
             score += stays.sum::<usize>();
             if let Some(rack) = rack {
-                let replicas = self.replicas[range.clone()].iter();
-                let matches = replicas.filter_map(|counts| counts.get(rack));
+                let matches = self.replicas[range.clone()]
+                    .iter()
+                    .filter_map(|counts| counts.get(rack));
                 score += 2 * matches.sum::<usize>();
             }
         }

@@ -45,8 +45,9 @@ fn small_group() -> impl Strategy<Value = Group> {
 
 /// Returns the minimum of (sum of squared loads, partitions moved) over all possible assignments.
 fn best(group: &Group) -> (usize, usize) {
-    let topics = group.catalog.topics();
-    let partitions: Vec<(Uuid, i32)> = topics
+    let partitions: Vec<(Uuid, i32)> = group
+        .catalog
+        .topics()
         .flat_map(|topic| topic.partitions().map(|partition| (topic.id, partition)))
         .collect();
     let mut best = (usize::MAX, usize::MAX);

@@ -47,17 +47,19 @@ fn topic(name: &str, racks: &[&str]) -> TopicInfo {
 
 /// Parses partitions written as `t 0 1 2, u 5`.
 fn partitions(text: &str) -> Partitions {
-    let topics = text.split(',').filter(|topic| !topic.trim().is_empty());
-    let topics = topics.map(|topic| {
-        let mut words = topic.split_whitespace();
-        let name = words.next().expect("a topic's name");
-        (
-            id(name),
-            words
-                .map(|word| word.parse().expect("a partition's number"))
-                .collect(),
-        )
-    });
+    let topics = text
+        .split(',')
+        .filter(|topic| !topic.trim().is_empty())
+        .map(|topic| {
+            let mut words = topic.split_whitespace();
+            let name = words.next().expect("a topic's name");
+            (
+                id(name),
+                words
+                    .map(|word| word.parse().expect("a partition's number"))
+                    .collect(),
+            )
+        });
     topics.collect()
 }
 
@@ -152,12 +154,15 @@ impl Group {
     /// Asserts the assignment, written as `a: t 0 1; b: t 2`.
     fn check(&self, expected: &str) {
         let assigned = self.assign();
-        let members = self.members.iter().zip(&assigned);
-        let members = members.map(|(member, assigned)| {
-            format!("{}: {}", member.id, text(assigned))
-                .trim()
-                .to_string()
-        });
+        let members = self
+            .members
+            .iter()
+            .zip(&assigned)
+            .map(|(member, assigned)| {
+                format!("{}: {}", member.id, text(assigned))
+                    .trim()
+                    .to_string()
+            });
         assert_eq!(members.collect::<Vec<_>>().join("; "), expected);
     }
 
@@ -197,8 +202,9 @@ fn load(partitions: &Partitions) -> usize {
 }
 
 fn topic_partitions(partitions: &Partitions) -> impl Iterator<Item = (Uuid, i32)> {
-    let topics = partitions.iter();
-    topics.flat_map(|(topic, partitions)| partitions.iter().map(|partition| (*topic, *partition)))
+    partitions
+        .iter()
+        .flat_map(|(topic, partitions)| partitions.iter().map(|partition| (*topic, *partition)))
 }
 
 fn sorted(mut loads: Vec<usize>) -> Vec<usize> {

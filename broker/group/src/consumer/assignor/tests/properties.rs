@@ -126,8 +126,11 @@ proptest! {
             }
         }
         let subscribed: BTreeSet<Uuid> = group.members.iter().flat_map(|member| member.topics.clone()).collect();
-        let all = group.catalog.topics().filter(|topic| subscribed.contains(&topic.id));
-        let all = all.flat_map(|topic| topic.partitions().map(|partition| (topic.id, partition)));
+        let all = group
+            .catalog
+            .topics()
+            .filter(|topic| subscribed.contains(&topic.id))
+            .flat_map(|topic| topic.partitions().map(|partition| (topic.id, partition)));
         prop_assert_eq!(owned, all.collect());
     }
 
@@ -169,7 +172,8 @@ proptest! {
         for member in &mut without.members {
             member.rack = None;
         }
-        let (group, without) = (group.assigned(), without.assigned());
+        let group = group.assigned();
+        let without = without.assigned();
         prop_assert_eq!(sorted(group.loads()), sorted(without.loads()));
     }
 

@@ -80,7 +80,8 @@ fn a_partition_is_pulled_through_a_third_member() {
 fn long_chains_are_found() {
     let mut group = uniform("t0 3, t1 2, t2 2, t3 2, t4 0").member("m0", "t0", "t0 0 1 2");
     for index in 0..4 {
-        let (topic_name, next) = (format!("t{index}"), format!("t{}", index + 1));
+        let topic_name = format!("t{index}");
+        let next = format!("t{}", index + 1);
         let previous = if index == 3 {
             "t3 1".into()
         } else {

@@ -45,6 +45,7 @@ pub fn balance(shares: &mut Shares<'_>) {
     if max_load < min_load + 2 {
         return;
     }
+
     let mut memberships = vec![Vec::new(); shares.load.len()];
     for (pool, index) in shares.subscriptions.pools.iter().zip(0..) {
         for (subscriber, member) in pool.subscribers.iter().enumerate() {
@@ -61,6 +62,7 @@ pub fn balance(shares: &mut Shares<'_>) {
         load: max_load,
         shares,
     };
+
     for _ in 0..MAX_EDGE_VISITS / edges {
         if chains.run_phase() {
             continue;
@@ -98,9 +100,9 @@ impl ChainSearch<'_, '_> {
     fn compute_distances(&mut self) {
         self.member_distance.fill(UNREACHABLE);
         self.pool_distance.fill(UNREACHABLE);
-        let sinks = (0..self.member_distance.len())
-            .filter(|index| self.shares.load[*index] + 2 <= self.load);
-        let mut reached: Vec<usize> = sinks.collect();
+        let mut reached: Vec<usize> = (0..self.member_distance.len())
+            .filter(|index| self.shares.load[*index] + 2 <= self.load)
+            .collect();
         for receiver in &reached {
             self.member_distance[*receiver] = 0;
         }

@@ -24,14 +24,16 @@ pub fn assign_unowned(
     replicas: &ReplicaRacks,
 ) {
     for (index, pool) in shares.subscriptions.pools.iter().enumerate() {
-        let free = previous_owners[index]
+        let mut free: Vec<&[usize]> = previous_owners[index]
             .iter()
             .zip(&replicas[index])
-            .filter(|(subscriber, _)| subscriber.is_none());
-        let mut free: Vec<&[usize]> = free.map(|(_, racks)| racks.as_slice()).collect();
+            .filter(|(subscriber, _)| subscriber.is_none())
+            .map(|(_, racks)| racks.as_slice())
+            .collect();
         if free.is_empty() {
             continue;
         }
+
         let mut by_rack: HashMap<usize, LoadHeap> = HashMap::new();
         let mut all = Vec::with_capacity(pool.subscribers.len());
         for (subscriber, member) in pool.subscribers.iter().enumerate() {
@@ -48,6 +50,7 @@ pub fn assign_unowned(
             all: all.into(),
             by_rack,
         };
+
         // Assign rack matches first, so that partitions without a match do not use up their
         // members.
         free.retain(|racks| !pool.assign_in_racks(racks));

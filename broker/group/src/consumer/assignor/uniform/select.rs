@@ -96,13 +96,15 @@ fn assign_by_rack(
             subscribers.push_back(subscriber);
         }
     }
+
     for (owner, replicas) in owners.iter_mut().zip(replicas) {
         if owner.is_some() {
             continue;
         }
-        let racks = replicas.iter().copied();
-        let Some(rack) =
-            racks.max_by_key(|rack| waiting.get(rack).map_or(0, |(needed, _)| *needed))
+        let Some(rack) = replicas
+            .iter()
+            .copied()
+            .max_by_key(|rack| waiting.get(rack).map_or(0, |(needed, _)| *needed))
         else {
             continue;
         };
@@ -112,6 +114,7 @@ fn assign_by_rack(
         let Some(subscriber) = subscribers.pop_front() else {
             continue;
         };
+
         *owner = Some(subscriber);
         *needed -= 1;
         needs[subscriber] -= 1;
@@ -145,10 +148,10 @@ fn assign_round_robin(owners: Vec<Option<usize>>, needs: &[usize]) -> Vec<usize>
 pub fn to_assignments(subscriptions: &Subscriptions<'_>, owners: &[Vec<usize>]) -> Vec<Partitions> {
     let mut assignments = vec![Partitions::new(); subscriptions.members.len()];
     for (pool, owners) in subscriptions.pools.iter().zip(owners) {
-        let numbered = pool.topics.iter().flat_map(|topic| {
-            let partitions = topic.partitions();
-            partitions.map(|partition| (topic.id, partition))
-        });
+        let numbered = pool
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions().map(|partition| (topic.id, partition)));
         for ((topic, partition), subscriber) in numbered.zip(owners) {
             let assignments = &mut assignments[pool.subscribers[*subscriber]];
             assignments.entry(topic).or_default().insert(partition);

@@ -67,12 +67,14 @@ impl<'a> Shares<'a> {
         if max_load < min_load + 2 {
             return false;
         }
+
         let mut most_loaded: BinaryHeap<_> = donors
             .map(|subscriber| (load(subscriber), Reverse(subscriber)))
             .collect();
         let mut least_loaded: BinaryHeap<_> = (0..counts.len())
             .map(|subscriber| Reverse((load(subscriber), subscriber)))
             .collect();
+
         while let (Some(mut highest), Some(mut lowest)) =
             (most_loaded.peek_mut(), least_loaded.peek_mut())
         {
