@@ -114,9 +114,13 @@ async fn alter(
 }
 
 async fn delete(client: &Client, name: &str, out: &mut Output) -> Result<(), CommandError> {
-    let set = client.describe_configs(&resource(name)).await?;
-    let set = set.into_iter().filter(is_set);
-    let changes: Vec<AlterConfig> = set.map(|entry| AlterConfig::Delete(entry.name)).collect();
+    let changes: Vec<AlterConfig> = client
+        .describe_configs(&resource(name))
+        .await?
+        .into_iter()
+        .filter(is_set)
+        .map(|entry| AlterConfig::Delete(entry.name))
+        .collect();
     if !changes.is_empty() {
         client
             .alter_configs(&resource(name), &changes, false)

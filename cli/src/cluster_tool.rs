@@ -115,7 +115,8 @@ fn format_endpoints(brokers: &[DescribedBroker]) -> String {
         } else {
             "unfenced"
         };
-        let (id, port) = (broker.id.to_string(), broker.port.to_string());
+        let id = broker.id.to_string();
+        let port = broker.port.to_string();
         text.push_str(&row(&id, &broker.host, &port, rack, state, "broker"));
     }
     text

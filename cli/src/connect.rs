@@ -50,8 +50,10 @@ impl<F: BootstrapFallback> Connection<F> {
 
     /// Creates a client for the brokers on the command line, which are required.
     pub fn client(&self, properties: &Properties, client_id: &str) -> Result<Client, Failure> {
-        let servers = self.bootstrap_server.as_deref();
-        let servers = servers.or_else(|| self.fallback.servers());
+        let servers = self
+            .bootstrap_server
+            .as_deref()
+            .or_else(|| self.fallback.servers());
         client(
             Some(servers.ok_or_else(missing_bootstrap)?),
             properties,

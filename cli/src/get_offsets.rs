@@ -55,15 +55,16 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .collect();
     let found = client
         .list_offsets(&queries, Isolation::ReadUncommitted)
-        .await;
-    let found = found.map_err(|error| {
-        Failure::on_stderr(format!("cannot list offsets: {}", describe_error(&error)))
-    })?;
+        .await
+        .map_err(|error| {
+            Failure::on_stderr(format!("cannot list offsets: {}", describe_error(&error)))
+        })?;
     // Kafka sorts by the partition name as text, so t-10 comes before t-2.
     let mut found: Vec<_> = found.into_iter().collect();
     found.sort_by_cached_key(|(partition, _)| partition.to_string());
     for (partition, found) in found {
-        let (topic, id) = (&partition.topic, partition.partition);
+        let topic = &partition.topic;
+        let id = partition.partition;
         match found {
             Ok(found) if found.offset >= 0 => writeln!(out, "{topic}:{id}:{}", found.offset)?,
             // Like Kafka, print nothing for a partition that has no matching record.

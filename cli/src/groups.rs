@@ -41,8 +41,12 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let client = args.connection.admin_client()?;
     let groups = client.list_groups(&GroupFilter::default()).await?;
     let groups: Vec<&ListedGroup> = groups.iter().filter(|group| args.matches(group)).collect();
-    let width = groups.iter().map(|group| group.name.len()).max();
-    let width = width.unwrap_or(0).max(20);
+    let width = groups
+        .iter()
+        .map(|group| group.name.len())
+        .max()
+        .unwrap_or(0)
+        .max(20);
     let row = |name: &str, kind: &str, protocol: &str| {
         format!("{name:<width$} {kind:<20} {protocol:<20}")
     };

@@ -58,9 +58,15 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let client = args
         .connection
         .client(&properties, connect::ADMIN_CLIENT_ID)?;
-    let results = client.elect_leaders(election, partitions.as_deref()).await;
-    let results = results.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
-    let (mut elected, mut not_needed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+
+    let results = client
+        .elect_leaders(election, partitions.as_deref())
+        .await
+        .map_err(|error| Failure::on_stderr(describe_error(&error)))?;
+
+    let mut elected = Vec::new();
+    let mut not_needed = Vec::new();
+    let mut failed = Vec::new();
     for (tp, result) in results {
         match result {
             Ok(()) => elected.push(tp.to_string()),
@@ -70,6 +76,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             Err(error) => failed.push((tp, error)),
         }
     }
+
     let name = match election {
         ElectionType::Preferred => "PREFERRED",
         ElectionType::Unclean => "UNCLEAN",
@@ -95,6 +102,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             describe_error(error)
         )?;
     }
+
     match failed.len() {
         0 => Ok(()),
         n => Err(Failure::on_stderr(format!(

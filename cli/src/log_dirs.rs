@@ -36,6 +36,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .filter(|topic| !topic.is_empty())
         .collect();
     let requested = BTreeSet::from_iter(args.broker_list.unwrap_or_default().0);
+
     let client = args.connection.admin_client()?;
     let cluster = client.describe_cluster(false).await?;
     let known: BTreeSet<i32> = cluster.brokers.iter().map(|broker| broker.id).collect();
@@ -53,6 +54,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             list(&known)
         )));
     }
+
     writeln!(out, "Querying brokers for log directories information")?;
     out.flush()?;
     let mut described = BTreeMap::new();
@@ -63,6 +65,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     if !described.values().flatten().all(|dir| dir.error.is_none()) {
         crate::failure::mark_failed();
     }
+
     writeln!(
         out,
         "Received log directory information from brokers {}",

@@ -109,8 +109,10 @@ fn find_tool(name: &str) -> Option<&'static Tool> {
 
 /// Strips the directory and the `.sh` suffix from a program name.
 fn tool_name(name: &str) -> &str {
-    let file = Path::new(name).file_name().and_then(|file| file.to_str());
-    let file = file.unwrap_or_default();
+    let file = Path::new(name)
+        .file_name()
+        .and_then(|file| file.to_str())
+        .unwrap_or_default();
     file.strip_suffix(".sh").unwrap_or(file)
 }
 
@@ -119,6 +121,8 @@ fn main() -> ExitCode {
         return millrace_process::exit_code("millrace-tools", Err(error));
     }
     PanicPolicy::Unwind.install();
+
+    // The program's name selects the tool, or else the first argument does.
     let args: Vec<String> = std::env::args_os()
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
@@ -140,10 +144,12 @@ fn main() -> ExitCode {
             None => print_tool_list(args.get(1).map(String::as_str)),
         };
     };
+
     let mut out: BufWriter<Stdout> = BufWriter::with_capacity(64 << 10, io::stdout());
     let running = (tool.run)(&args[args_start..], &mut out);
     let result = millrace_process::block_on(&mut runtime(tool), running)
         .unwrap_or_else(|error| Err(error.into()));
+
     // Output that cannot be written, for example to a full disk, is also a failure.
     let failure = match result.and_then(|()| Ok(out.flush()?)) {
         Ok(()) => Failure::silent(failure::final_exit_code()),

@@ -131,7 +131,9 @@ fn typed_session() -> Result<Session> {
 /// client can create a group with a name such as `$(command)`.
 fn candidates(names: Result<Vec<String>>) -> Vec<CompletionCandidate> {
     let is_plain = |character: char| character.is_alphanumeric() || "._-@/".contains(character);
-    let names = names.unwrap_or_default().into_iter();
-    let plain = names.filter(|name| name.chars().all(is_plain) && !name.starts_with('-'));
+    let plain = names
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|name| name.chars().all(is_plain) && !name.starts_with('-'));
     plain.map(CompletionCandidate::new).collect()
 }

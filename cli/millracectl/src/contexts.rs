@@ -98,8 +98,8 @@ fn selected() -> Result<Option<String>> {
     let Ok(path) = directory().map(|directory| directory.join(CURRENT)) else {
         return Ok(None);
     };
-    let name = unless_missing(fs::read_to_string(&path));
-    let name = name.with_context(|| format!("cannot read {}", path.display()))?;
+    let name = unless_missing(fs::read_to_string(&path))
+        .with_context(|| format!("cannot read {}", path.display()))?;
     Ok(name
         .map(|name| name.trim().to_owned())
         .filter(|name| !name.is_empty()))

@@ -12,8 +12,10 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// Parses `NAME=VALUE`.
 pub fn parse_pair(text: &str) -> Result<(String, String)> {
-    let pair = text.split_once('=').filter(|(name, _)| !name.is_empty());
-    let (name, value) = pair.context("expected NAME=VALUE")?;
+    let (name, value) = text
+        .split_once('=')
+        .filter(|(name, _)| !name.is_empty())
+        .context("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
@@ -21,8 +23,9 @@ pub fn parse_duration(text: &str) -> Result<Duration> {
     // The parser would read the time of day 02:00:00 as two hours.
     let span = text.parse::<Span>().ok().filter(|_| !text.contains(':'));
     let signed = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
-    let duration = signed.and_then(|signed| Duration::try_from(signed).ok());
-    let duration = duration.filter(|duration| !duration.is_zero());
+    let duration = signed
+        .and_then(|signed| Duration::try_from(signed).ok())
+        .filter(|duration| !duration.is_zero());
     duration.context("expected a duration such as 500ms, 30s, 15m, 2h or 7d")
 }
 

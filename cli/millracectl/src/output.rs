@@ -91,7 +91,8 @@ pub fn for_people(result: &Value) -> String {
     let Value::Mapping(object) = result else {
         return table(result).unwrap_or_else(|| cell("", result));
     };
-    let (mut lines, mut sections) = (Vec::new(), String::new());
+    let mut lines = Vec::new();
+    let mut sections = String::new();
     for (name, value) in object {
         let name = name.as_str().unwrap_or_default();
         match table(value) {
@@ -157,14 +158,15 @@ fn align(rows: &[Vec<String>]) -> String {
             .unwrap_or(0)
     };
     let widths = Vec::from_iter((0..rows.first().map_or(0, Vec::len)).map(width));
-    let lines = rows.iter().map(|row| {
-        let cells = row
-            .iter()
-            .zip(&widths)
-            .map(|(cell, width)| format!("{cell:width$}  "));
-        String::from_iter(cells).trim_end().to_owned() + "\n"
-    });
-    lines.collect()
+    rows.iter()
+        .map(|row| {
+            let cells = row
+                .iter()
+                .zip(&widths)
+                .map(|(cell, width)| format!("{cell:width$}  "));
+            String::from_iter(cells).trim_end().to_owned() + "\n"
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -53,8 +53,8 @@ fn add_subcommands(page: &mut String, parent: &mut Command, level: usize) {
         let about = command
             .get_long_about()
             .or(command.get_about())
-            .expect("a description");
-        let about = about.to_string();
+            .expect("a description")
+            .to_string();
         *page += &format!(
             "\n{} {name}\n\n{}.\n",
             "#".repeat(level),

@@ -121,7 +121,9 @@ impl Session {
         outcome: &str,
         results: impl IntoIterator<Item = (impl Display, Result<T, impl Display>)>,
     ) -> Result<()> {
-        let (mut rows, mut lines, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut lines = Vec::new();
+        let mut errors = Vec::new();
         for (name, result) in results {
             let error = result.err().map(|error| error.to_string());
             match &error {

@@ -76,8 +76,8 @@ impl ConnectionOptions {
         let file = context
             .as_deref()
             .map(contexts::existing_path)
-            .transpose()?;
-        let file = file.or_else(|| self.command_config.clone());
+            .transpose()?
+            .or_else(|| self.command_config.clone());
         let mut properties = file
             .as_deref()
             .map(Properties::read)

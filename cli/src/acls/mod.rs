@@ -41,10 +41,11 @@ fn failure(message: &str) -> Failure {
 
 async fn add(client: &Client, args: &AclsArgs, out: &mut Output) -> Result<(), CommandError> {
     for (pattern, entries) in selection::changes(args)? {
-        let existing = client
+        let existing: BTreeSet<AclBinding> = client
             .describe_acls(&AclFilter::for_pattern(&pattern))
-            .await?;
-        let existing: BTreeSet<AclBinding> = existing.into_iter().collect();
+            .await?
+            .into_iter()
+            .collect();
         let acls = entries.into_iter().map(|entry| AclBinding {
             pattern: pattern.clone(),
             entry,
@@ -143,6 +144,8 @@ fn print_acls<'a>(
 }
 
 fn entry_lines<'a>(entries: impl IntoIterator<Item = &'a AclEntry>) -> String {
-    let lines = entries.into_iter().map(|entry| format!("\t{entry}\n"));
-    lines.collect()
+    entries
+        .into_iter()
+        .map(|entry| format!("\t{entry}\n"))
+        .collect()
 }

@@ -105,18 +105,21 @@ fn operations(
         return Ok(vec![All]);
     }
     let supported = supported_operations(resource_type);
-    let operations = args.operation.iter().map(|&operation| {
-        let is_supported = operation == All || supported.contains(&operation);
-        is_supported.then_some(operation).ok_or_else(|| {
-            let names: Vec<String> = supported.iter().map(|known| format!("{known:?}")).collect();
-            Failure::usage(format!(
-                "invalid value '{operation:?}' for --operation: a {resource_type} resource \
+    args.operation
+        .iter()
+        .map(|&operation| {
+            let is_supported = operation == All || supported.contains(&operation);
+            is_supported.then_some(operation).ok_or_else(|| {
+                let names: Vec<String> =
+                    supported.iter().map(|known| format!("{known:?}")).collect();
+                Failure::usage(format!(
+                    "invalid value '{operation:?}' for --operation: a {resource_type} resource \
                  supports {} and All",
-                names.join(", ")
-            ))
+                    names.join(", ")
+                ))
+            })
         })
-    });
-    operations.collect()
+        .collect()
 }
 
 /// Returns every combination of the selected principals, their hosts and `operations`.

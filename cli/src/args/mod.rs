@@ -87,8 +87,9 @@ fn find_long<'a>(command: &'a Command, arg: &str) -> Option<&'a Arg> {
 
 fn to_failure(error: &clap::Error, tool: &str, args: &[String]) -> Failure {
     let text = error.to_string();
-    let invalid = error.get(ContextKind::InvalidArg);
-    let is_option = invalid.is_some_and(|arg| arg.to_string().starts_with("--"));
+    let is_option = error
+        .get(ContextKind::InvalidArg)
+        .is_some_and(|arg| arg.to_string().starts_with("--"));
     match error.kind() {
         ErrorKind::DisplayVersion => Failure::version(),
         ErrorKind::DisplayHelp if HELP_ON_STDOUT.contains(&tool) => Failure {
@@ -109,8 +110,11 @@ fn to_failure(error: &clap::Error, tool: &str, args: &[String]) -> Failure {
 
 /// Returns the actions that are not `allowed`, for an option's `conflicts_with_all`.
 pub fn except(actions: &[&'static str], allowed: &[&str]) -> Vec<&'static str> {
-    let others = actions.iter().filter(|action| !allowed.contains(action));
-    others.copied().collect()
+    actions
+        .iter()
+        .filter(|action| !allowed.contains(action))
+        .copied()
+        .collect()
 }
 
 /// Parses a broker or partition ID in a list, which may have spaces around its commas.

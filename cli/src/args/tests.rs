@@ -10,8 +10,12 @@ pub fn parse_line<T: Parser>(line: &str) -> Result<T, Failure> {
 /// Returns the first paragraph of an error as one line, without clap's prefix.
 pub fn summary(failure: Failure) -> String {
     let text = failure.stdout + &failure.stderr;
-    let lines = text.trim_start_matches("error: ").lines().map(str::trim);
-    let paragraph: Vec<&str> = lines.take_while(|line| !line.is_empty()).collect();
+    let paragraph: Vec<&str> = text
+        .trim_start_matches("error: ")
+        .lines()
+        .map(str::trim)
+        .take_while(|line| !line.is_empty())
+        .collect();
     paragraph.join(" ")
 }
 

@@ -82,8 +82,12 @@ pub fn plan(balancer: &BalancerDescription) -> String {
 
 fn blockers(balancer: &BalancerDescription) -> String {
     let lines = balancer.nodes.iter().filter_map(blocker);
-    let reassignments = balancer.blocked_reassignments.iter();
-    let lines = lines.chain(reassignments.map(|reason| format!("Blocked: {reason}")));
+    let lines = lines.chain(
+        balancer
+            .blocked_reassignments
+            .iter()
+            .map(|reason| format!("Blocked: {reason}")),
+    );
     lines.map(|line| format!("\n{line}\n")).collect()
 }
 

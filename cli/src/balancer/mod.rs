@@ -165,6 +165,7 @@ async fn execute(
             client
                 .alter_broker_states(&brokers, BrokerState::Draining, args.dry_run)
                 .await?;
+
             if args.dry_run {
                 writeln!(
                     out,

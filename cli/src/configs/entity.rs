@@ -84,11 +84,13 @@ pub fn non_empty(default_option: &'static str) -> ValueParser {
 impl Args for EntityNames {
     fn augment_args(command: Command) -> Command {
         let option = |name: &'static str| Arg::new(name).long(name).action(ArgAction::Append);
-        let name = option(NAME_OPTION).value_name("name").help(
-            "The entity to act on. This option and --entity-default are paired with the \
-             --entity-type options in order",
-        );
-        let name = name.value_parser(non_empty(DEFAULT_OPTION));
+        let name = option(NAME_OPTION)
+            .value_name("name")
+            .help(
+                "The entity to act on. This option and --entity-default are paired with the \
+                 --entity-type options in order",
+            )
+            .value_parser(non_empty(DEFAULT_OPTION));
         // For a flag, clap would record only one position.
         let default = option(DEFAULT_OPTION).num_args(0).default_missing_value("");
         command.arg(name).arg(
@@ -140,6 +142,8 @@ impl Entity {
                 "each --entity-name and --entity-default needs its own --entity-type",
             ));
         }
+
+        // Add the entities of shorthands such as --topic.
         for (kind, name, defaults) in [
             (EntityType::Topics, &args.topic, false),
             (EntityType::Brokers, &args.broker, args.broker_defaults),
@@ -163,6 +167,7 @@ impl Entity {
                 });
             }
         }
+
         let kinds: Vec<EntityType> = entities.iter().map(|entity| entity.kind).collect();
         match kinds[..] {
             [] => Err(args_error(

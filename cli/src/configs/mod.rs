@@ -103,8 +103,10 @@ fn requested_changes(args: &ConfigsArgs) -> Result<(Properties, Vec<String>), Fa
             set.set(name, value);
         }
     }
-    let deleted = args.delete_config.iter().flat_map(|names| names.split(','));
-    let deleted: Vec<String> = deleted
+    let deleted: Vec<String> = args
+        .delete_config
+        .iter()
+        .flat_map(|names| names.split(','))
         .map(|name| name.trim().to_owned())
         .filter(|name| !name.is_empty())
         .collect();
@@ -174,6 +176,7 @@ async fn describe_all(
         }
         return describe_one(client, entity, show_all, out).await;
     }
+
     let names: Vec<String> = match entity.kind {
         EntityType::Topics => client
             .list_topics()
@@ -199,6 +202,7 @@ async fn describe_all(
         }
         EntityType::Users | EntityType::Clients | EntityType::Ips => Vec::new(),
     };
+
     for name in names {
         let one = Entity {
             kind: entity.kind,
@@ -245,6 +249,7 @@ async fn describe_one(
         }
         Err(error) => return Err(error.into()),
     };
+
     match (name.is_empty(), show_all) {
         (true, _) => writeln!(
             out,
@@ -254,6 +259,7 @@ async fn describe_one(
         (false, true) => writeln!(out, "All configs for {} {name} are:", kind.singular())?,
         (false, false) => writeln!(out, "Dynamic configs for {} {name} are:", kind.singular())?,
     }
+
     let mut visible: Vec<&ConfigEntry> = entries
         .iter()
         .filter(|entry| show_all || is_dynamic(kind, name, entry))
@@ -282,8 +288,9 @@ fn is_dynamic(kind: EntityType, name: &str, entry: &ConfigEntry) -> bool {
 
 fn format_entry(entry: &ConfigEntry) -> String {
     let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
-    let synonyms = entry.synonyms.iter();
-    let synonyms: Vec<String> = synonyms
+    let synonyms: Vec<String> = entry
+        .synonyms
+        .iter()
         .map(|synonym| {
             format!(
                 "{}:{}={}",

@@ -128,6 +128,7 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         part.push(c);
     }
     parts.push(part);
+
     for part in parts
         .iter()
         .map(|part| part.trim())
@@ -147,6 +148,7 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
             .map_or(value, str::trim);
         pairs.push((name.trim().to_owned(), value.to_owned()));
     }
+
     if pairs.is_empty() {
         Err("the list is empty: expected at least one key=value".to_owned())
     } else {
@@ -160,8 +162,9 @@ mod tests {
     use crate::args::tests::{parse_line, summary};
 
     fn validate_line(line: &str) -> Result<Entity, String> {
-        let entity = parse_line(line).and_then(|args| validate(&args));
-        let entity = entity.map(|mut entities| entities.remove(0));
+        let entity = parse_line(line)
+            .and_then(|args| validate(&args))
+            .map(|mut entities| entities.remove(0));
         entity.map_err(summary)
     }
 
@@ -255,8 +258,9 @@ mod tests {
     fn user_and_client_can_be_combined() {
         let entities_for = |line: &str| {
             let line = format!("--bootstrap-server h:1 --describe {line}");
-            let entities = parse_line(&line).and_then(|args| validate(&args));
-            let entities = entities.map_err(|failure| failure.stderr)?;
+            let entities = parse_line(&line)
+                .and_then(|args| validate(&args))
+                .map_err(|failure| failure.stderr)?;
             Ok(entities.into_iter().map(|e| (e.kind, e.name)).collect())
         };
         let both = |user: Option<&str>, client: Option<&str>| {

@@ -40,23 +40,28 @@ pub async fn alter(
     deleted: Vec<String>,
 ) -> Result<(), CommandError> {
     let kind = entities[0].kind;
-    let names = set.iter().map(|(name, _)| name);
-    let names: Vec<&str> = names.chain(deleted.iter().map(String::as_str)).collect();
+    let names: Vec<&str> = set
+        .iter()
+        .map(|(name, _)| name)
+        .chain(deleted.iter().map(String::as_str))
+        .collect();
     validate_quota_names(kind, &names)?;
+
     let mut changes = Vec::new();
     for (name, value) in set.iter() {
         let rate = value
             .trim()
             .parse::<f64>()
             .ok()
-            .filter(|rate| rate.is_finite());
-        let rate = rate.ok_or_else(|| {
-            Failure::on_stderr(format!(
-                "invalid value '{value}' for quota {name}: expected a finite number"
-            ))
-        })?;
+            .filter(|rate| rate.is_finite())
+            .ok_or_else(|| {
+                Failure::on_stderr(format!(
+                    "invalid value '{value}' for quota {name}: expected a finite number"
+                ))
+            })?;
         changes.push(QuotaChange::Set(name.to_owned(), rate));
     }
+
     let entity: QuotaEntity = entities
         .iter()
         .map(|entity| {
@@ -64,10 +69,15 @@ pub async fn alter(
             (protocol_entity_type(entity.kind).to_owned(), name)
         })
         .collect();
+
     if !deleted.is_empty() {
-        let existing = client.describe_quotas(&exact_filter(&entity), true).await?;
-        let existing = existing.into_iter().find(|(found, _)| *found == entity);
-        let existing = existing.map(|(_, quotas)| quotas).unwrap_or_default();
+        let existing = client
+            .describe_quotas(&exact_filter(&entity), true)
+            .await?
+            .into_iter()
+            .find(|(found, _)| *found == entity)
+            .map(|(_, quotas)| quotas)
+            .unwrap_or_default();
         let missing: Vec<&String> = deleted
             .iter()
             .filter(|name| !existing.contains_key(*name))
@@ -81,6 +91,7 @@ pub async fn alter(
             .into());
         }
     }
+
     changes.extend(deleted.into_iter().map(QuotaChange::Remove));
     Ok(client.alter_quotas(&entity, &changes, false).await?)
 }

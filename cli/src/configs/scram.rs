@@ -17,11 +17,14 @@ pub fn changes<'a>(
     set: &Properties,
     deleted: &[String],
 ) -> Result<Option<(&'a str, Vec<ScramChange>)>, Failure> {
-    let names = set.iter().map(|(name, _)| name);
-    let mut names = names.chain(deleted.iter().map(String::as_str));
+    let mut names = set
+        .iter()
+        .map(|(name, _)| name)
+        .chain(deleted.iter().map(String::as_str));
     if !names.any(|name| name.starts_with("SCRAM-")) {
         return Ok(None);
     }
+
     let user = match entities {
         [
             Entity {
@@ -36,6 +39,7 @@ pub fn changes<'a>(
             ));
         }
     };
+
     let mechanism = |name: &str| {
         ScramMechanism::from_name(name).ok_or_else(|| {
             Failure::on_stderr(
@@ -52,6 +56,7 @@ pub fn changes<'a>(
             ))
         })?);
     }
+
     for name in deleted {
         if set.get(name).is_some() {
             return Err(Failure::on_stderr(format!(
@@ -94,11 +99,13 @@ pub async fn describe(
         ] if name.as_deref() != Some("") => name.as_slice(),
         _ => return Ok(()),
     };
+
     let results = match client.describe_scram_credentials(users).await {
         // A broker without this API has no credentials, and its quotas are already printed.
         Err(Error::Unsupported { .. }) => return Ok(()),
         results => results?,
     };
+
     for (user, result) in results {
         let subject = format!("SCRAM credential configs for user-principal '{user}'");
         match result {

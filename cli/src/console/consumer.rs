@@ -108,6 +108,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         "consumer-property",
         "command-property",
     );
+
     let mut formatter_properties = connect::read_properties(args.formatter_config.as_deref())?;
     for (class, property) in [
         (&args.key_deserializer, "key.deserializer"),
@@ -120,11 +121,13 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     connect::set_all(&mut formatter_properties, &args.property);
     connect::set_all(&mut formatter_properties, &args.formatter_property);
     let formatter = Formatter::new(args.formatter.as_deref(), &formatter_properties)?;
+
     let properties = consumer_properties(&args)?;
     let client = args.connection.client(&properties, "console-consumer")?;
     let mut config = ConsumerConfig::default();
     config.apply(&properties)?;
     config.isolation = args.isolation_level.unwrap_or(config.isolation);
+
     let group = properties.get("group.id");
     let fetch_wait = config.fetch_max_wait;
     let target = ConsumeTarget::from_args(&args, config.reset);
@@ -152,6 +155,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             RecordSource::standalone(consumer)
         }
     };
+
     consume(&args, &client, consumer, group, fetch_wait, formatter, out).await
 }
 
@@ -191,10 +195,11 @@ impl ConsumeTarget {
             ConsumeTarget::Partition(topic, partition, start) => {
                 // Like the Java consumer, auto-create a missing topic and wait for a missing
                 // partition.
-                let known = client.retry("metadata", || async {
-                    client.refresh(TopicSelection::Named(&[&topic]), true).await
-                });
-                let metadata = known.await?;
+                let metadata = client
+                    .retry("metadata", || async {
+                        client.refresh(TopicSelection::Named(&[&topic]), true).await
+                    })
+                    .await?;
                 if let Some(Error::Kafka {
                     code: ErrorCode::InvalidTopicException,
                     ..
@@ -250,9 +255,13 @@ fn consumer_properties(args: &ConsoleConsumerArgs) -> Result<Properties, Failure
         .connection
         .properties_with_alias("consumer.config", args.consumer_config.as_deref())?;
     // As in Kafka, no source overrides another one's group, because the wrong group would commit.
-    let overrides = args.consumer_property.iter().chain(&args.command_property);
-    let overrides = overrides.filter(|property| property.key == "group.id");
-    let mut groups: BTreeSet<&str> = overrides.map(|property| property.value.as_str()).collect();
+    let mut groups: BTreeSet<&str> = args
+        .consumer_property
+        .iter()
+        .chain(&args.command_property)
+        .filter(|property| property.key == "group.id")
+        .map(|property| property.value.as_str())
+        .collect();
     groups.extend(args.group.as_deref());
     groups.extend(properties.get("group.id"));
     if groups.len() > 1 {
@@ -294,6 +303,7 @@ async fn consume(
         .map(Duration::from_millis);
     let skip_on_error = args.skip_message_on_error;
     let shutdown = Shutdown::listen()?;
+
     let mut processed: i64 = 0;
     let mut last_received = Instant::now();
     let mut exit = Ok(());
@@ -319,6 +329,7 @@ async fn consume(
                 break;
             }
         };
+
         if records.is_empty() {
             if timeout.is_some_and(|timeout| last_received.elapsed() >= timeout) {
                 let cause = "org.apache.kafka.common.errors.TimeoutException";
@@ -339,6 +350,7 @@ async fn consume(
             }
             continue;
         }
+
         last_received = Instant::now();
         for (index, record) in records.iter().enumerate() {
             if max_messages.is_some_and(|max| processed >= max) {
@@ -365,6 +377,7 @@ async fn consume(
                 }
             }
         }
+
         if out.flush().is_err() {
             mark_failed();
             eprintln!("Standard output is no longer writable; stopping.");
@@ -372,6 +385,7 @@ async fn consume(
             break;
         }
     }
+
     // As in Kafka, the summary goes to standard error so that it is not mistaken for a record.
     let _ = out.flush();
     if let Err(error) = consumer.close().await {

@@ -118,6 +118,7 @@ impl Formatter {
                 )));
             }
         };
+
         let flag = |name: &str, default: bool| match properties.get(name) {
             Some(value) => value.trim().eq_ignore_ascii_case("true"),
             None => default,
@@ -127,6 +128,7 @@ impl Formatter {
             Some(class) => Deserializer::parse(class),
             None => Ok(Deserializer::Bytes),
         };
+
         Ok(Formatter {
             print_timestamp: flag("print.timestamp", false),
             print_key: flag("print.key", false),
@@ -174,6 +176,7 @@ impl Formatter {
                 line.extend_from_slice(self.key_separator.as_bytes());
             }
         };
+
         if self.print_timestamp {
             separate(line);
             let text = match (record.timestamp_type, record.timestamp_ms) {
@@ -195,6 +198,7 @@ impl Formatter {
             separate(line);
             line.extend_from_slice(format!("Epoch:{}", record.leader_epoch).as_bytes());
         }
+
         if self.print_headers {
             separate(line);
             if record.headers.is_empty() {
@@ -209,6 +213,7 @@ impl Formatter {
                 self.write_field(self.header, value.as_ref(), line)?;
             }
         }
+
         if self.print_key {
             separate(line);
             self.write_field(self.key, record.key.as_ref(), line)?;
@@ -217,6 +222,7 @@ impl Formatter {
             separate(line);
             self.write_field(self.value, record.value.as_ref(), line)?;
         }
+
         line.extend_from_slice(self.line_separator.as_bytes());
         Ok(())
     }

@@ -177,9 +177,11 @@ async fn produce(
     let topic = &args.topic;
     let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES);
     let watcher = tokio::spawn(watch_deliveries(deliveries));
+
     let show_prompt = std::io::stdin().is_terminal();
     let mut input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
     let shutdown = Shutdown::listen()?;
+
     // However the loop ends, the records that it has sent are delivered when the producer closes.
     let result = loop {
         if show_prompt {
@@ -202,6 +204,7 @@ async fn produce(
                 break Err(Failure::on_stderr(message));
             }
         };
+
         let sending = async {
             let delivery = producer.send(record).await?;
             if is_sync {
@@ -224,6 +227,8 @@ async fn produce(
             Err(error) => log_send_error(topic, &error),
         }
     };
+
+    // Wait for the pending deliveries, but only for a limited time after a signal.
     drop(pending);
     let closing = async {
         // Closing completes every delivery, so the watcher ends too.

@@ -29,6 +29,7 @@ impl LineReader {
             value.trim().eq_ignore_ascii_case("true")
         };
         let text = |name: &str, default: &str| properties.get(name).unwrap_or(default).to_owned();
+
         let headers_separator = text("headers.separator", ",");
         let reader = LineReader {
             topic: Arc::from(topic),
@@ -42,6 +43,7 @@ impl LineReader {
             null_marker: properties.get("null.marker").map(str::to_owned),
             line: 0,
         };
+
         let marker = reader.null_marker.as_deref();
         let check_differs_from_marker = |name: &str, separator: &str| -> Result<(), Failure> {
             if marker == Some(separator) {
@@ -67,6 +69,7 @@ impl LineReader {
                 "headers.key.separator must differ from headers.separator",
             ));
         }
+
         check_differs_from_marker("key.separator", &reader.key_separator)?;
         check_differs_from_marker("headers.separator", &headers_separator)?;
         check_differs_from_marker("headers.delimiter", &reader.headers_delimiter)?;
@@ -91,8 +94,10 @@ impl LineReader {
                 while headers.len() > 1 && headers.last() == Some(&"") {
                     headers.pop();
                 }
-                let headers = headers.into_iter().map(|header| self.header(header));
-                let headers: Vec<(Bytes, Option<Bytes>)> = headers.collect::<Result<_, _>>()?;
+                let headers: Vec<(Bytes, Option<Bytes>)> = headers
+                    .into_iter()
+                    .map(|header| self.header(header))
+                    .collect::<Result<_, _>>()?;
                 record.headers = headers.into_iter().collect();
             }
         }

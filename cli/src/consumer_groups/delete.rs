@@ -24,6 +24,7 @@ pub async fn groups(
             Err(error) => failed.push((group, error)),
         }
     }
+
     let deleted = deleted.join(", ");
     if failed.is_empty() {
         writeln!(
@@ -32,6 +33,7 @@ pub async fn groups(
         )?;
         return Ok(());
     }
+
     print_error(out, "Deletion of some consumer groups failed:")?;
     for (group, error) in failed {
         writeln!(
@@ -62,6 +64,8 @@ pub async fn offsets(
     let [group] = &args.group[..] else {
         return Err(Failure::usage("--delete-offsets takes only one --group").into());
     };
+
+    // A --topic without partition numbers selects all partitions of the topic.
     let mut results = PartitionResults::new();
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
@@ -78,11 +82,15 @@ pub async fn offsets(
                 let tp = TopicPartition::new(topic.name.as_str(), NO_PARTITION);
                 results.insert(tp, Err(error));
             }
-            let topic_partitions = topic.partitions.iter();
-            partitions
-                .extend(topic_partitions.map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)));
+            partitions.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)),
+            );
         }
     }
+
     // So far, the results are the errors of the topics that could not be looked up.
     let mut failure = results.values().find_map(|result| result.clone().err());
     if !partitions.is_empty() {
@@ -92,12 +100,12 @@ pub async fn offsets(
                 results.extend(deleted);
             }
             Err(error) => {
-                let each = partitions.iter();
-                results.extend(each.map(|tp| (tp.clone(), Err(error.clone()))));
+                results.extend(partitions.iter().map(|tp| (tp.clone(), Err(error.clone()))));
                 failure = Some(error);
             }
         }
     }
+
     match failure.map(|error| (error.code(), error)) {
         None => writeln!(
             out,

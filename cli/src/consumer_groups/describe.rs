@@ -212,14 +212,14 @@ fn format_offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
             member(row, |member| &member.client_id),
         ]);
     }
+
     let column_width =
         |column: usize| column_width_of(15, cells[1..].iter().map(|row| row[column].as_str()));
-    let (groups, topics, ids, hosts) = (
-        column_width(0),
-        column_width(1),
-        column_width(7),
-        column_width(8),
-    );
+    let groups = column_width(0);
+    let topics = column_width(1);
+    let ids = column_width(7);
+    let hosts = column_width(8);
+
     let mut output = String::new();
     for row in &cells {
         let [
@@ -253,6 +253,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
     let instances: Vec<String> = members.iter().map(instance).collect();
     let assignments: Vec<String> = members.iter().map(format_assignment).collect();
     let has_instances = instances.iter().any(|instance| !instance.is_empty());
+
     let groups = if members.is_empty() {
         15
     } else {
@@ -263,6 +264,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
     let hosts = column_width_of(15, members.iter().map(|member| member.host.as_str()));
     let clients = column_width_of(15, members.iter().map(|member| member.client_id.as_str()));
     let current = column_width_of(20, assignments.iter().map(String::as_str));
+
     let row = |cells: [&str; 6], epochs: [&str; 4]| {
         let [group, id, instance, host, client, partitions] = cells;
         let instance = if has_instances {
@@ -281,6 +283,7 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
         }
         row + "\n"
     };
+
     let mut output = "\n".to_owned();
     output.push_str(&row(
         [
@@ -325,11 +328,14 @@ fn format_assignment(member: &GroupMember) -> String {
     if topics.is_empty() {
         return MISSING.to_owned();
     }
-    let topics = topics.into_iter().map(|(topic, ids)| {
-        let ids: Vec<String> = ids.iter().map(i32::to_string).collect();
-        format!("{topic}:{}", ids.join(","))
-    });
-    topics.collect::<Vec<_>>().join(";")
+    topics
+        .into_iter()
+        .map(|(topic, ids)| {
+            let ids: Vec<String> = ids.iter().map(i32::to_string).collect();
+            format!("{topic}:{}", ids.join(","))
+        })
+        .collect::<Vec<_>>()
+        .join(";")
 }
 
 fn format_state(group: &DescribedGroup, verbose: bool) -> String {
@@ -337,6 +343,7 @@ fn format_state(group: &DescribedGroup, verbose: bool) -> String {
     let coordinator = format!("{}:{}  ({})", node.host, node.port, node.broker);
     let groups = column_width_of(15, std::iter::once(group.name.as_str()));
     let coordinators = column_width_of(25, std::iter::once(coordinator.as_str()));
+
     let row = |group: &str,
                coordinator: &str,
                assignor: &str,
@@ -353,6 +360,7 @@ fn format_state(group: &DescribedGroup, verbose: bool) -> String {
              {epochs}{members}"
         )
     };
+
     let header = row(
         "GROUP",
         "COORDINATOR (ID)",

@@ -38,7 +38,8 @@ pub async fn run(
     let types = options::parse_types(args.group_type.clone().flatten().as_deref())
         .map_err(GroupCommandError::Usage)?;
     let groups = consumer_groups(client, states, types).await?;
-    let (show_type, show_state) = (args.group_type.is_some(), args.state.is_some());
+    let show_type = args.group_type.is_some();
+    let show_state = args.state.is_some();
     if !show_type && !show_state {
         for group in groups {
             writeln!(out, "{}", group.name)?;

@@ -157,8 +157,11 @@ pub fn parse_states(text: Option<&str>) -> Result<Vec<GroupState>, String> {
         GroupState::Assigning,
     ];
     let text = text.unwrap_or_default();
-    let named = text.split(',').filter(|_| !text.is_empty());
-    let states: Vec<GroupState> = named.map(|name| GroupState::parse(name.trim())).collect();
+    let states: Vec<GroupState> = text
+        .split(',')
+        .filter(|_| !text.is_empty())
+        .map(|name| GroupState::parse(name.trim()))
+        .collect();
     if states.iter().all(|state| VALID.contains(state)) {
         return Ok(states);
     }
@@ -171,8 +174,11 @@ pub fn parse_states(text: Option<&str>) -> Result<Vec<GroupState>, String> {
 /// Parses the value of `--list --type a,b`. Returns an empty list if there is no value.
 pub fn parse_types(text: Option<&str>) -> Result<Vec<String>, String> {
     let text = text.unwrap_or_default();
-    let named = text.split(',').filter(|_| !text.is_empty());
-    let types: Vec<String> = named.map(|name| name.trim().to_lowercase()).collect();
+    let types: Vec<String> = text
+        .split(',')
+        .filter(|_| !text.is_empty())
+        .map(|name| name.trim().to_lowercase())
+        .collect();
     if types
         .iter()
         .all(|kind| matches!(kind.as_str(), "classic" | "consumer"))

@@ -17,13 +17,14 @@ pub fn parse_partitions(argument: &str) -> Result<Vec<TopicPartition>, String> {
              orders:0,1"
         ));
     };
-    let parsed = ids.split(',').map(|id| match id.parse() {
-        Ok(id) => Ok(TopicPartition::new(topic, id)),
-        Err(_) => Err(format!(
-            "invalid value '{argument}' for --topic: '{id}' is not a partition number"
-        )),
-    });
-    parsed.collect()
+    ids.split(',')
+        .map(|id| match id.parse() {
+            Ok(id) => Ok(TopicPartition::new(topic, id)),
+            Err(_) => Err(format!(
+                "invalid value '{argument}' for --topic: '{id}' is not a partition number"
+            )),
+        })
+        .collect()
 }
 
 /// Parses an ISO 8601 date and time into Unix milliseconds. The default time zone is UTC.
@@ -75,6 +76,7 @@ pub fn parse(csv: &str, only_group: Option<&str>) -> Result<ResetPlan, String> {
         .split('\n')
         .map(|line| split_fields(line.trim_end_matches('\r')))
         .collect();
+
     let mut plan = ResetPlan::new();
     for (number, fields) in lines.iter().enumerate() {
         let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
@@ -93,6 +95,7 @@ pub fn parse(csv: &str, only_group: Option<&str>) -> Result<ResetPlan, String> {
                 ));
             }
         };
+
         let invalid_field = |value: &str, field_name: &str| {
             format!(
                 "line {} of the plan: '{value}' is not a valid {field_name}",

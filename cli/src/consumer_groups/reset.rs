@@ -111,6 +111,7 @@ async fn new_offsets(
     if let Some(offsets) = absolute_offsets(client, &args.target, &partitions, out).await? {
         return Ok(offsets);
     }
+
     if let Some(shift) = args.target.shift_by {
         let committed = client.list_group_offsets(group, None).await?;
         let shifted = partitions.into_iter().map(|tp| match committed.get(&tp) {
@@ -121,6 +122,7 @@ async fn new_offsets(
         });
         return clamp_to_log(client, shifted.collect::<Result<_, _>>()?).await;
     }
+
     if let Some(path) = args.target.from_file.as_deref() {
         let only_group = (args.group.len() == 1).then_some(group);
         let plan = read_plan(path, only_group)?;
@@ -135,6 +137,7 @@ async fn new_offsets(
             }
         };
     }
+
     // The only remaining target is --to-current.
     let committed = client.list_group_offsets(group, None).await?;
     let (known, unknown): (BTreeSet<_>, BTreeSet<_>) = partitions
@@ -172,9 +175,12 @@ async fn selected_partitions(
     if !topics.is_empty() {
         for topic in client.topics(TopicSelection::Named(&topics)).await? {
             topic.check().map_err(message_only)?;
-            let topic_partitions = topic.partitions.iter();
-            partitions
-                .extend(topic_partitions.map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)));
+            partitions.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)),
+            );
         }
     }
     Ok(partitions)

@@ -154,6 +154,7 @@ fn target_levels(
             "--unsafe applies only to downgrade and disable",
         ));
     }
+
     if command == UpdateCommand::Disable {
         if args.release_version.is_some() || args.metadata.is_some() {
             return Err(Failure::usage(
@@ -170,6 +171,7 @@ fn target_levels(
                 )));
             }
         }
+
         if let Some(text) = args.metadata.as_deref() {
             connect::warn_if_deprecated(args.metadata.is_some(), "metadata", "release-version");
             let release = versions::parse(text).map_err(Failure::on_stderr)?;
@@ -182,6 +184,7 @@ fn target_levels(
                 )));
             }
         }
+
         if let Some(text) = args.release_version.as_deref() {
             if !levels.is_empty() {
                 return Err(Failure::on_stderr(
@@ -194,6 +197,7 @@ fn target_levels(
             levels.extend(others.map(|(name, level)| (name.to_owned(), level)));
         }
     }
+
     if levels.is_empty() {
         Err(Failure::on_stderr(format!(
             "nothing to {command}: add --feature"
@@ -215,6 +219,7 @@ async fn update(
         let known = client.describe_features().await?.by_name;
         levels.retain(|name, level| *level > 0 || known.contains_key(name));
     }
+
     let upgrade_type = match (command, args.allow_unsafe) {
         (UpdateCommand::Upgrade, _) => UpgradeType::Upgrade,
         (_, false) => UpgradeType::SafeDowngrade,
@@ -224,6 +229,7 @@ async fn update(
     let results = client
         .update_features(&levels, upgrade_type, is_dry_run)
         .await?;
+
     let mut failures = 0;
     let suffix = |level: i16| match command {
         UpdateCommand::Disable => String::new(),
@@ -242,6 +248,7 @@ async fn update(
             }
         }
     }
+
     match failures {
         0 => Ok(()),
         n => Err(Failure::on_stderr(format!(

@@ -49,7 +49,8 @@ pub async fn remove(
     args: &RemoveControllerArgs,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let (id, directory) = (args.controller_id, args.controller_directory_id);
+    let id = args.controller_id;
+    let directory = args.controller_directory_id;
     let is_dry_run = args.dry_run;
     if !is_dry_run {
         client
@@ -121,10 +122,12 @@ fn endpoints(settings: &Properties) -> Result<Vec<VoterEndpoint>, Failure> {
     })?;
     let find = |setting: &str, name: &str| {
         let listeners = settings.get(setting).unwrap_or_default().split(',');
-        let mut pairs = listeners.filter_map(|listener| listener.trim().split_once("://"));
-        let found = pairs.find(|(other, _)| other.eq_ignore_ascii_case(name));
+        let found = listeners
+            .filter_map(|listener| listener.trim().split_once("://"))
+            .find(|(other, _)| other.eq_ignore_ascii_case(name));
         found.map(|(_, address)| address.to_owned())
     };
+
     let names = names.split(',').map(|name| name.trim().to_uppercase());
     let endpoint = |listener: String| {
         let address =
@@ -132,13 +135,14 @@ fn endpoints(settings: &Properties) -> Result<Vec<VoterEndpoint>, Failure> {
         let address = address
             .as_deref()
             .and_then(|address| address.rsplit_once(':'));
-        let parsed = address.and_then(|(host, port)| Some((host, port.parse().ok()?)));
-        let (host, port) = parsed.ok_or_else(|| {
-            Failure::on_stderr(format!(
-                "controller listener {listener} has no host:port in listeners or \
-                 advertised.listeners"
-            ))
-        })?;
+        let (host, port) = address
+            .and_then(|(host, port)| Some((host, port.parse().ok()?)))
+            .ok_or_else(|| {
+                Failure::on_stderr(format!(
+                    "controller listener {listener} has no host:port in listeners or \
+                     advertised.listeners"
+                ))
+            })?;
         let host = host.trim_start_matches('[').trim_end_matches(']');
         Ok(VoterEndpoint {
             listener,

@@ -77,6 +77,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args: ConsumerPerfArgs = args::parse(args)?;
     let records = args.num_records.or(args.messages).unwrap_or_default();
     connect::warn_if_deprecated(args.messages.is_some(), "messages", "num-records");
+
     let mut properties = args
         .connection
         .properties_with_alias("consumer.config", args.consumer_config.as_deref())?;
@@ -84,6 +85,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let client = args
         .connection
         .client(&properties, "perf-consumer-client")?;
+
     let mut config = ConsumerConfig::default();
     config.check_crcs = false;
     config.reset = OffsetReset::Earliest;
@@ -94,13 +96,15 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     if args.from_latest {
         config.reset = OffsetReset::Latest;
     }
+
     let subscription = match args.include {
         None => TopicSubscription::Named(Vec::from_iter(args.topic)),
         Some(pattern) => {
             TopicSubscription::Matching(Box::new(move |topic: &str| pattern.matches(topic)))
         }
     };
-    // As in Kafka, a test that borrows an application's settings must not move that one's offsets.
+
+    // As in Kafka, a test that reuses an application's settings must not move its group's offsets.
     if args.group.is_none() && properties.get("group.id").is_some() {
         eprintln!("warning: ignoring the setting group.id; use --group to join that group");
     }
@@ -109,6 +113,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let mut group_config = GroupConfig::new(group);
     group_config.apply(&properties)?;
     let consumer = RecordSource::member(client, config, group_config, subscription);
+
     let report = ReportFormat {
         date_format: date_format(&args.date_format)?,
         is_detailed: args.show_detailed_stats,
@@ -118,8 +123,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         writeln!(out, "{}", report.header())?;
         out.flush()?;
     }
+
     let timeout = Duration::from_millis(args.timeout.flatten().unwrap_or(10_000));
     let read = consume(consumer, records, timeout, &report, out).await?;
+
     if args.print_metrics {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
@@ -131,6 +138,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
+
     if let Some(signal) = read.stopped_by {
         Err(Failure::silent(signal.exit_code()))
     } else {
@@ -212,6 +220,7 @@ async fn consume(
     let mut window_join_time = None;
     let interrupted = Shutdown::listen()?.requested();
     tokio::pin!(interrupted);
+
     while read.records < max_records {
         let polled = tokio::select! {
             biased;
@@ -221,6 +230,7 @@ async fn consume(
             }
             polled = consumer.poll(Duration::from_millis(100)) => polled?,
         };
+
         if joined_after.is_none()
             && let Some(joined_at) = consumer.joined_at()
         {
@@ -237,6 +247,7 @@ async fn consume(
             window.records += 1;
             window.bytes += bytes;
         }
+
         let elapsed = window_start.elapsed();
         if report.is_detailed && elapsed >= report.interval {
             let join_time = window_join_time.take().unwrap_or_default();
@@ -250,6 +261,7 @@ async fn consume(
             window = ReadTotals::default();
             window_start = Instant::now();
         }
+
         if last_received.elapsed() > timeout {
             mark_failed();
             writeln!(
@@ -261,6 +273,7 @@ async fn consume(
             break;
         }
     }
+
     if !report.is_detailed {
         let ended_at = Zoned::now();
         let elapsed = start.elapsed();
@@ -273,6 +286,7 @@ async fn consume(
         )?;
     }
     out.flush()?;
+
     if let Err(error) = consumer.close().await {
         crate::failure::report(format!("cannot commit offsets: {error}"));
     }

@@ -101,6 +101,7 @@ enum KeyDistribution {
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args: ProducerPerfArgs = args::parse(args)?;
     let workload = Workload::from_args(&args)?;
+
     connect::warn_if_deprecated(
         !args.producer_props.is_empty(),
         "producer-props",
@@ -112,6 +113,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     connect::set_all(&mut properties, &args.producer_props);
     connect::set_all(&mut properties, &args.command_property);
     let transaction_duration = transactions::apply_options(&args.transactions, &mut properties);
+
     let client = connect::client(
         args.connection.bootstrap_server.as_deref(),
         &properties,
@@ -120,6 +122,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let mut config = ProducerConfig::default();
     connect::configure_producer(&mut config, &properties)?;
     let producer = TestProducer::start(client, config, transaction_duration).await?;
+
     let mut results = TestResults::new(&workload);
     let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES / MAX_BURST_RECORDS);
     let send_task = tokio::spawn(send(workload, producer, pending));
@@ -128,12 +131,14 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         signal = Shutdown::listen()?.requested() => Some(signal),
         watched = results.watch(deliveries, out) => watched.map(|()| None)?,
     };
+
     results.print_summary(out)?;
     if stopped_by.is_some() {
         send_task.abort();
     } else if let Ok(Err(failure)) = send_task.await {
         return Err(failure);
     }
+
     if args.print_metrics {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
@@ -145,6 +150,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
+
     if let Some(signal) = stopped_by {
         Err(Failure::silent(signal.exit_code()))
     } else {
@@ -177,7 +183,8 @@ impl Workload {
             },
             (None, None) => PayloadGenerator::Monotonic,
         };
-        let (records, warmup) = (args.num_records, args.warmup_records);
+        let records = args.num_records;
+        let warmup = args.warmup_records;
         if warmup > 0 && warmup >= records {
             return Err(Failure::usage(
                 "--warmup-records must be less than --num-records",
@@ -232,17 +239,18 @@ async fn send_records(
     let start_ms = clock::now_ms();
     let due =
         |index: u64| Some(start + Duration::from_secs_f64(index as f64 / workload.per_second?));
+
     let mut next = 0;
     while next < workload.records {
         match due(next).filter(|due| *due > Instant::now() + TIMER_RESOLUTION) {
             Some(due) => tokio::time::sleep_until(due.into()).await,
             None => tokio::task::yield_now().await,
         }
+
+        // Collect the records that are due into one burst.
         let now = Instant::now();
-        let (mut records, mut sizes_and_times) = (
-            Vec::with_capacity(MAX_BURST_RECORDS),
-            Vec::with_capacity(MAX_BURST_RECORDS),
-        );
+        let mut records = Vec::with_capacity(MAX_BURST_RECORDS);
+        let mut sizes_and_times = Vec::with_capacity(MAX_BURST_RECORDS);
         let mut bytes = 0;
         while next < workload.records
             && records.len() < MAX_BURST_RECORDS
@@ -262,6 +270,7 @@ async fn send_records(
             });
             next += 1;
         }
+
         let mut deliveries = Vec::with_capacity(records.len());
         let sent = producer.send_all(records, &mut deliveries).await;
         if pending

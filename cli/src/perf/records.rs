@@ -60,8 +60,9 @@ pub fn read_payloads(path: &Path, delimiter: &str) -> Result<Vec<Bytes>, Failure
     };
     let text = millrace_admin::text::read_file(path, MAX_PAYLOAD_FILE_BYTES).map_err(unreadable)?;
     let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t");
-    let parts = text.split(&*delimiter).filter(|part| !part.is_empty());
-    let payloads: Vec<Bytes> = parts
+    let payloads: Vec<Bytes> = text
+        .split(&*delimiter)
+        .filter(|part| !part.is_empty())
         .map(|part| Bytes::copy_from_slice(part.as_bytes()))
         .collect();
     if payloads.is_empty() {

@@ -56,8 +56,7 @@ async fn current_replicas(client: &Client, topics: &BTreeSet<&str>) -> Result<Re
     let mut replicas = ReplicaMap::new();
     for topic in client.list_topics().await? {
         if topics.contains(topic.name.as_str()) {
-            let partitions = topic.partitions.iter();
-            replicas.extend(partitions.map(|partition| {
+            replicas.extend(topic.partitions.iter().map(|partition| {
                 let tp = TopicPartition::new(topic.name.as_str(), partition.id);
                 (tp, partition.replicas.clone())
             }));
@@ -77,8 +76,11 @@ fn unknown_topic_error(message: String) -> Failure {
 
 async fn broker_racks(client: &Client) -> Result<BrokerRacks, Failure> {
     let cluster = client.describe_cluster(false).await?;
-    let brokers = cluster.brokers.into_iter();
-    Ok(brokers.map(|broker| (broker.id, broker.rack)).collect())
+    Ok(cluster
+        .brokers
+        .into_iter()
+        .map(|broker| (broker.id, broker.rack))
+        .collect())
 }
 
 /// Adds each replica's current log directory, or `ANY_DIRECTORY` if its broker does not report one.
@@ -119,6 +121,7 @@ async fn generate(client: &Client, args: &ReassignArgs, out: &mut Output) -> Res
             join(&ids, ",")
         )));
     }
+
     let path = args.topics_to_move_json_file.clone().unwrap_or_default();
     let topics = plan::topics_to_move(&json_file::read(&path)?).map_err(Failure::on_stderr)?;
     let replicas = current_replicas(client, &topics.iter().map(String::as_str).collect()).await?;
@@ -135,6 +138,7 @@ async fn generate(client: &Client, args: &ReassignArgs, out: &mut Output) -> Res
             "there is no topic named {missing}"
         )));
     }
+
     let known = broker_racks(client).await?;
     let ignore_racks = args.disable_rack_aware;
     let mut brokers = BrokerRacks::new();
@@ -151,6 +155,7 @@ async fn generate(client: &Client, args: &ReassignArgs, out: &mut Output) -> Res
              --disable-rack-aware",
         ));
     }
+
     let proposed = plan::generate(&replication_factors, &brokers).map_err(Failure::on_stderr)?;
     let now = with_directories(client, &replicas).await?;
     writeln!(
@@ -176,6 +181,7 @@ async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resu
     let rate = args.throttle.unwrap_or(-1);
     let directory_rate = args.replica_alter_log_dirs_throttle.unwrap_or(-1);
     let timeout = Duration::from_millis(args.timeout);
+
     let moving = client.list_reassignments().await?;
     if !moving.is_empty() && !args.additional {
         return Err(Failure::on_stderr(format!(
@@ -184,6 +190,8 @@ async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resu
             throttle::partition_names(&moving)
         )));
     }
+
+    // Every broker and partition in the plan must exist.
     let known = broker_racks(client).await?;
     let named = plan.values().flat_map(|assignment| &assignment.replicas);
     if let Some(id) = named.into_iter().find(|id| !known.contains_key(id)) {
@@ -201,6 +209,7 @@ async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resu
             return Err(unknown_topic_error(format!("there is no partition {tp}")));
         }
     }
+
     let affected: ReplicaMap = replicas
         .into_iter()
         .filter(|(tp, _)| plan.contains_key(tp))
@@ -212,6 +221,7 @@ async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resu
          --reassignment-json-file.",
         plan::to_json(&before)
     )?;
+
     if rate >= 0 || directory_rate >= 0 {
         writeln!(
             out,
@@ -227,6 +237,7 @@ async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resu
         let brokers = requested_directories(&plan).into_keys().collect();
         throttle::limit_directory_moves(client, brokers, directory_rate, out).await?;
     }
+
     let targets = plan
         .iter()
         .map(|(tp, assignment)| (tp.clone(), Some(assignment.replicas.clone())));
@@ -249,6 +260,7 @@ async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resu
             failed.join("\n")
         )));
     }
+
     let names: Vec<&TopicPartition> = plan.keys().collect();
     writeln!(
         out,
@@ -309,6 +321,7 @@ async fn move_directories(
             if remaining.is_empty() {
                 break;
             }
+
             if Instant::now() >= deadline {
                 let names: Vec<String> = remaining
                     .keys()
@@ -381,7 +394,8 @@ async fn replica_directories(
     live: &BrokerRacks,
     broker: i32,
 ) -> Result<(DirectoryMap, DirectoryMap), Failure> {
-    let (mut current, mut future) = (DirectoryMap::new(), DirectoryMap::new());
+    let mut current = DirectoryMap::new();
+    let mut future = DirectoryMap::new();
     if live.contains_key(&broker) {
         for directory in client.describe_log_dirs(broker).await? {
             for replica in directory.replicas {
@@ -409,11 +423,13 @@ async fn verify_directories(
     for (broker, requested) in requested_directories(plan) {
         let (current_dirs, future_dirs) = replica_directories(client, &known, broker).await?;
         for (tp, target) in requested {
-            let (current, future) = (current_dirs.get(&tp), future_dirs.get(&tp));
+            let current = current_dirs.get(&tp);
+            let future = future_dirs.get(&tp);
             // A replica that is still on its way to the broker has no directory yet.
             if future.or(current) != Some(&target) && !moving.contains_key(&tp) {
                 mark_failed();
             }
+
             let text = match (current, future) {
                 (_, Some(to)) if *to == target => {
                     is_moving = true;
@@ -454,7 +470,8 @@ async fn cancel(client: &Client, args: &ReassignArgs, out: &mut Output) -> Resul
             "None of the specified partition reassignments are active."
         )?;
     } else {
-        let (mut cancelled, mut failed) = (Vec::new(), Vec::new());
+        let mut cancelled = Vec::new();
+        let mut failed = Vec::new();
         for (tp, result) in client.alter_reassignments(&targets, true).await? {
             match result {
                 Ok(()) => cancelled.push(tp),

@@ -23,12 +23,16 @@ pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
     for entry in json_file::parse_entries(text, "partitions")? {
         let tp = json_file::partition(&entry)?;
         let missing = || format!("an entry in \"partitions\" has no \"replicas\" array: {entry}");
-        let replicas = entry.get("replicas").and_then(Value::as_array);
-        let replicas = replicas.ok_or_else(missing)?.iter().map(|id| {
-            let id = id.as_i64().and_then(|id| i32::try_from(id).ok());
-            id.ok_or_else(|| format!("\"replicas\" must contain only broker IDs: {entry}"))
-        });
-        let replicas: Vec<i32> = replicas.collect::<Result<_, String>>()?;
+        let replicas: Vec<i32> = entry
+            .get("replicas")
+            .and_then(Value::as_array)
+            .ok_or_else(missing)?
+            .iter()
+            .map(|id| {
+                let id = id.as_i64().and_then(|id| i32::try_from(id).ok());
+                id.ok_or_else(|| format!("\"replicas\" must contain only broker IDs: {entry}"))
+            })
+            .collect::<Result<_, String>>()?;
         if replicas.is_empty() {
             return Err("every partition needs at least one replica".to_owned());
         }
@@ -38,6 +42,7 @@ pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
                 join(&replicas, ",")
             ));
         }
+
         let directories = match entry.get("log_dirs").and_then(Value::as_array) {
             None => vec![ANY_DIRECTORY.to_owned(); replicas.len()],
             Some(dirs) => dirs
@@ -53,6 +58,7 @@ pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
                 directories.len()
             ));
         }
+
         let assignment = ReplicaAssignment {
             replicas,
             directories,
@@ -61,6 +67,7 @@ pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
             duplicates.insert(tp.to_string());
         }
     }
+
     if plan.is_empty() {
         return Err("the plan lists no partitions".to_owned());
     }
@@ -77,8 +84,7 @@ pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
 pub fn topics_to_move(text: &str) -> Result<Vec<String>, String> {
     let mut topics: Vec<String> = Vec::new();
     for entry in json_file::parse_entries(text, "topics")? {
-        let topic = entry.get("topic").and_then(Value::as_str);
-        let topic = topic.ok_or_else(|| {
+        let topic = entry.get("topic").and_then(Value::as_str).ok_or_else(|| {
             format!("an entry in \"topics\" has no valid \"topic\" field: {entry}")
         })?;
         if topics.iter().any(|known| known == topic) {

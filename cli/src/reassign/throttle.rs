@@ -80,8 +80,8 @@ fn throttled_replicas(moves: &Moves) -> BTreeMap<&str, [String; 2]> {
         followers.extend(partition_move.destinations.iter().map(name));
     }
     let join = |names: BTreeSet<String>| Vec::from_iter(names).join(",");
-    let topics = topics.into_iter();
     topics
+        .into_iter()
         .map(|(topic, lists)| (topic, lists.map(join)))
         .collect()
 }
@@ -180,8 +180,10 @@ async fn brokers_to_clear(client: &Client, topics: &BTreeSet<String>) -> Result<
         }
         cluster => cluster?,
     };
-    let brokers = cluster.brokers.into_iter();
-    let (stopped, running): (Vec<_>, Vec<_>) = brokers.partition(|broker| broker.is_fenced);
+    let (stopped, running): (Vec<_>, Vec<_>) = cluster
+        .brokers
+        .into_iter()
+        .partition(|broker| broker.is_fenced);
     if !stopped.is_empty() {
         let throttled = throttled_lists(client, topics).await?;
         for id in stopped.iter().map(|broker| broker.id) {
@@ -220,6 +222,7 @@ pub async fn clear(
             partition_names(remaining)
         )?;
     }
+
     announce_clearing("broker", &brokers, out)?;
     let delete = |name: &str| AlterConfig::Delete(name.to_owned());
     let [leader, follower] = BROKER_RATE_CONFIGS.map(delete);
@@ -232,6 +235,7 @@ pub async fn clear(
             ));
         }
     }
+
     announce_clearing("topic", &Vec::from_iter(&topics), out)?;
     for topic in &topics {
         let changes = [LEADER_REPLICAS_CONFIG, FOLLOWER_REPLICAS_CONFIG].map(delete);

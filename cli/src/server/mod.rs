@@ -36,12 +36,14 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
             args.config.display()
         )));
     }
+
     let broker = find_broker()?;
     let mut command = Command::new(&broker);
     command.arg("server").arg(args.config);
     for Property { key, value } in args.overrides {
         command.arg("--override").arg(format!("{key}={value}"));
     }
+
     if !args.daemon {
         out.flush()?;
         // `exec` returns only on failure.
@@ -51,6 +53,7 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
             broker.display()
         )));
     }
+
     let log = std::env::var_os("LOG_DIR").map_or_else(|| PathBuf::from("logs"), PathBuf::from);
     std::fs::create_dir_all(&log)?;
     let path = log.join("kafkaServer.out");

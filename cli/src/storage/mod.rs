@@ -141,6 +141,7 @@ fn info(config: &Path, out: &mut Output) -> Result<(), Failure> {
     let mut formatted = Vec::new();
     let mut problems = Vec::new();
     let mut metadata: BTreeMap<String, String> = BTreeMap::new();
+
     for directory in &directories.all {
         let path = directory.display();
         match MetaProperties::read(directory) {
@@ -158,6 +159,7 @@ fn info(config: &Path, out: &mut Output) -> Result<(), Failure> {
             }
         }
     }
+
     print_section(
         out,
         ["Found log directory:", "Found log directories:"],
@@ -171,6 +173,7 @@ fn info(config: &Path, out: &mut Output) -> Result<(), Failure> {
         writeln!(out, "Found metadata: {{{}}}\n", pairs.join(", "))?;
     }
     print_section(out, ["Found problem:", "Found problems:"], &problems)?;
+
     if problems.is_empty() {
         return Ok(());
     }
@@ -206,6 +209,8 @@ fn format(args: &FormatArgs, out: &mut Output) -> Result<(), Failure> {
     let quorum = InitialQuorum::from_args(args, &properties, node_id)?;
     let initial_features = initial_features(args, out)?;
     let initial_users = scram::initial_users(args)?;
+
+    // Check every directory before writing to any of them.
     let mut to_format = Vec::new();
     for directory in &directories.all {
         let path = directory.display();
@@ -237,6 +242,7 @@ fn format(args: &FormatArgs, out: &mut Output) -> Result<(), Failure> {
     if to_format.is_empty() {
         writeln!(out, "All of the log directories are already formatted.")?;
     }
+
     for directory in to_format {
         let is_metadata_dir = *directory == directories.metadata_dir;
         let kind = if is_metadata_dir {
@@ -249,6 +255,7 @@ fn format(args: &FormatArgs, out: &mut Output) -> Result<(), Failure> {
         if is_metadata_dir {
             scram::write(directory, &initial_users)?;
         }
+
         let known_id = quorum.directory_id.filter(|_| is_metadata_dir);
         let meta = MetaProperties {
             cluster_id: cluster_id.to_owned(),

@@ -36,7 +36,9 @@ impl InitialQuorum {
                 .is_some_and(|text| !text.trim().is_empty())
         };
         let initial = args.initial_controllers.as_deref();
-        let (is_standalone, joins_later) = (args.standalone, args.no_initial_controllers);
+        let is_standalone = args.standalone;
+        let joins_later = args.no_initial_controllers;
+
         if is_set("controller.quorum.voters") {
             return if is_standalone || initial.is_some() {
                 Err(Failure::on_stderr(
@@ -48,12 +50,14 @@ impl InitialQuorum {
                 Ok(InitialQuorum::UNSPECIFIED)
             };
         }
+
         let is_controller = is_controller(properties);
         if is_standalone && !is_controller {
             return Err(Failure::on_stderr(
                 "--standalone needs process.roles to include controller",
             ));
         }
+
         let has_bootstrap_servers = is_set("controller.quorum.bootstrap.servers");
         match initial {
             Some(text) => InitialQuorum::from_voter_list(text, node_id, is_controller),
@@ -154,8 +158,8 @@ fn controller_endpoint(properties: &Properties) -> Result<Option<(String, u16)>,
     )
     .collect();
     let find_listener = |setting: &'static str, name: &str| {
-        let listed = items(properties.get(setting).unwrap_or_default());
-        let mut pairs = listed.filter_map(|item| item.split_once("://"));
+        let mut pairs = items(properties.get(setting).unwrap_or_default())
+            .filter_map(|item| item.split_once("://"));
         pairs
             .find(|(other, _)| other.trim().eq_ignore_ascii_case(name))
             .map(|(_, address)| (setting, address.to_owned()))

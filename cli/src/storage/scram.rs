@@ -52,31 +52,36 @@ fn parse_user(text: &str) -> Result<InitialUser, String> {
         parts.ok_or("expected the form SCRAM-SHA-256=[name=...,password=...]")?;
     let mechanism = ScramMechanism::from_name(mechanism)
         .ok_or("the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512")?;
+
     let values = parse_values(list)?;
     let value = |key| values.get(key).copied();
     let decode = |key| {
         let bytes = value(key).map(|text| BASE64.decode(text)).transpose();
         bytes.map_err(|_| format!("{key} is not valid base64"))
     };
+
     let name = value("name").ok_or("name is missing")?.to_owned();
-    let iterations = value("iterations").map_or(Some(MIN_ITERATIONS), |text| text.parse().ok());
-    let iterations = iterations
+    let iterations = value("iterations")
+        .map_or(Some(MIN_ITERATIONS), |text| text.parse().ok())
         .filter(|count| (MIN_ITERATIONS..=MAX_ITERATIONS).contains(count))
         .ok_or(format!(
             "iterations must be between {MIN_ITERATIONS} and {MAX_ITERATIONS}"
         ))?;
     let salt = decode("salt")?.unwrap_or_else(scram::random_salt);
+
     let salted_password = match (value("password"), decode("saltedpassword")?) {
         (Some(password), _) => scram::salted_password(mechanism, password, &salt, iterations),
         (None, Some(salted)) if value("salt").is_some() => salted,
         (None, _) => return Err("expected password, or both salt and saltedpassword".to_owned()),
     };
-    let (name_of_mechanism, length) = (mechanism.name(), mechanism.hash_len());
+    let name_of_mechanism = mechanism.name();
+    let length = mechanism.hash_len();
     if salted_password.len() != length {
         return Err(format!(
             "saltedpassword must have {length} bytes for {name_of_mechanism}"
         ));
     }
+
     let credential =
         ScramCredential::from_salted_password(mechanism, &salt, &salted_password, iterations);
     Ok(InitialUser {

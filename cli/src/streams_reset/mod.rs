@@ -83,7 +83,8 @@ fn print_offsets(kind: &str, offsets: &Offsets, out: &mut Output) -> io::Result<
         writeln!(out, "New offsets of the {kind} topics:")?;
     }
     for (tp, offset) in offsets {
-        let (topic, id) = (&tp.topic, tp.partition);
+        let topic = &tp.topic;
+        let id = tp.partition;
         writeln!(out, "Topic: {topic} Partition: {id} Offset: {offset}")?;
     }
     Ok(())

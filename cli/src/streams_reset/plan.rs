@@ -129,7 +129,8 @@ impl Planner<'_> {
         partitions: &BTreeSet<TopicPartition>,
         shift: i64,
     ) -> Result<Offsets, GroupCommandError> {
-        let (client, group) = (self.client, self.application);
+        let client = self.client;
+        let group = self.application;
         let committed = client.list_group_offsets(group, None).await?;
         let mut offsets = fetch_offsets(client, partitions, self.default_position).await?;
         for (tp, offset) in &mut offsets {

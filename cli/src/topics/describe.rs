@@ -56,6 +56,7 @@ pub async fn run(
     if topics.is_empty() {
         return Ok(());
     }
+
     let moving = client.list_reassignments().await.unwrap_or_default();
     for topic in topics {
         let configs = client
@@ -100,12 +101,13 @@ fn format_topic(
     is_broker_alive: &dyn Fn(i32) -> bool,
 ) -> String {
     let mut text = String::new();
-    let non_default = configs
+    let non_default: Vec<&ConfigEntry> = configs
         .iter()
-        .filter(|config| config.source != ConfigSource::Default);
-    let non_default: Vec<&ConfigEntry> = non_default.collect();
+        .filter(|config| config.source != ConfigSource::Default)
+        .collect();
     let reassignment =
         |partition: &Partition| moving.get(&TopicPartition::new(topic.name.as_str(), partition.id));
+
     if filter.describes_topics() && (!filter.only_overridden || !non_default.is_empty()) {
         let first = topic.partitions.first();
         let factor = first.map_or(0, |first| {
@@ -130,13 +132,13 @@ fn format_topic(
         );
         text.push('\n');
     }
+
     if !filter.describes_partitions() {
         return text;
     }
-    let min_isr = configs
+    let min_isr: usize = configs
         .iter()
-        .find(|config| config.name == "min.insync.replicas");
-    let min_isr: usize = min_isr
+        .find(|config| config.name == "min.insync.replicas")
         .and_then(|config| config.value.as_ref()?.parse().ok())
         .unwrap_or(1);
     for partition in &topic.partitions {

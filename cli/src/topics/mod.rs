@@ -99,6 +99,7 @@ async fn create(
              collisions; use only one of them in your topic names."
         )?;
     }
+
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: args.partitions,
@@ -121,6 +122,7 @@ async fn create(
             "--partitions must be at least 1".to_owned(),
         ));
     }
+
     let mut results = client.create_topics(&[topic], false).await?;
     match results.pop() {
         Some(Err(error))
@@ -204,13 +206,16 @@ async fn matching_topics(
     let filter = pattern.map(TopicPattern::parse).transpose()?;
     let exclude_internal = args.exclude_internal;
     let topics = client.list_topics().await?;
-    let selected = topics.into_iter().filter(|topic| {
-        let is_included = filter
-            .as_ref()
-            .is_none_or(|filter| filter.matches(&topic.name));
-        is_included && !(exclude_internal && topic.is_internal)
-    });
-    let names: BTreeSet<String> = selected.map(|topic| topic.name).collect();
+    let names: BTreeSet<String> = topics
+        .into_iter()
+        .filter(|topic| {
+            let is_included = filter
+                .as_ref()
+                .is_none_or(|filter| filter.matches(&topic.name));
+            is_included && !(exclude_internal && topic.is_internal)
+        })
+        .map(|topic| topic.name)
+        .collect();
     Ok(names.into_iter().collect())
 }
 

@@ -51,8 +51,10 @@ pub async fn list(client: &Client, args: &ListArgs) -> Result<String, Failure> {
 }
 
 pub async fn transaction(client: &Client, id: &str) -> Result<String, Failure> {
-    let described = client.describe_transaction(id).await;
-    let described = described.map_err(cannot(format!("describe transactional ID {id}")))?;
+    let described = client
+        .describe_transaction(id)
+        .await
+        .map_err(cannot(format!("describe transactional ID {id}")))?;
     Ok(format_transaction(id, described, clock::now_ms()))
 }
 

@@ -180,6 +180,7 @@ impl VerifiableConsumer {
         if let Some(remaining) = &mut self.remaining {
             *remaining -= records.len() as u64;
         }
+
         // Seek back to the unreported records, so that only reported ones are committed.
         let mut first_offsets = BTreeMap::new();
         for record in unread {
@@ -190,6 +191,7 @@ impl VerifiableConsumer {
         for (partition, offset) in first_offsets {
             self.member.seek(&partition, offset);
         }
+
         let mut read: BTreeMap<TopicPartition, (u64, i64, i64)> = BTreeMap::new();
         for record in records {
             if self.is_verbose {
@@ -201,6 +203,7 @@ impl VerifiableConsumer {
             *count += 1;
             *max = record.offset;
         }
+
         let summaries: Vec<String> = read
             .iter()
             .map(|(tp, (count, min, max))| {
@@ -218,6 +221,7 @@ impl VerifiableConsumer {
                 ("partitions", json_array(&summaries)),
             ],
         )?;
+
         if self.commit_manually {
             self.commit(&read, out).await
         } else {

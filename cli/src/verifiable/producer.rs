@@ -106,6 +106,7 @@ struct SentRecord {
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args: VerifiableProducerArgs = args::parse(args)?;
     let workload = Workload::from_args(&args)?;
+
     let mut properties = args
         .connection
         .properties_with_alias("producer.config", args.producer_config.as_deref())?;
@@ -117,6 +118,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let client = args.connection.client(&properties, "producer-1")?;
     let producer = Producer::new(client, config)?;
     print_event(out, "startup_complete", &[])?;
+
     let start = Instant::now();
     let (sender, pending) = mpsc::channel(MAX_PENDING_DELIVERIES);
     let (produced, printed) = tokio::join!(
@@ -126,6 +128,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let (sent, was_signaled) = produced?;
     let acked = printed?;
     producer.close().await;
+
     print_event(out, "shutdown_complete", &[])?;
     let seconds = start.elapsed().as_secs_f64();
     print_event(
@@ -168,6 +171,7 @@ async fn produce(
                 .created_ms
                 .map_or_else(now_ms, |first| first + elapsed_ms),
         );
+
         let send_next = async {
             let send_result = producer.send(record).await;
             // This send cannot fail: the printer runs until the sender is dropped.
@@ -208,6 +212,7 @@ async fn print_results(
             Ok(delivery) => delivery.wait().await,
             Err(error) => Err(error),
         };
+
         let key = key.map_or("null".to_owned(), json);
         match result {
             Ok(position) => {

@@ -37,7 +37,8 @@ impl Shell {
         let _ = stdin.write_all(input.as_bytes());
         drop(stdin);
         let output = child.wait_with_output().expect("wait for the tool");
-        let (out, err) = (text(&output.stdout), text(&output.stderr));
+        let out = text(&output.stdout);
+        let err = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{line}: {out}{err}");
         (out, err)
     }
@@ -126,7 +127,8 @@ fn group_is_described_reset_and_deleted() {
     let broker = BackgroundBroker::start();
     let server = broker.bootstrap.clone();
     let shell = Shell { server };
-    let (topic, group) = (unique("t"), unique("g"));
+    let topic = unique("t");
+    let group = unique("g");
     shell.run(
         &format!("kafka-topics --create --topic {topic} --partitions 1 --replication-factor 1"),
         "",

@@ -69,7 +69,9 @@ impl<'a> Choices<'a> {
 
     /// Returns a literal prefix, a repeated literal and a literal suffix.
     pub fn bytes(&mut self) -> Vec<u8> {
-        let (prefix, middle, suffix) = (self.literal(), self.literal(), self.literal());
+        let prefix = self.literal();
+        let middle = self.literal();
+        let suffix = self.literal();
         [prefix, &self.repeat(middle), suffix].concat()
     }
 

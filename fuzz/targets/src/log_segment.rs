@@ -40,8 +40,8 @@ fn replay(image: &Bytes) -> Option<u32> {
     let end = replay_bytes(image, &mut |offset, _| {
         assert!(offset > last, "records are replayed in order");
         last = offset;
-    });
-    let end = end.ok()?;
+    })
+    .ok()?;
     assert!(end as usize <= image.len() && last < end.max(1));
     Some(end)
 }
@@ -64,7 +64,9 @@ fn segment_header() -> BytesMut {
 /// have to guess them. Each record in the input starts with a length byte.
 fn wrap_in_block(input: &[u8]) -> Bytes {
     let seed = crc32c_append(crc32c(&SALT.to_le_bytes()), &SEGMENT_NUMBER.to_le_bytes());
-    let (mut body, mut records, mut rest) = (BytesMut::new(), 0, input);
+    let mut body = BytesMut::new();
+    let mut records = 0;
+    let mut rest = input;
     while let Some((&len, tail)) = rest.split_first() {
         let (content, tail) = tail.split_at(tail.len().min(usize::from(len)));
         let mut record = BytesMut::new();

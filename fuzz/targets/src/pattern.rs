@@ -14,7 +14,8 @@ const MAX_COMPARED_BYTES: usize = 16 << 10;
 pub fn run(input: &[u8]) -> bool {
     let mut choices = Choices::new(input, REPETITION_BYTES);
     let syntax = *choices.pick(&SYNTAXES);
-    let (source, text) = (choices.arbitrary_text(), choices.arbitrary_text());
+    let source = choices.arbitrary_text();
+    let text = choices.arbitrary_text();
     let Ok(pattern) = Pattern::new(&source, syntax) else {
         return false;
     };

@@ -54,6 +54,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         max_timestamp_ms: 1_700_000_000_000,
         append_time_ms: None,
     };
+
     vec![
         strip_envelope(group.encode()),
         strip_envelope(run.encode()),

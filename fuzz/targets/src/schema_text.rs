@@ -50,8 +50,8 @@ pub fn run(input: &[u8]) -> bool {
         Schema::Protobuf(schema) => schema.text(TextForm::AsSent),
         _ => schema.canonical().to_owned(),
     };
-    let stored = Schema::parse_within(schema.format(), &text, &[], &cost::unlimited());
-    let stored = stored.unwrap_or_else(|error| panic!("{text}: {error}"));
+    let stored = Schema::parse_within(schema.format(), &text, &[], &cost::unlimited())
+        .unwrap_or_else(|error| panic!("{text}: {error}"));
     stored.normalized();
     schema.check_reads(&parse(&mut choices).unwrap_or(stored), &budget());
     true

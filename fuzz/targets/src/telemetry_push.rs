@@ -45,7 +45,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 fn payload(choices: &mut Choices) -> Vec<u8> {
     let kind = *choices.pick(&METRIC_KINDS);
-    let (name, point) = (field(1, &choices.bytes()), field(1, &choices.bytes()));
+    let name = field(1, &choices.bytes());
+    let point = field(1, &choices.bytes());
     let data = [&choices.repeat(&point), choices.literal()].concat();
     let mut message = [name, field(kind, &data)].concat();
     // The metric is nested in ScopeMetrics, ResourceMetrics and MetricsData.

@@ -19,7 +19,8 @@ pub fn run(input: &[u8]) -> bool {
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for batch in golden::batches() {
-        let (codec, count) = (batch[22], batch[60]);
+        let codec = batch[22];
+        let count = batch[60];
         seeds.push([&[codec, count], &batch[HEADER_BYTES..]].concat());
         seeds.push(batch);
     }
@@ -93,6 +94,7 @@ fn check_round_trip(batch: &Batch) -> bool {
     ) else {
         return false;
     };
+
     let mut read = Vec::new();
     for record in records {
         let Ok(record) = record else {
@@ -103,6 +105,7 @@ fn check_round_trip(batch: &Batch) -> bool {
         assert_eq!(record.headers.iter().count(), record.headers.len());
         read.push((batch.header().timestamp_ms(&record), record));
     }
+
     let mut builder = BatchBuilder::new(settings);
     for (timestamp_ms, record) in &read {
         builder.push_record(*timestamp_ms, record.clone());
@@ -111,6 +114,7 @@ fn check_round_trip(batch: &Batch) -> bool {
     let Ok(bytes) = builder.build() else {
         return true;
     };
+
     let written = Batch::decode(bytes).expect("decode rebuilt batch");
     written.verify_crc().expect("rebuilt batch has a valid CRC");
     let rebuilt_records: Vec<_> = written

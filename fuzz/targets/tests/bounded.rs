@@ -52,7 +52,8 @@ fn check(name: &str, cost: usize, run: fn(&[u8]) -> bool, seeds: &[Vec<u8>]) {
         assert!(run(input), "{name} rejects its seed {}", hex(input));
     }
     let mut mutator = Mutator::new(seed, seeds);
-    let (mut accepted, mut rejected) = (0, 0);
+    let mut accepted = 0;
+    let mut rejected = 0;
     for count in 0..runs {
         let input = mutator.next();
         match catch_unwind(AssertUnwindSafe(|| run(&input))) {

@@ -28,43 +28,48 @@ pub struct TaskStatus {
 
 /// Reads the response to `/connectors?expand=status&expand=info&expand=lag`.
 pub fn statuses(listed: &Value) -> Vec<ConnectorStatus> {
-    let connectors = listed.as_object().into_iter().flatten();
-    let connectors = connectors.map(|(name, connector)| {
-        let text = |pointer| connector.pointer(pointer)?.as_str().map(str::to_owned);
-        let secrets = Secrets::of(&connector["info"]["config"]);
-        let hide = |trace: String| secrets.hide(&trace);
-        let tasks = Vec::<TaskStatus>::deserialize(&connector["status"]["tasks"]);
-        let tasks = tasks.into_iter().flatten().map(|task| TaskStatus {
-            id: task.id,
-            // Connect has no state for a native task that waits for an outage to end.
-            state: match (task.state.as_str(), &task.trace) {
-                ("RUNNING", Some(_)) => "RETRYING".to_owned(),
-                _ => task.state,
-            },
-            trace: task.trace.map(hide),
-        });
-        ConnectorStatus {
-            name: name.clone(),
-            class: text("/info/config/connector.class"),
-            kind: text("/status/type"),
-            state: text("/status/connector/state").unwrap_or_default(),
-            trace: text("/status/connector/trace").map(hide),
-            tasks: tasks.collect(),
-            lag: connector["lag"]["records"].as_u64(),
-        }
-    });
-    connectors.collect()
+    listed
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(name, connector)| {
+            let text = |pointer| connector.pointer(pointer)?.as_str().map(str::to_owned);
+            let secrets = Secrets::of(&connector["info"]["config"]);
+            let hide = |trace: String| secrets.hide(&trace);
+            let tasks = Vec::<TaskStatus>::deserialize(&connector["status"]["tasks"])
+                .into_iter()
+                .flatten()
+                .map(|task| TaskStatus {
+                    id: task.id,
+                    // Connect has no state for a native task that waits for an outage to end.
+                    state: match (task.state.as_str(), &task.trace) {
+                        ("RUNNING", Some(_)) => "RETRYING".to_owned(),
+                        _ => task.state,
+                    },
+                    trace: task.trace.map(hide),
+                });
+            ConnectorStatus {
+                name: name.clone(),
+                class: text("/info/config/connector.class"),
+                kind: text("/status/type"),
+                state: text("/status/connector/state").unwrap_or_default(),
+                trace: text("/status/connector/trace").map(hide),
+                tasks: tasks.collect(),
+                lag: connector["lag"]["records"].as_u64(),
+            }
+        })
+        .collect()
 }
 
 /// Returns the settings in a JSON object, with a mask in place of each secret.
 pub fn masked_config(config: &Value) -> BTreeMap<String, String> {
-    let settings = config
+    config
         .as_object()
         .into_iter()
         .flatten()
         .map(|(name, value)| {
             let value = value.as_str().unwrap_or_default();
             (name.clone(), hide_setting(name, value).to_owned())
-        });
-    settings.collect()
+        })
+        .collect()
 }

@@ -71,7 +71,9 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
             };
         }
     };
-    let (mut findings, mut topics) = (check_nodes(&health), None);
+
+    let mut findings = check_nodes(&health);
+    let mut topics = None;
     if let Some(source) = health.source() {
         kafka.prefer(source.address.clone());
         let (listed, disks, moves) = tokio::join!(
@@ -86,6 +88,7 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
             )),
             Err(error) => findings.push(not_checked("The partitions", &error)),
         }
+
         for (broker, dirs) in &disks {
             match dirs {
                 Ok(dirs) => findings.extend(dirs.iter().filter_map(|dir| check_disk(*broker, dir))),
@@ -94,6 +97,7 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
                 }
             }
         }
+
         if let Some(topics) = &topics {
             let dirs = disks.iter().flat_map(|(_, dirs)| dirs).flatten();
             findings.extend(check_hidden_topics(kafka, topics, dirs, deadline).await);
@@ -101,6 +105,7 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
         }
         findings.extend(moves);
     }
+
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     Diagnosis {
         health: Some(health),
@@ -176,6 +181,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
              controllers is running.",
         )),
     }
+
     for (id, (broker, status)) in &health.brokers {
         let (problem, action) = match status {
             BrokerStatus::Up => continue,
@@ -196,6 +202,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
         let problem = format!("Broker {id} at {} {problem}.", broker.address);
         findings.push(Severity::Degraded.finding(problem, action));
     }
+
     findings.extend(health.disconnected_controllers.iter().map(|id| {
         Severity::Degraded.finding(
             format!("Controller {id} is disconnected from the metadata quorum."),
@@ -346,8 +353,11 @@ async fn check_moves(kafka: &Client, health: &Health, deadline: Instant) -> Vec<
         Ok(balancer) => balancer.unwrap_or_default(),
         Err(error) => return vec![not_checked("The balancer", &error)],
     };
-    let blockers = balancer.nodes.iter().filter_map(crate::drain::blocker);
-    let blockers = blockers.chain(balancer.blocked_reassignments.first().cloned());
+    let blockers = balancer
+        .nodes
+        .iter()
+        .filter_map(crate::drain::blocker)
+        .chain(balancer.blocked_reassignments.first().cloned());
     let action = "Start or add the missing brokers (docs/runbooks.md#millracebalancerblocked).";
     blockers
         .map(|blocker| Severity::Degraded.finding(blocker, action))

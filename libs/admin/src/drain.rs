@@ -21,7 +21,8 @@ pub async fn wait<E: From<Error> + From<io::Error>>(
     is_terminal: bool,
 ) -> Result<(), E> {
     let erase = if is_terminal { ERASE_LINE } else { "" };
-    let (mut last_line, mut last_blocker) = (String::new(), None);
+    let mut last_line = String::new();
+    let mut last_blocker = None;
     loop {
         let mut nodes = client.describe_balancer(false).await?.nodes;
         nodes.retain(|node| brokers.contains(&node.id));

@@ -81,8 +81,9 @@ impl GroupProgress {
         group: &str,
         members: Vec<GroupMember>,
     ) -> Result<Self, Error> {
-        let committed = kafka.list_group_offsets(group, None).await?;
-        let committed = committed
+        let committed = kafka
+            .list_group_offsets(group, None)
+            .await?
             .into_iter()
             .map(|(tp, commit)| (tp, commit.offset));
         Ok(GroupProgress {
@@ -150,8 +151,9 @@ impl LogRanges {
                 continue;
             }
             let topic = metadata.topics.get(&*name).into_iter();
-            let partitions = topic.flat_map(|topic| &topic.partitions);
-            let partitions = partitions.map(|each| TopicPartition::new(name.clone(), each.id));
+            let partitions = topic
+                .flat_map(|topic| &topic.partitions)
+                .map(|each| TopicPartition::new(name.clone(), each.id));
             topics.insert(name.clone(), Vec::from_iter(partitions));
         }
         let all = Vec::from_iter(topics.values().flatten().cloned());

@@ -91,11 +91,11 @@ pub async fn resolve(
             return Ok(at_times(kafka, times.collect(), isolation).await?.offsets);
         }
         Position::Offset(offset) => partitions.iter().map(|tp| (tp.clone(), offset)).collect(),
-        Position::BeforeEnd(count) => {
-            let ends = list(OffsetSpec::Latest).await?.into_iter();
-            ends.map(|(tp, end)| (tp, end.saturating_sub(count)))
-                .collect()
-        }
+        Position::BeforeEnd(count) => list(OffsetSpec::Latest)
+            .await?
+            .into_iter()
+            .map(|(tp, end)| (tp, end.saturating_sub(count)))
+            .collect(),
     };
     clamp(kafka, requested, isolation).await
 }

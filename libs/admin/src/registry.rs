@@ -85,7 +85,9 @@ impl RegistryClient {
         id: i32,
         mut root: SchemaResponse,
     ) -> Result<RegisteredSchema, RestError> {
-        let (mut dependencies, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
+        let mut dependencies = Vec::new();
+        let mut seen = HashSet::new();
+        let mut bytes = 0;
         let mut unfinished: Vec<(String, SchemaResponse)> = Vec::new();
         loop {
             let current = unfinished
@@ -114,6 +116,7 @@ impl RegistryClient {
                 },
             }
         }
+
         Ok(RegisteredSchema {
             id,
             format: root.schema_type.unwrap_or_default(),

@@ -80,9 +80,12 @@ pub struct Secrets(Vec<String>);
 impl Secrets {
     /// Collects the secrets from a JSON object of settings.
     pub fn of(config: &Value) -> Secrets {
-        let settings = config.as_object().into_iter().flatten();
-        let settings = settings.filter_map(|(name, value)| Some((name, value.as_str()?.trim())));
-        let settings = settings.filter(|(name, value)| is_secret(name, value));
+        let settings = config
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, value)| Some((name, value.as_str()?.trim())))
+            .filter(|(name, value)| is_secret(name, value));
         let parts = settings.flat_map(|(name, value)| {
             let login = value
                 .split_once(':')

@@ -37,11 +37,12 @@ impl Address {
 
     /// Parses a comma-separated list of at least one address.
     pub fn parse_list(text: &str) -> Result<Vec<Address>, InvalidAddress> {
-        let parts = text
+        let addresses: Vec<Address> = text
             .split(',')
             .map(str::trim)
-            .filter(|part| !part.is_empty());
-        let addresses: Vec<Address> = parts.map(Address::parse).collect::<Result<_, _>>()?;
+            .filter(|part| !part.is_empty())
+            .map(Address::parse)
+            .collect::<Result<_, _>>()?;
         if addresses.is_empty() {
             Err(InvalidAddress(text.to_owned()))
         } else {

@@ -148,10 +148,15 @@ impl Client {
         {
             return Ok(connection.clone());
         }
-        let (config, metadata) = (&self.shared.config, self.metadata());
+        let config = &self.shared.config;
+        let metadata = self.metadata();
         let known = metadata.brokers.values().map(|broker| &broker.address);
-        let addresses = preferred.iter().chain(&config.bootstrap).chain(known);
-        let addresses = addresses.cloned().collect();
+        let addresses = preferred
+            .iter()
+            .chain(&config.bootstrap)
+            .chain(known)
+            .cloned()
+            .collect();
         let result = match current {
             Some(old) => Ok(slot.replace_if_silent(old, addresses, config).await),
             None => slot.open(addresses, config).await,
@@ -285,6 +290,7 @@ impl Client {
         if config.api_timeout.is_zero() {
             return operation().await;
         }
+
         let deadline = Instant::now() + config.api_timeout;
         let mut last_error = None;
         let mut warned_at: Option<Instant> = None;
@@ -298,6 +304,7 @@ impl Client {
             if !error.is_retriable() || Instant::now() + backoff >= deadline {
                 return Err(error);
             }
+
             // One lost connection is routine, but several may mean the wrong security protocol.
             let is_unreachable = match error {
                 Error::Connect { .. } => true,
@@ -308,6 +315,7 @@ impl Client {
                 warned_at = Some(Instant::now());
                 warn!("{error}; retrying");
             }
+
             self.prepare_retry(&error);
             sleep(backoff).await;
             if error.needs_metadata_refresh() {
@@ -319,6 +327,7 @@ impl Client {
             }
             last_error = Some(error);
         }
+
         Err(last_error.unwrap_or_else(|| Error::TimedOut {
             operation: operation_name.to_owned(),
             after: config.api_timeout,

@@ -29,10 +29,10 @@ impl TopicPartition {
 
     /// Flattens the consumer protocol's per-topic partition sets.
     pub fn flatten(partitions: Partitions) -> impl Iterator<Item = TopicPartition> {
-        let topics = partitions.into_iter();
-        topics.flat_map(|(topic, partitions)| {
-            let partitions = partitions.into_iter();
-            partitions.map(move |partition| TopicPartition::new(Arc::clone(&topic), partition))
+        partitions.into_iter().flat_map(|(topic, partitions)| {
+            partitions
+                .into_iter()
+                .map(move |partition| TopicPartition::new(Arc::clone(&topic), partition))
         })
     }
 
@@ -92,18 +92,21 @@ impl Topic {
     pub(crate) fn from_response(topic: &MetadataResponseTopic) -> Topic {
         let ids =
             |brokers: &[crate::wire::messages::BrokerId]| brokers.iter().map(|id| id.0).collect();
-        let partitions = topic.partitions.iter().map(|partition| Partition {
-            id: partition.partition_index,
-            error: ErrorCode::from(partition.error_code),
-            leader: Some(partition.leader_id.0).filter(|&leader| leader >= 0),
-            leader_epoch: partition.leader_epoch,
-            replicas: ids(&partition.replica_nodes),
-            in_sync: ids(&partition.isr_nodes),
-            offline: ids(&partition.offline_replicas),
-            eligible_leaders: None,
-            last_known_eligible_leaders: None,
-        });
-        let mut partitions: Vec<Partition> = partitions.collect();
+        let mut partitions: Vec<Partition> = topic
+            .partitions
+            .iter()
+            .map(|partition| Partition {
+                id: partition.partition_index,
+                error: ErrorCode::from(partition.error_code),
+                leader: Some(partition.leader_id.0).filter(|&leader| leader >= 0),
+                leader_epoch: partition.leader_epoch,
+                replicas: ids(&partition.replica_nodes),
+                in_sync: ids(&partition.isr_nodes),
+                offline: ids(&partition.offline_replicas),
+                eligible_leaders: None,
+                last_known_eligible_leaders: None,
+            })
+            .collect();
         partitions.sort_by_key(|partition| partition.id);
         Topic {
             name: topic

@@ -91,8 +91,9 @@ impl Properties {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let entries = self.0.iter();
-        entries.map(|entry| (entry.name.as_str(), entry.value.as_str()))
+        self.0
+            .iter()
+            .map(|entry| (entry.name.as_str(), entry.value.as_str()))
     }
 
     pub fn is_empty(&self) -> bool {

@@ -299,14 +299,16 @@ async fn hanging_bootstrap_server_does_not_hide_the_next_one() {
     let mut config = ClientConfig::new(vec![Address::new("127.0.0.1", port), responsive.clone()]);
     config.request_timeout = Duration::from_secs(3600);
     let client = Client::new(config);
-    let connection = tokio::time::timeout(Duration::from_secs(30), client.any_broker()).await;
-    let connection = connection.expect("no wait for the first server");
+    let connection = tokio::time::timeout(Duration::from_secs(30), client.any_broker())
+        .await
+        .expect("no wait for the first server");
     assert_eq!(connection.expect("a connection").address(), &responsive);
 }
 
 #[tokio::test]
 async fn preferred_broker_replaces_the_open_connection() {
-    let (first, second) = (responsive_broker().await, responsive_broker().await);
+    let first = responsive_broker().await;
+    let second = responsive_broker().await;
     let client = Client::new(ClientConfig::new(vec![first.clone()]));
     let address = async || {
         client

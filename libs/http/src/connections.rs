@@ -58,7 +58,8 @@ impl OpenConnections {
 
     /// Adds a connection. If that exceeds a limit, closes another one.
     pub fn insert(&self, holder: &Holder, is_logged_in: bool) -> ConnectionLease {
-        let (mut table, closed) = (self.0.lock(), CancellationToken::new());
+        let mut table = self.0.lock();
+        let closed = CancellationToken::new();
         let id = table.clock;
         table.insert(id, holder, is_logged_in, closed.clone());
         ConnectionLease {
@@ -108,10 +109,8 @@ impl Table {
 
     /// Returns the connection that must make way for a new one of `holder`, if any.
     fn select_eviction(&self, holder: &Holder) -> Option<u64> {
-        let (room, held) = (
-            self.capacity / ROOM_DIVISOR,
-            self.holdings.held_by(holder.name()),
-        );
+        let room = self.capacity / ROOM_DIVISOR;
+        let held = self.holdings.held_by(holder.name());
         if let Some(rule) = self.rule.filter(|_| !holder.is_administrator()) {
             // The share is fixed, or a flood without a login could shrink it and cause evictions.
             if held >= rule.tenant_limit(self.capacity, 0).max(room) {

@@ -34,8 +34,9 @@ pub struct AllowedHosts {
 impl AllowedHosts {
     /// Prevents DNS rebinding. The error is a message for the client.
     pub fn check(&self, headers: &HeaderMap) -> Result<(), String> {
-        let host = headers.get(header::HOST);
-        let host = host.map_or("localhost", |value| value.to_str().unwrap_or_default());
+        let host = headers
+            .get(header::HOST)
+            .map_or("localhost", |value| value.to_str().unwrap_or_default());
         let name = match host.rsplit_once(':') {
             Some((name, port)) if !port.ends_with(']') => name,
             _ => host,

@@ -64,7 +64,8 @@ impl HttpServer {
             let _context = runtime.enter();
             TcpListener::from_std(listener)?
         };
-        let (stop, (done, stopped)) = (CancellationToken::new(), oneshot::channel());
+        let stop = CancellationToken::new();
+        let (done, stopped) = oneshot::channel();
         let serving = serve(listener, router, stop.clone());
         std::thread::Builder::new()
             .name(name.to_owned())
@@ -88,10 +89,8 @@ impl HttpServer {
 }
 
 async fn serve(listener: TcpListener, router: Router, stop: CancellationToken) {
-    let (open, tasks) = (
-        OpenConnections::new(MAX_CONNECTIONS, None),
-        TaskTracker::new(),
-    );
+    let open = OpenConnections::new(MAX_CONNECTIONS, None);
+    let tasks = TaskTracker::new();
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((socket, peer)) => {

@@ -55,7 +55,9 @@ pub fn json_tree_bytes(json: &[u8]) -> usize {
     const OBJECT_BYTES: usize = 640;
     const ARRAY_BYTES: usize = 128;
     const VALUE_BYTES: usize = 64;
-    let (mut total, mut is_in_string, mut bytes) = (json.len(), false, json.iter());
+    let mut total = json.len();
+    let mut is_in_string = false;
+    let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,

@@ -74,7 +74,8 @@ fn fields() -> impl Strategy<Value = Vec<u8>> {
         any::<f64>(),
         select(vec![f64::NAN, f64::INFINITY, f64::MAX])
     ];
-    let (texts, nanos) = ("(?s).{0,4}", 0..1_000_000_000);
+    let texts = "(?s).{0,4}";
+    let nanos = 0..1_000_000_000;
     let (first_second, last_second) = (-62_135_596_800_i64, 253_402_300_799);
     let seconds = prop_oneof![
         first_second..=last_second,
@@ -148,8 +149,9 @@ fn round_trip(schema: &Schema, payload: &[u8]) -> (String, Vec<u8>) {
         .display(payload, &unlimited())
         .expect("a valid payload");
     let name = schema.message_name(payload);
-    let encoded = schema.encode_displayed(&text, name.as_deref(), &unlimited());
-    let encoded = encoded.unwrap_or_else(|error| panic!("{text}: {error}"));
+    let encoded = schema
+        .encode_displayed(&text, name.as_deref(), &unlimited())
+        .unwrap_or_else(|error| panic!("{text}: {error}"));
     (text, encoded)
 }
 

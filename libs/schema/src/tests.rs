@@ -102,10 +102,8 @@ fn references_count_toward_the_price_of_a_schema() {
 fn protobuf_is_priced_before_it_is_decoded() {
     let schema = parse(Format::Protobuf, TREE);
     let packed = protobuf_field(3, &vec![1; 1 << 20]);
-    let (url, value) = (
-        protobuf_field(1, b"type.googleapis.com/M"),
-        protobuf_field(2, &packed),
-    );
+    let url = protobuf_field(1, b"type.googleapis.com/M");
+    let value = protobuf_field(2, &packed);
     for message in [
         protobuf_field(1, &[3 << 3, 1]).repeat(400_000),
         protobuf_field(2, &[&url[..], &value].concat()),
@@ -130,7 +128,8 @@ fn protobuf_record_with_many_small_messages_is_decoded_in_pieces() -> Result<(),
     let Schema::Protobuf(unlimited) = &schema else {
         unreachable!()
     };
-    let (point, text) = ([1 << 3, 7, 2 << 3, 9], protobuf_field(3, b"text"));
+    let point = [1 << 3, 7, 2 << 3, 9];
+    let text = protobuf_field(3, b"text");
     let points = protobuf_field(1, &point).repeat(45_000);
     let series = [&points[..], &protobuf_field(2, b"ms"), &points].concat();
     let payload = [
@@ -153,7 +152,8 @@ fn protobuf_record_with_many_small_messages_is_decoded_in_pieces() -> Result<(),
 
 #[test]
 fn large_ordinary_records_are_converted() -> Result<(), Error> {
-    let (text, budget) = ("x".repeat(4 << 20), &cost::unlimited());
+    let text = "x".repeat(4 << 20);
+    let budget = &cost::unlimited();
     let record = json!({ "s": text }).to_string();
     for (format, schema) in [
         (Format::Avro, r#"{"type":"map","values":"string"}"#),

@@ -122,7 +122,8 @@ impl Certificates {
         let validity = self.current().validity;
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = since_epoch.map_or(0, |since| since.as_secs());
-        let (listener, until) = (self.listener(), format_time(validity.until));
+        let listener = self.listener();
+        let until = format_time(validity.until);
         if now >= validity.until {
             tracing::error!(
                 listener,
@@ -173,10 +174,13 @@ impl Certificates {
 impl LoadedCertificates {
     fn load(settings: TlsSettings, contents: &StoreContents) -> Result<Self, TlsLoadError> {
         let identity = TlsIdentity::load(&settings.keystore, &contents.keystore)?;
-        let truststore = settings.truststore.as_ref();
-        let truststore = truststore.zip(contents.truststore.as_deref());
+        let truststore = settings
+            .truststore
+            .as_ref()
+            .zip(contents.truststore.as_deref());
         let trust = Arc::new(TrustStore::load(truststore, settings.verifies_hostnames)?);
-        let (protocols, client_auth) = (&settings.protocols, settings.client_auth);
+        let protocols = &settings.protocols;
+        let client_auth = settings.client_auth;
         Ok(LoadedCertificates {
             digest: contents.digest(),
             validity: identity.validity,

@@ -18,8 +18,9 @@ use crate::{ClientAuth, ClientTlsSettings, TlsProtocols, TrustStore, TrustStoreS
 /// certificate has no DNS name in `subjectAltName`.
 pub fn client_config(settings: &ClientTlsSettings) -> Result<Arc<ClientConfig>, TlsLoadError> {
     let keystore = settings.keystore.as_ref();
-    let identity = keystore.map(|keystore| TlsIdentity::load(keystore, &keystore.read()?));
-    let identity = identity.transpose()?;
+    let identity = keystore
+        .map(|keystore| TlsIdentity::load(keystore, &keystore.read()?))
+        .transpose()?;
     let truststore = settings.truststore.as_ref();
     let bytes = truststore.map(TrustStoreSettings::read).transpose()?;
     let truststore = truststore.zip(bytes.as_deref());

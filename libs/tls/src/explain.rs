@@ -31,6 +31,7 @@ pub fn explain_client(error: &io::Error) -> String {
             _ => error.to_string(),
         };
     };
+
     let explanation = match cause {
         Error::InvalidMessage(_) => {
             "the client does not use TLS: set its security.protocol to SSL or SASL_SSL"
@@ -87,6 +88,7 @@ fn explain_rejection(error: &Error, peer: &str) -> String {
         Error::InvalidCertificate(cause) => cause,
         other => return format!("TLS failed: {other}"),
     };
+
     match cause {
         Why::ExpiredContext { not_after, .. } => format!(
             "the {peer}'s certificate expired at {}: renew it",

@@ -39,8 +39,9 @@ impl TlsIdentity {
         let own = certificates.first().ok_or(LoadFailure::NoCertificate)?;
         let load = |key| provider().key_provider.load_private_key(key).ok();
         let public_key = &own.public_key().subject_public_key.data;
-        let key = load(key.clone_key()).or_else(|| load(add_public_key(&key, public_key)?));
-        let key = key.ok_or(LoadFailure::UnsupportedKey)?;
+        let key = load(key.clone_key())
+            .or_else(|| load(add_public_key(&key, public_key)?))
+            .ok_or(LoadFailure::UnsupportedKey)?;
         // `CertifiedKey::keys_match` cannot parse version 1 certificates.
         if key.public_key().as_deref() != Some(own.public_key().raw) {
             return Err(LoadFailure::KeyMismatch);

@@ -80,7 +80,9 @@ impl Rule {
         if !self.whole.is_match(subject) {
             return None;
         }
-        let (mut name, mut copied, mut from) = (String::new(), 0, 0);
+        let mut name = String::new();
+        let mut copied = 0;
+        let mut from = 0;
         while from <= subject.len()
             && let Some(captures) = self.pattern.captures_at(subject, from)
         {

@@ -42,8 +42,11 @@ impl TlsProtocols {
                 "ssl.enabled.protocols has no supported version; use TLSv1.2 or TLSv1.3".to_owned(),
             );
         }
-        let supported = provider().cipher_suites.into_iter();
-        let mut supported: Vec<_> = supported.map(|suite| (iana_name(suite), suite)).collect();
+        let mut supported: Vec<_> = provider()
+            .cipher_suites
+            .into_iter()
+            .map(|suite| (iana_name(suite), suite))
+            .collect();
         let mut suites = select(suites, &supported, &mut skipped);
         suites.retain(|suite| versions.contains(&suite.version()));
         if suites.is_empty() {

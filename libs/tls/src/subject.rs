@@ -33,9 +33,12 @@ pub fn subject_name(certificate: &CertificateDer<'_>) -> Option<String> {
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
-    let (oid, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
-    let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid);
-    let keyword = keyword.map(|(_, keyword)| *keyword);
+    let oid = attribute.attr_type().to_id_string();
+    let value = attribute.attr_value();
+    let keyword = KEYWORDS
+        .iter()
+        .find(|(known, _)| *known == oid)
+        .map(|(_, keyword)| *keyword);
     if let (Some(keyword), Some(text)) = (keyword, decode(value)) {
         return Some(format!("{keyword}={}", escape(&text)));
     }

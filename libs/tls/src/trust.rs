@@ -179,12 +179,16 @@ impl TrustStore {
         role: Role,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let (trusted, algorithms) = (self.trusted(), self.algorithms.all);
+        let trusted = self.trusted();
+        let algorithms = self.algorithms.all;
         let certificate = x509::parse_peer(end_entity)?;
+
+        // A certificate that is itself in the truststore needs no issuer.
         if trusted.all.iter().any(|der| der[..] == end_entity[..]) {
             Validity::of(&certificate).check(now)?;
             return check_role(&certificate, role);
         }
+
         let roots = &trusted.authorities;
         let mut anchors = roots.roots.iter();
         let is_issued = |anchor| x509::is_issued_by(&certificate, anchor, algorithms);
@@ -199,11 +203,13 @@ impl TrustStore {
                 }
             };
         }
+
         // Report an untrusted self-signed certificate as an unknown issuer. `webpki` would give the
         // less helpful error that a CA certificate is used as an end-entity certificate.
         if x509::is_self_issued(&certificate) && !anchors.any(is_issued) {
             return Err(CertificateError::UnknownIssuer.into());
         }
+
         match (role, &trusted.client_verifier) {
             (_, None) => Err(CertificateError::UnknownIssuer.into()),
             (Role::Client, Some(verifier)) => verifier

@@ -32,7 +32,8 @@ impl Validity {
     /// Fails unless `time` is within the period.
     pub(super) fn check(self, time: UnixTime) -> Result<(), rustls::Error> {
         let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        let (not_before, not_after) = (at(self.from), at(self.until));
+        let not_before = at(self.from);
+        let not_after = at(self.until);
         if time > not_after {
             return Err(CertificateError::ExpiredContext { time, not_after }.into());
         }

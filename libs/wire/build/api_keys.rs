@@ -12,7 +12,8 @@ pub fn generate(apis: &[Api]) -> String {
             Versions::NONE => i16::MAX,
             versions => versions.first,
         };
-        let (name, key) = (&api.name, api.key);
+        let name = &api.name;
+        let key = api.key;
         assert_eq!(
             api.request.flexible(),
             api.response.flexible(),

@@ -102,8 +102,10 @@ fn assert_bounded(message: &Message, fields: &[Field], depth: usize) {
 }
 
 fn structure_of<'a>(message: &'a Message, field: &Field) -> Option<&'a Struct> {
-    let mut structs = message.structs.iter();
-    structs.find(|structure| structure.name == field.item)
+    message
+        .structs
+        .iter()
+        .find(|structure| structure.name == field.item)
 }
 
 fn fields_code(message: &Message, fields: &[Field]) -> String {
@@ -157,8 +159,8 @@ fn min_bytes(message: &Message, structure: &Struct, version: i16) -> usize {
                 "bytes" | "records" => [4, 1][usize::from(is_flexible)],
                 _ if is_nullable => 1,
                 name => {
-                    let inner = structure_of(message, field);
-                    let inner = inner.unwrap_or_else(|| panic!("structure {name} is not defined"));
+                    let inner = structure_of(message, field)
+                        .unwrap_or_else(|| panic!("structure {name} is not defined"));
                     min_bytes(message, inner, version)
                 }
             },

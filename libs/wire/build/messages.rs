@@ -21,7 +21,8 @@ pub fn generate(apis: &[Api]) -> String {
             continue;
         }
         for message in [&api.request, &api.response] {
-            let (module, name) = (snake(&message.name), &message.name);
+            let module = snake(&message.name);
+            let name = &message.name;
             if GENERATED_API_KEYS.contains(&api.key) || api.is_extension() {
                 add!(code, "pub mod {module} {{");
                 add!(code, "use crate::own::prelude::*;");
@@ -58,7 +59,8 @@ pub fn message_code(code: &mut String, message: &Message) {
 fn api_code(code: &mut String, api: &Api, message: &Message) {
     let Message { name, .. } = message;
     let is_request = std::ptr::eq(message, &api.request);
-    let (request, key) = (&api.request.name, api.key);
+    let request = &api.request.name;
+    let key = api.key;
     let header = match (is_request, key) {
         (true, _) => "1 + i16::from(form(version).is_flexible())",
         // The ApiVersions response always uses header version 0.
@@ -104,7 +106,8 @@ fn structure_code(code: &mut String, message: &Message, name: &str, fields: &[Fi
 
     add!(code, "impl {name} {{");
     for field in fields {
-        let (field_name, rust_type) = (snake(&field.name), rust_type(field));
+        let field_name = snake(&field.name);
+        let rust_type = rust_type(field);
         add!(
             code,
             "pub fn with_{field_name}(mut self, value: {rust_type}) -> Self {{"
@@ -160,6 +163,7 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
             ),
         }
     }
+
     let mut tagged: Vec<&Field> = fields.iter().filter(|field| field.tag.is_some()).collect();
     tagged.sort_by_key(|field| field.tag);
     for field in &tagged {
@@ -173,6 +177,7 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
             );
         }
     }
+
     add!(code, "if form.is_flexible() {{");
     if !tagged.is_empty() {
         add!(code, "let mut tagged = TaggedFields::default();");
@@ -180,7 +185,8 @@ fn write_code(code: &mut String, message: &Message, fields: &[Field]) {
         add!(code, "let tagged = TaggedFields::default();");
     }
     for field in tagged {
-        let (name, default) = (snake(&field.name), default(field));
+        let name = snake(&field.name);
+        let default = default(field);
         let is_present = condition(field, message).map_or(String::new(), |is| format!("{is} && "));
         let tag = field.tag.unwrap_or_default();
         add!(
@@ -208,6 +214,7 @@ fn read_code(code: &mut String, message: &Message, fields: &[Field]) {
             Some(is_present) => add!(code, "if {is_present} {{ {read} }}"),
         }
     }
+
     add!(code, "if form.is_flexible() {{");
     if fields.iter().all(|field| field.tag.is_none()) {
         add!(
@@ -217,6 +224,7 @@ fn read_code(code: &mut String, message: &Message, fields: &[Field]) {
         add!(code, "}} let _ = version; Ok(read) }}");
         return;
     }
+
     add!(
         code,
         "read_tagged_fields(buf, &mut read.unknown_tagged_fields, |tag, buf| match tag {{"

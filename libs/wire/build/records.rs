@@ -10,7 +10,8 @@ pub fn structs(records: &[Api]) -> String {
     let mut code = String::new();
     for record in records {
         for message in [&record.request, &record.response] {
-            let (module, name) = (snake(&message.name), &message.name);
+            let module = snake(&message.name);
+            let name = &message.name;
             add!(code, "pub mod {module} {{");
             add!(code, "use crate::own::prelude::*;");
             message_code(&mut code, message);
@@ -25,8 +26,11 @@ pub fn generate(records: &[Api]) -> String {
     let mut code = structs(records);
     add!(code, "group_records! {{");
     for (at, record) in records.iter().enumerate() {
-        let (name, key, last) = (&record.name, record.key, record.stable.last);
-        let (key_type, value_type) = (&record.request.name, &record.response.name);
+        let name = &record.name;
+        let key = record.key;
+        let last = record.stable.last;
+        let key_type = &record.request.name;
+        let value_type = &record.response.name;
         add!(
             code,
             "    {at} {name} = {key}, {last}: {key_type} {value_type};"

@@ -20,7 +20,8 @@ impl Versions {
             return Ok(Versions::NONE);
         }
         if let Some(first) = text.strip_suffix('+') {
-            let (first, last) = (number(first)?, i16::MAX);
+            let first = number(first)?;
+            let last = i16::MAX;
             return Ok(Versions { first, last });
         }
         let (first, last) = text.split_once('-').unwrap_or((text, text));
@@ -125,6 +126,7 @@ pub fn parse(text: &str, notation: &Notation) -> Result<Vec<Api>, String> {
             words: line.split_whitespace().collect(),
         })
         .collect();
+
     let mut apis: Vec<Api> = Vec::new();
     let mut rest = &lines[..];
     while let Some((line, after)) = rest.split_first() {
@@ -136,6 +138,7 @@ pub fn parse(text: &str, notation: &Notation) -> Result<Vec<Api>, String> {
         if word != pair {
             return Err(line.error(&format!("expected `{pair}`")));
         }
+
         let mut message = |(kind, suffix): (&str, &str)| {
             let Some((line, after)) = rest.split_first() else {
                 return Err(format!("{pair} {name} has no {kind}"));
@@ -157,6 +160,7 @@ pub fn parse(text: &str, notation: &Notation) -> Result<Vec<Api>, String> {
             message.fields = fields(&mut rest, 1, &mut message.structs)?;
             Ok(message)
         };
+
         let request = message(notation.request)?;
         let response = message(notation.response)?;
         apis.push(Api {

@@ -235,6 +235,7 @@ impl BatchBuilder {
         if base_offset.checked_add(offsets).is_none() {
             return Err(Error::OffsetOverflow { base_offset });
         }
+
         let mut bytes = self.bytes;
         if settings.compression != Compression::None && self.record_count > 0 {
             let compressed = compression::compress(settings.compression, &bytes[HEADER_BYTES..])?;
@@ -247,6 +248,7 @@ impl BatchBuilder {
                 records: self.record_count,
             });
         }
+
         let mut header = BatchHeader {
             base_offset: settings.base_offset,
             size_bytes: bytes.len(),

@@ -145,6 +145,7 @@ pub fn encode_response_framing<M: Encodable>(
             "the number of payloads differs from the number of bytes fields",
         ));
     }
+
     let is_flexible = api.is_flexible(version);
     let empty_bytes = if is_flexible { 1 } else { 4 };
     // `framing` holds everything except the payloads, including their real length prefixes.
@@ -165,10 +166,13 @@ pub fn encode_response_framing<M: Encodable>(
         at = position + empty_bytes;
     }
     framing.put_slice(&frame[at..]);
+
+    // The frame's length prefix must include the payloads.
     let payload_bytes: usize = payload_lengths.iter().sum();
     let length = framing.len() - frame::LENGTH_BYTES + payload_bytes;
     let length = i32::try_from(length).map_err(|_| unwritable("the frame is too long"))?;
     framing[..frame::LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+
     let framing = framing.freeze();
     ends.push(framing.len());
     let mut start = 0;

@@ -26,19 +26,22 @@ impl TransactionRecord {
             return Ok(None);
         }
         let key = decode(&mut key, 0, check::transaction_record_key, KEY)?;
-        let value = value.map(|mut value| {
-            let version = number(&mut value, VALUE)?;
-            let check = check::transaction_record_value(version, VALUE_VERSION);
-            decode(&mut value, version, check, VALUE)
-        });
-        let value = value.transpose()?;
+        let value = value
+            .map(|mut value| {
+                let version = number(&mut value, VALUE)?;
+                let check = check::transaction_record_value(version, VALUE_VERSION);
+                decode(&mut value, version, check, VALUE)
+            })
+            .transpose()?;
         Ok(Some(TransactionRecord { key, value }))
     }
 
     /// Returns the encoded key and value.
     pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), Error> {
-        let value = self.value.as_ref();
-        let value = value.map(|value| encode(VALUE_VERSION, value, VALUE_VERSION, VALUE));
+        let value = self
+            .value
+            .as_ref()
+            .map(|value| encode(VALUE_VERSION, value, VALUE_VERSION, VALUE));
         Ok((encode(RECORD_TYPE, &self.key, 0, KEY)?, value.transpose()?))
     }
 }

@@ -89,8 +89,8 @@ fn canonical_host(host: &str) -> String {
 }
 
 fn parse_operation(text: &str) -> Result<AclOperation> {
-    let operation = AclOperation::from_name(&text.replace('-', ""));
-    let operation = operation.filter(|operation| *operation != AclOperation::Any);
+    let operation = AclOperation::from_name(&text.replace('-', ""))
+        .filter(|operation| *operation != AclOperation::Any);
     operation.context("expected an operation such as read, write, describe-configs or all")
 }
 
@@ -192,9 +192,11 @@ impl Selection {
     /// Returns every combination of the selected resources, operations and principals.
     fn new_acls(&self) -> Result<Vec<AclBinding>> {
         self.check_clients()?;
+
         let mut acls = BTreeSet::new();
         for pattern in self.resources() {
-            let (kind, name) = (pattern.resource_type, &pattern.name);
+            let kind = pattern.resource_type;
+            let name = &pattern.name;
             ensure!(
                 !name.contains('*') || (name == "*" && !self.prefixed),
                 "{name} is no pattern: give * alone, or a prefix without it and --prefixed"
@@ -203,6 +205,7 @@ impl Selection {
                 kind != AclResourceType::Topic || !name.contains([',', ' ']),
                 "repeat --topic for each name in {name}"
             );
+
             let operations = self
                 .operations(kind)
                 .context("give --operation, --producer or --consumer")?;
@@ -227,6 +230,7 @@ impl Selection {
                 }));
             }
         }
+
         ensure!(
             !acls.is_empty(),
             "give a --topic, --group, --transactional-id or --cluster"
@@ -237,7 +241,8 @@ impl Selection {
     /// Returns whether an ACL is selected. Unless `is_exact`, an overlapping ACL is too.
     fn matches(&self, AclBinding { pattern, entry }: &AclBinding, is_exact: bool) -> bool {
         let overlaps = |resource| covers(pattern, resource) || covers(resource, pattern);
-        let (resources, operations) = (self.resources(), self.operations(pattern.resource_type));
+        let resources = self.resources();
+        let operations = self.operations(pattern.resource_type);
         let is_prefix = pattern.pattern_type == PatternType::Prefixed;
         let is_resource = if resources.is_empty() {
             is_prefix || !self.prefixed
@@ -275,6 +280,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         acls.sort();
         anyhow::Ok(acls)
     };
+
     let acls = match command {
         Command::List(selection) => find(&selection, false).await?,
         Command::Create(selection) => {
@@ -290,8 +296,10 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
             );
             let acls = find(&selection, true).await?;
             selection.check_all_found(&acls)?;
+
             session.preview(&rows(&acls));
             session.confirm("delete these ACLs")?;
+
             let filters = acls
                 .iter()
                 .map(|acl| AclFilter::for_entry(&acl.pattern, &acl.entry));
@@ -300,6 +308,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
                 acl.entry.permission == selection.permission() && !acls.contains(acl)
             });
             kafka.delete_acls(&Vec::from_iter(filters)).await?;
+
             if !remaining.is_empty() {
                 output::note(format!(
                     "warning: these ACLs still apply:\n{}",

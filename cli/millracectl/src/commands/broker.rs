@@ -54,10 +54,12 @@ pub struct Brokers {
 }
 
 pub async fn run(command: Command, session: &Session) -> Result<()> {
-    let ((kafka, health), mut gaps) = (&session.kafka_with_health().await?, Gaps::default());
+    let (kafka, health) = &session.kafka_with_health().await?;
+    let mut gaps = Gaps::default();
     let report = |ids: &[i32], outcome| {
         session.report("broker", outcome, ids.iter().map(|id| (id, anyhow::Ok(()))))
     };
+
     match command {
         Command::List => session.print(&list(kafka, health, &mut gaps).await?)?,
         Command::Describe { id, all } => {
@@ -131,7 +133,8 @@ async fn follow_drain(kafka: &Client, ids: &[i32]) -> Result<()> {
 }
 
 pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Result<Value> {
-    // The list of topics would leave out those that the principal may not describe.
+    // Count replicas in the log directories, because a topic listing would omit the topics that
+    // the principal may not describe.
     let up = health
         .brokers
         .iter()
@@ -147,6 +150,7 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
             );
         }
     }
+
     let balancer = match health.quorum {
         QuorumState::Led(_) => gaps.take("the states", drain::describe_balancer(kafka).await),
         QuorumState::Lost | QuorumState::Unknown => {
@@ -155,6 +159,7 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
         }
     };
     let nodes = balancer.flatten().unwrap_or_default().nodes;
+
     let rows = health.brokers.iter().map(|(id, (broker, status))| {
         let status = match status {
             BrokerStatus::Up => "up",
@@ -196,6 +201,7 @@ pub(super) async fn describe(
         .get(&id)
         .with_context(|| format!("broker {id} does not exist"))?;
     ensure!(!health.is_unreachable(id), "broker {id} is unreachable");
+
     let disks = kafka.describe_log_dirs(id).await.map(|dirs| {
         Value::from_iter(dirs.iter().map(|dir| {
             let replicas = (dir.error == ErrorCode::None).then_some(&dir.replicas);
@@ -211,11 +217,13 @@ pub(super) async fn describe(
             }
         }))
     });
+
     let resource = ConfigResource {
         kind: ResourceType::Broker,
         name: id.to_string(),
     };
     let settings = settings_of(kafka, &resource, includes_defaults).await;
+
     Ok(fields! {
         id: id,
         address: broker.address.to_string(),

@@ -54,7 +54,8 @@ fn summary(
         findings,
     }: &Diagnosis,
 ) -> Value {
-    let (health, topics) = (health.as_ref(), topics.as_ref());
+    let health = health.as_ref();
+    let topics = topics.as_ref();
     let controller = match health.map(|health| health.quorum) {
         Some(QuorumState::Led(id)) => Some(id),
         _ => None,

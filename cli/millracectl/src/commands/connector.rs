@@ -101,8 +101,8 @@ async fn describe(connect: &mut RestClient, name: &str, session: &Session) -> Re
     let all = fetch_all(connect).await?;
     let connector = statuses(&all)
         .into_iter()
-        .find(|connector| connector.name == name);
-    let connector = connector.with_context(|| format!("connector {name} does not exist"))?;
+        .find(|connector| connector.name == name)
+        .with_context(|| format!("connector {name} does not exist"))?;
     let config = masked_config(&all[name]["info"]["config"]);
     let config = config
         .iter()
@@ -138,13 +138,15 @@ async fn apply(
     session: &Session,
 ) -> Result<()> {
     let mut config = read_config(file)?;
-    let name = name.or_else(|| config.get("name").cloned());
-    let name = name.context("the file has no name for the connector; give one as an argument")?;
+    let name = name
+        .or_else(|| config.get("name").cloned())
+        .context("the file has no name for the connector; give one as an argument")?;
     config.insert("name".to_owned(), name.clone());
     if let Some((setting, _)) = config.iter().find(|(_, value)| *value == MASK) {
         bail!("{setting} has the mask that `describe` prints; put the secret in its place");
     }
-    let (path, config) = (["connectors", &name, "config"], json!(config));
+    let path = ["connectors", &name, "config"];
+    let config = json!(config);
     let names: Vec<String> = connect.get(&["connectors"], &[]).await?;
     if names.contains(&name) && connect.get::<Json>(&path, &[]).await? != config {
         session.confirm_on(
@@ -185,12 +187,14 @@ fn read_config(file: &Path) -> Result<BTreeMap<String, String>> {
         }
         settings.extend(config);
     }
-    let settings = settings.into_iter().map(|(name, value)| match value {
-        Json::String(text) => Ok((name, text)),
-        Json::Bool(_) => Ok((name, value.to_string())),
-        // A fraction would lose digits, as in the version 1.10.
-        Json::Number(number) if number.is_i64() => Ok((name, number.to_string())),
-        _ => bail!("the value of {name} must be a string in quotes"),
-    });
-    settings.collect()
+    settings
+        .into_iter()
+        .map(|(name, value)| match value {
+            Json::String(text) => Ok((name, text)),
+            Json::Bool(_) => Ok((name, value.to_string())),
+            // A fraction would lose digits, as in the version 1.10.
+            Json::Number(number) if number.is_i64() => Ok((name, number.to_string())),
+            _ => bail!("the value of {name} must be a string in quotes"),
+        })
+        .collect()
 }

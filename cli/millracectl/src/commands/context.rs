@@ -114,7 +114,8 @@ enum Server {
 pub fn run(command: Command, session: &Session) -> Result<()> {
     match command {
         Command::List => {
-            let (current, mut rows) = (contexts::current()?, Vec::new());
+            let current = contexts::current()?;
+            let mut rows = Vec::new();
             for name in contexts::names()? {
                 let properties = contexts::load(&name)?;
                 rows.push(fields! {
@@ -138,6 +139,7 @@ pub fn run(command: Command, session: &Session) -> Result<()> {
                 );
                 options.servers.push(Server::Kafka);
             }
+
             let name = &options.name;
             let stored = contexts::path(name)?
                 .exists()
@@ -182,15 +184,18 @@ pub fn run(command: Command, session: &Session) -> Result<()> {
 fn show(context: &str) -> Result<Value> {
     let properties = contexts::load(context)?;
     // A broken line of a key or a password is parsed as a name without a value.
-    let settings = properties.iter().filter(|(name, value)| {
-        !value.trim_matches('=').is_empty()
-            || name.ends_with(".algorithm")
-            || name.ends_with(".url")
-    });
-    let settings = settings.map(|(name, value)| {
-        let is_shown = SHOWN.iter().any(|end| name.ends_with(end)) && !value.contains(['@', '?']);
-        fields! { name: name, value: if is_shown { value } else { MASK } }
-    });
+    let settings = properties
+        .iter()
+        .filter(|(name, value)| {
+            !value.trim_matches('=').is_empty()
+                || name.ends_with(".algorithm")
+                || name.ends_with(".url")
+        })
+        .map(|(name, value)| {
+            let is_shown =
+                SHOWN.iter().any(|end| name.ends_with(end)) && !value.contains(['@', '?']);
+            fields! { name: name, value: if is_shown { value } else { MASK } }
+        });
     let file = contexts::path(context)?.display().to_string();
     Ok(fields! { name: context, file: file, settings: Value::from_iter(settings) })
 }
@@ -268,6 +273,7 @@ impl SetOptions {
             );
             properties = without(&properties, |other| other == name);
         }
+
         let certificates = self.ca_file.as_deref().map(input::read_file).transpose()?;
         let password = self.user.as_deref().map(input::read_password).transpose()?;
         for server in &self.servers {
@@ -287,6 +293,7 @@ impl SetOptions {
                 properties.set(format!("{store}type"), "PEM");
                 properties.set(format!("{store}certificates"), certificates);
             }
+
             let Some((user, password)) = self.user.as_ref().zip(password.as_ref()) else {
                 continue;
             };
@@ -299,6 +306,8 @@ impl SetOptions {
                 );
             }
         }
+
+        // Derive the security protocol from the TLS and login options.
         let is_for_kafka = self.servers.contains(&Server::Kafka);
         let mut protocol = properties
             .get(PROTOCOL)

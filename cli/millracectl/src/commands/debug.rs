@@ -52,8 +52,10 @@ struct Bundle {
 impl Bundle {
     async fn add(&mut self, name: &str, collect: impl AsyncFnOnce(&mut Gaps) -> Result<Value>) {
         output::note(format!("Collecting {name}"));
-        let collected = timeout(self.section_time, collect(&mut self.gaps)).await;
-        let collected = collected.context("timed out; see --timeout").flatten();
+        let collected = timeout(self.section_time, collect(&mut self.gaps))
+            .await
+            .context("timed out; see --timeout")
+            .flatten();
         self.sections[name] = self.gaps.take(name, collected).unwrap_or_default();
     }
 
@@ -93,6 +95,7 @@ impl Bundle {
 pub async fn run(Command::Bundle { file, metrics_url }: Command, session: &Session) -> Result<()> {
     let settings = session.settings()?;
     let kafka = Client::new(settings.client_config()?);
+
     let section_time = settings.timeout.unwrap_or(SECTION_TIME);
     let diagnosis = diagnose(&kafka, Instant::now() + section_time).await;
     let sections = fields! {
@@ -112,6 +115,7 @@ pub async fn run(Command::Bundle { file, metrics_url }: Command, session: &Sessi
             .gaps
             .add("no broker could be asked; see `cluster health`".to_owned()),
     }
+
     if settings.url(&CONNECT).is_some_and(|url| !url.is_empty()) {
         bundle
             .add("connectors", async |_| {
@@ -119,6 +123,7 @@ pub async fn run(Command::Bundle { file, metrics_url }: Command, session: &Sessi
             })
             .await;
     }
+
     for (number, url) in (1..).zip(&metrics_url) {
         let scrape = async |_: &mut Gaps| {
             let server = settings.rest_client("metrics", url, &Default::default())?;
@@ -128,6 +133,7 @@ pub async fn run(Command::Bundle { file, metrics_url }: Command, session: &Sessi
         };
         bundle.add(&format!("metrics_{number}"), scrape).await;
     }
+
     bundle.sections["missing"] = output::to_value(&bundle.gaps.0);
     let json = serde_json::to_string_pretty(&bundle.sections)?;
     let default_name = jiff::Timestamp::now().strftime("millrace-debug-%Y%m%dT%H%M%SZ.json");
@@ -186,9 +192,11 @@ async fn reassignments(kafka: &Client) -> Result<Value> {
 
 async fn topics(kafka: &Client, gaps: &mut Gaps) -> Result<Value> {
     let topics = kafka.list_topics().await?;
-    let settings = stream::iter(&topics)
-        .map(async |topic| settings_of(kafka, &ConfigResource::topic(&topic.name), false).await);
-    let settings: Vec<_> = settings.buffered(CONCURRENT_TOPICS).collect().await;
+    let settings: Vec<_> = stream::iter(&topics)
+        .map(async |topic| settings_of(kafka, &ConfigResource::topic(&topic.name), false).await)
+        .buffered(CONCURRENT_TOPICS)
+        .collect()
+        .await;
     Ok(Value::from_iter(topics.iter().zip(settings).map(
         |(topic, settings)| {
             let partitions = topic.partitions.iter().map(|partition| {

@@ -79,7 +79,8 @@ pub struct ResetOptions {
 pub async fn run(command: Command, session: &Session) -> Result<()> {
     match command {
         Command::List => {
-            let ((kafka, health), mut gaps) = (session.kafka_with_health().await?, Gaps::default());
+            let (kafka, health) = session.kafka_with_health().await?;
+            let mut gaps = Gaps::default();
             session.print(&list(&kafka, &health, &mut gaps).await?)?;
             gaps.finish()
         }
@@ -121,16 +122,19 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
     let mut groups = ask_coordinators((kafka, health), "__consumer_offsets", gaps, list).await?;
     groups.sort_by(|left, right| left.name.cmp(&right.name));
     groups.dedup_by(|left, right| left.name == right.name);
-    let fetching = stream::iter(&groups).map(async |group| {
-        // Share groups and streams groups are listed, but cannot be described in this way.
-        let Some(described) = find(kafka, &group.name).await? else {
-            return Ok(None);
-        };
-        anyhow::Ok(Some(
-            GroupProgress::fetch(kafka, &group.name, described.members).await?,
-        ))
-    });
-    let fetched: Vec<_> = fetching.buffered(CONCURRENT_GROUPS).collect().await;
+    let fetched: Vec<_> = stream::iter(&groups)
+        .map(async |group| {
+            // Share groups and streams groups are listed, but cannot be described in this way.
+            let Some(described) = find(kafka, &group.name).await? else {
+                return Ok(None);
+            };
+            anyhow::Ok(Some(
+                GroupProgress::fetch(kafka, &group.name, described.members).await?,
+            ))
+        })
+        .buffered(CONCURRENT_GROUPS)
+        .collect()
+        .await;
     let topics = fetched
         .iter()
         .flatten()
@@ -160,7 +164,9 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
         .with_context(|| format!("group {name} does not exist"))?;
     let progress = GroupProgress::fetch(&kafka, name, group.members).await?;
     let ranges = LogRanges::fetch(&kafka, &health, progress.topics(), None).await?;
-    let ((lags, total), mut gaps) = (progress.lag(&ranges), Gaps::default());
+    let (lags, total) = progress.lag(&ranges);
+    let mut gaps = Gaps::default();
+
     let offsets = lags.iter().map(|entry| {
         fields! {
             topic: entry.partition.topic,
@@ -194,7 +200,8 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
 }
 
 async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
-    let (kafka, name) = (session.kafka().await?, &options.name);
+    let kafka = session.kafka().await?;
+    let name = &options.name;
     match find(&kafka, name).await? {
         None => ensure!(
             options.create,
@@ -205,6 +212,7 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
             "group {name} has members; stop its consumers first"
         ),
     }
+
     let committed = kafka.list_group_offsets(name, None).await?;
     let mut topics = Vec::from_iter(options.topic.as_deref());
     if topics.is_empty() {
@@ -222,6 +230,7 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
             &options.partitions,
         )?);
     }
+
     let targets = match options.to {
         Some(position) => {
             offsets::resolve(&kafka, &partitions, position, Isolation::ReadUncommitted).await?
@@ -234,6 +243,7 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
     if let Some(tp) = partitions.iter().find(|tp| !targets.contains_key(tp)) {
         bail!("group {name} has no offset to shift in {tp}; select a --topic and --partitions");
     }
+
     let changes = Value::from_iter(targets.iter().map(|(tp, target)| {
         fields! {
             topic: tp.topic,
@@ -242,6 +252,7 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
             new_offset: target,
         }
     }));
+
     if !options.dry_run {
         session.preview(&changes);
         session.confirm(&format!("reset these offsets of group {name}"))?;

@@ -135,6 +135,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
                 }
                 None => get_version(registry, &subject.unwrap_or_default(), version).await?,
             };
+
             let text = found["schema"]
                 .as_str()
                 .context("the response has no schema")?;
@@ -149,7 +150,8 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
             session.output.print_or(&result, text)
         }
         Command::Register(options) => {
-            let (subject, body) = (&options.subject, options.request_body()?);
+            let subject = &options.subject;
+            let body = options.request_body()?;
             let path = ["subjects", subject, "versions"];
             let registered: Json = registry.call(Method::POST, &path, &[], Some(&body)).await?;
             let id = registered["id"]
@@ -179,11 +181,13 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
             permanent,
         } => {
             let version = version.map(|version| version.to_string());
-            let (mut path, mut name) = (vec!["subjects", &subject], subject.clone());
+            let mut path = vec!["subjects", &subject];
+            let mut name = subject.clone();
             if let Some(version) = &version {
                 path.extend(["versions", version]);
                 name += &format!(" version {version}");
             }
+
             let verb = if permanent {
                 "permanently erase"
             } else {
@@ -252,13 +256,12 @@ async fn check(
     options: &SchemaOptions,
     session: &Session,
 ) -> Result<()> {
-    let (subject, body) = (&options.subject, options.request_body()?);
+    let subject = &options.subject;
+    let body = options.request_body()?;
     // The registry finds every schema compatible with a subject that does not exist.
     get_version(registry, subject, None).await?;
-    let (path, query) = (
-        ["compatibility", "subjects", subject, "versions"],
-        [("verbose", "true")],
-    );
+    let path = ["compatibility", "subjects", subject, "versions"];
+    let query = [("verbose", "true")];
     let verdict: Json = registry
         .call(Method::POST, &path, &query, Some(&body))
         .await?;

@@ -38,10 +38,13 @@ pub fn run(options: Options, session: &Session) -> Result<()> {
         "--command-config",
         "--schema-registry-url",
     ] {
-        let mut arguments = options.arguments.iter();
-        let is_given = arguments.any(|argument| argument.to_string_lossy().starts_with(option));
+        let is_given = options
+            .arguments
+            .iter()
+            .any(|argument| argument.to_string_lossy().starts_with(option));
         ensure!(!is_given, "put {option} before the word sql");
     }
+
     let script = find_script().context(
         "millrace-sql.sh is not installed. It needs a JDK (17 or later), and is in bin/ of the \
          archive millrace-VERSION-linux-ARCH.tar.gz and of the source code. Add that directory to \
@@ -54,6 +57,7 @@ pub fn run(options: Options, session: &Session) -> Result<()> {
     if let Some(file) = &settings.file {
         command.arg("--command-config").arg(file);
     }
+
     if let Some(url) = settings.url(&REGISTRY) {
         if let (Some(context), None) = (&settings.context, &session.connection.context) {
             let is_own = crate::contexts::load(context)?.get("schema.registry.url") == Some(url);
@@ -64,6 +68,7 @@ pub fn run(options: Options, session: &Session) -> Result<()> {
         }
         command.args(["--schema-registry-url", url]);
     }
+
     let error = command.args(options.arguments).exec();
     Err(error).context(format!("cannot start {}", script.display()))
 }
@@ -72,8 +77,9 @@ pub fn run(options: Options, session: &Session) -> Result<()> {
 fn find_script() -> Option<PathBuf> {
     let beside = env::current_exe().map(|program| program.with_file_name(SCRIPT));
     let path = env::var_os("PATH").unwrap_or_default();
-    let directories = env::split_paths(&path).filter(|directory| directory.is_absolute());
-    let in_path = directories.map(|directory| directory.join(SCRIPT));
+    let in_path = env::split_paths(&path)
+        .filter(|directory| directory.is_absolute())
+        .map(|directory| directory.join(SCRIPT));
     beside
         .into_iter()
         .chain(in_path)

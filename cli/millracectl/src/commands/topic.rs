@@ -115,9 +115,12 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
 
 /// Fetches a topic's metadata. Never creates the topic.
 pub async fn find(kafka: &Client, name: &str) -> Result<Topic> {
-    let topic = kafka.topics(TopicSelection::Named(&[name])).await?.pop();
-    let topic = topic.filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition);
-    let topic = topic.with_context(|| format!("topic {name} does not exist"))?;
+    let topic = kafka
+        .topics(TopicSelection::Named(&[name]))
+        .await?
+        .pop()
+        .filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition)
+        .with_context(|| format!("topic {name} does not exist"))?;
     topic.check().with_context(|| format!("topic {name}"))?;
     Ok(topic)
 }
@@ -206,7 +209,8 @@ async fn create(options: CreateOptions, session: &Session) -> Result<()> {
 
 async fn describe(name: &str, includes_defaults: bool, session: &Session) -> Result<()> {
     let (kafka, health) = session.kafka_with_health().await?;
-    let (mut topic, mut gaps) = (find(&kafka, name).await?, Gaps::default());
+    let mut topic = find(&kafka, name).await?;
+    let mut gaps = Gaps::default();
     drop_unreachable_leaders(&health, &mut topic);
     kafka.refresh(TopicSelection::Named(&[name]), false).await?;
     let all = select(&topic, &[])?;
@@ -243,8 +247,10 @@ fn affects_retention(name: &str) -> bool {
 }
 
 async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
-    let (kafka, name) = (session.kafka().await?, &options.name);
+    let kafka = session.kafka().await?;
+    let name = &options.name;
     find_for_change(&kafka, name).await?;
+
     let set = options
         .config
         .into_iter()
@@ -268,6 +274,7 @@ async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
         }
         Ok(())
     };
+
     // Both changes are validated first, so that a mistake in one prevents the other.
     apply(true).await?;
     if changes
@@ -281,12 +288,14 @@ async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
     if let Some(total) = options.partitions {
         session.confirm(&format!("grow topic {name} to {total} partitions for good"))?;
     }
+
     apply(false).await?;
     session.done("topic", name, "altered")
 }
 
 async fn trim(options: TrimOptions, session: &Session) -> Result<()> {
-    let (kafka, name) = (session.kafka().await?, &options.name);
+    let kafka = session.kafka().await?;
+    let name = &options.name;
     let topic = find_for_change(&kafka, name).await?;
     let partitions = select(&topic, &options.partitions)?;
     let resolve =
@@ -306,7 +315,8 @@ async fn trim(options: TrimOptions, session: &Session) -> Result<()> {
 }
 
 async fn delete(mut names: Vec<String>, session: &Session) -> Result<()> {
-    let (kafka, mut topics) = (session.kafka().await?, Vec::new());
+    let kafka = session.kafka().await?;
+    let mut topics = Vec::new();
     names.sort();
     names.dedup();
     for name in &names {

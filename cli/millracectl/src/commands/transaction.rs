@@ -44,6 +44,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         let described = kafka.describe_transaction(id).await;
         described.with_context(|| format!("transactional ID {id}"))
     };
+
     match command {
         Command::List => {
             let mut gaps = Gaps::default();
@@ -73,12 +74,15 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
             session.confirm(&format!(
                 "abort the transaction of {id} and fence its producer"
             ))?;
+
+            // The transaction may have ended while the user was confirming.
             let now = describe(&id).await?;
             let is_same = (now.state, now.start_time_ms) == (open.state, open.start_time_ms);
             ensure!(
                 is_same,
                 "the transaction has ended meanwhile; nothing was changed"
             );
+
             transactions::abort(kafka, &id).await?;
             session.done("transaction", &id, "aborted")
         }
@@ -95,6 +99,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
                     last_write: output::time(producer.last_timestamp_ms),
                 }
             })))?;
+
             if !hanging.is_empty() {
                 output::note(
                     "A live transaction is listed too if you may not describe its transactional \

@@ -118,6 +118,7 @@ impl Reader {
         let kafka = session.kafka().await?;
         let topic = topic::find(&kafka, &options.topic).await?;
         let partitions = topic::select(&topic, &options.partitions)?;
+
         let isolation = if options.uncommitted {
             Isolation::ReadUncommitted
         } else {
@@ -130,6 +131,8 @@ impl Reader {
             allow_auto_create: false,
             ..ConsumerConfig::default()
         };
+
+        // Find the offsets at which to stop.
         let resolve = |position| offsets::resolve(&kafka, &partitions, position, isolation);
         let until = options.until.unwrap_or(Position::End);
         let all = match until {
@@ -138,6 +141,7 @@ impl Reader {
         };
         let readable = readable_ends(all, &resolve(Position::End).await?);
         let ends = options.until.map(|_| readable);
+
         let source = if let Some(group) = &options.group {
             config.reset = match options.from {
                 Position::Start => OffsetReset::Earliest,
@@ -164,6 +168,7 @@ impl Reader {
             );
             RecordSource::standalone(consumer)
         };
+
         Ok(Reader {
             follows_new_partitions: ends.is_none() && options.partitions.is_empty(),
             group: options.group.clone(),
@@ -199,6 +204,7 @@ impl Reader {
                 }
                 records = poll => records?,
             };
+
             for (index, record) in records.iter().enumerate() {
                 if Some(printer.printed) == count {
                     self.source.rewind(&records[index..]);

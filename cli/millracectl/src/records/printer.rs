@@ -106,6 +106,7 @@ impl Printer {
             .await?;
         let is_binary =
             value.encoding == Some("base64") && self.options.value_encoding != Encoding::Base64;
+
         let text = if self.options.values {
             ensure!(
                 !is_binary || self.format == Format::Table,
@@ -166,6 +167,7 @@ impl Printer {
                 record.offset, record.partition
             )
         };
+
         let subject = format!("{}-{part}", record.topic);
         // Keys are often 64-bit integers, which also start with a zero byte.
         let needs_subject = part == "key" && encoding == Encoding::Auto;
@@ -173,6 +175,7 @@ impl Printer {
             Some(bytes) => self.schemas.decode(&subject, bytes, needs_subject).await,
             None => Ok(None),
         };
+
         let advice = || format!("cannot decode {} (see --{part}-encoding base64)", place());
         if let Some(decoded) = decoded.with_context(advice)? {
             match decoded.json {

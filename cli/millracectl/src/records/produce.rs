@@ -83,8 +83,8 @@ impl LineParser {
         let mut find_encoder = async |part: &str, choice: &str| {
             let encoder = schemas
                 .encoder(choice, &format!("{}-{part}", options.topic))
-                .await;
-            let encoder = encoder.context(format!("cannot look up the --{part}-schema"))?;
+                .await
+                .context(format!("cannot look up the --{part}-schema"))?;
             if let Some(Encoder { id, .. }) = &encoder {
                 output::note(format!("Encoding each {part} from JSON with schema {id}."));
             }
@@ -121,18 +121,20 @@ impl LineParser {
             .strip_suffix(b"\r\n")
             .or(line.strip_suffix(b"\n"))
             .unwrap_or(line);
+
         let options = &self.options;
         let (key, value) = match &options.key_separator {
             Some(separator) => {
                 let at = line
                     .windows(separator.len())
-                    .position(|part| part == separator.as_bytes());
-                let at = at.with_context(|| format!("it has no key separator '{separator}'"))?;
+                    .position(|part| part == separator.as_bytes())
+                    .with_context(|| format!("it has no key separator '{separator}'"))?;
                 (Some(&line[..at]), &line[at + separator.len()..])
             }
             None => (options.key.as_deref().map(str::as_bytes), line),
         };
         let value = Some(value).filter(|value| !(options.tombstones && value.is_empty()));
+
         let encode = |bytes: &[u8], encoder: &Option<Encoder>, message_type| match encoder {
             Some(encoder) => encoder.encode(bytes, message_type),
             None => Ok(Bytes::copy_from_slice(bytes)),
@@ -140,6 +142,7 @@ impl LineParser {
         let key = key.map(|key| encode(key, &self.key_encoder, None));
         let value =
             value.map(|value| encode(value, &self.value_encoder, options.message_type.as_deref()));
+
         let headers = options.header.iter().cloned();
         Ok(ProducerRecord {
             topic: options.topic.as_str().into(),
@@ -155,11 +158,13 @@ impl LineParser {
 }
 
 pub async fn run(options: Options, session: &Session) -> Result<()> {
-    let (kafka, name) = (session.kafka().await?, options.topic.clone());
+    let kafka = session.kafka().await?;
+    let name = options.topic.clone();
     topic::select(
         &topic::find_for_change(&kafka, &name).await?,
         options.partition.as_slice(),
     )?;
+
     let timeout = kafka.config().api_timeout;
     // A request to a silent leader must time out soon enough for a retry on the next leader.
     let mut client_config = kafka.config().clone();
@@ -183,15 +188,15 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
         .await
         .unwrap_or(ASSUMED_MESSAGE_LIMIT_BYTES);
     config.batch_bytes = config.batch_bytes.min(limit / 2);
+
     let parser = LineParser::new(options, Schemas::new(session.settings()?)?).await?;
-    let (producer, shutdown) = (
-        Producer::new(Client::new(client_config), config)?,
-        Shutdown::listen()?,
-    );
+    let producer = Producer::new(Client::new(client_config), config)?;
+    let shutdown = Shutdown::listen()?;
     let is_typed = io::stdin().is_terminal();
     if is_typed {
         output::note("Type one record on each line, and end with Ctrl-D.");
     }
+
     let (pending, deliveries) = mpsc::channel(MAX_PENDING_RECORDS);
     let sending = async {
         let pending = pending;
@@ -202,6 +207,7 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
         }
     };
     let (sent, (written, delivered)) = tokio::join!(sending, await_deliveries(deliveries));
+
     let plural = if written == 1 { "" } else { "s" };
     let text = format!("{written} record{plural} written to {name}");
     session
@@ -237,7 +243,8 @@ async fn send_lines(
     producer: &Producer,
     pending: &mpsc::Sender<Delivery>,
 ) -> Result<()> {
-    let (mut input, mut line) = (BufReader::new(tokio::io::stdin()), Vec::new());
+    let mut input = BufReader::new(tokio::io::stdin());
+    let mut line = Vec::new();
     for number in 1_u64.. {
         line.clear();
         if (&mut input)
@@ -261,7 +268,8 @@ async fn send_lines(
 
 /// Returns the number of acknowledged records, and the first error.
 async fn await_deliveries(mut deliveries: mpsc::Receiver<Delivery>) -> (u64, Result<()>) {
-    let (mut written, mut result) = (0, Ok(()));
+    let mut written = 0;
+    let mut result = Ok(());
     let shows_progress = io::stderr().is_terminal();
     while let Some(delivery) = deliveries.recv().await {
         match delivery.wait().await {

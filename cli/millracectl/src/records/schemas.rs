@@ -22,10 +22,10 @@ pub struct Encoder {
 
 impl Encoder {
     pub fn encode(&self, json: &[u8], message_type: Option<&str>) -> Result<Bytes> {
-        let payload =
-            self.schema
-                .encode_displayed(str::from_utf8(json)?, message_type, &cost::unlimited());
-        let payload = payload.with_context(|| format!("it does not match schema {}", self.id))?;
+        let payload = self
+            .schema
+            .encode_displayed(str::from_utf8(json)?, message_type, &cost::unlimited())
+            .with_context(|| format!("it does not match schema {}", self.id))?;
         Ok(framing::join(self.id, &payload).into())
     }
 }
@@ -125,7 +125,8 @@ impl Schemas {
 
     pub async fn has_subject(&mut self, subject: &str) -> Result<bool> {
         if let (None, Some(registry)) = (self.subjects.get(subject), &mut self.registry) {
-            let (path, query) = (["subjects", subject, "versions"], [("deleted", "true")]);
+            let path = ["subjects", subject, "versions"];
+            let query = [("deleted", "true")];
             let versions = registry.0.get::<Vec<i32>>(&path, &query).await;
             let exists = self.unless_absent(versions)?.is_some();
             self.subjects.insert(subject.to_owned(), exists);

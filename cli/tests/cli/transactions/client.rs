@@ -94,7 +94,8 @@ fn rejected_record_fails_the_commit_and_an_abort_recovers() {
 fn stable_offsets_wait_for_the_transaction() {
     for protocol in PROTOCOLS {
         with_cluster(protocol, async |cluster| {
-            let (client, mut producer) = (cluster.client(), cluster.producer("t").await);
+            let client = cluster.client();
+            let mut producer = cluster.producer("t").await;
             let partitions = [partition("a")];
             let offsets = BTreeMap::from([(partition("a"), CommittedOffset::at(7))]);
             producer.begin().expect("the transaction begins");
@@ -162,7 +163,8 @@ fn stale_member_cannot_commit_and_its_input_is_processed_again() {
             .expect("sent");
         producer.commit().await.expect("committed");
         assert_eq!(cluster.read("b", ReadCommitted).await, ["input"]);
-        let (client, partitions) = (cluster.client(), [partition("a")]);
+        let client = cluster.client();
+        let partitions = [partition("a")];
         let committed = client
             .list_stable_group_offsets("g", Some(&partitions))
             .await;

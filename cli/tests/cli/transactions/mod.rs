@@ -126,16 +126,21 @@ impl Cluster {
             max_request_bytes: 4 << 20,
             ..ProducerConfig::default()
         };
-        let producer = TransactionalProducer::init(self.client(), config).await;
-        let producer = producer.expect("the producer is initialized");
+        let producer = TransactionalProducer::init(self.client(), config)
+            .await
+            .expect("the producer is initialized");
         assert_eq!(producer.protocol(), self.protocol);
         producer
     }
 
     async fn end_offset(&self, topic: &str, isolation: Isolation) -> i64 {
         let query = [(partition(topic), OffsetSpec::Latest)];
-        let found = self.client().list_offsets(&query, isolation).await;
-        let found = found.expect("a response").remove(&partition(topic));
+        let found = self
+            .client()
+            .list_offsets(&query, isolation)
+            .await
+            .expect("a response")
+            .remove(&partition(topic));
         found.expect("a result").expect("an offset").offset
     }
 

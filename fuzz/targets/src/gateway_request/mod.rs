@@ -125,7 +125,8 @@ fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
 
 /// Encodes a request in HTTP/1.0, whose response is not chunked and ends with the connection.
 fn encode(method: &str, target: &str, media_type: &str, body: &str) -> String {
-    let (method, length) = (method.to_uppercase(), body.len());
+    let method = method.to_uppercase();
+    let length = body.len();
     format!(
         "{method} {target} HTTP/1.0\r\nHost: localhost\r\nContent-Type: {media_type}\r\n\
          Content-Length: {length}\r\n\r\n{body}"

@@ -61,6 +61,7 @@ impl ValueGenerator<'_> {
         if let Some(constant) = schema.get("const") {
             return constant.clone();
         }
+
         let kind = match &schema["type"] {
             Value::Array(kinds) => self.choices.pick(kinds),
             kind => kind,
@@ -87,11 +88,12 @@ impl ValueGenerator<'_> {
 
     fn object(&mut self, schema: &Value) -> Value {
         let required = schema["required"].as_array();
-        let chosen = members(&schema["properties"]).filter_map(|(name, member)| {
-            let is_required = required.is_some_and(|names| names.contains(&json!(name)));
-            Some((name, self.member(name, member, is_required)?))
-        });
-        chosen.collect()
+        members(&schema["properties"])
+            .filter_map(|(name, member)| {
+                let is_required = required.is_some_and(|names| names.contains(&json!(name)));
+                Some((name, self.member(name, member, is_required)?))
+            })
+            .collect()
     }
 
     fn string(&mut self, name: &str, schema: &Value) -> String {

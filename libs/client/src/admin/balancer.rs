@@ -85,6 +85,7 @@ impl Client {
                 Error::check(response.error_code, response.error_message.as_deref())
             })
             .await?;
+
         let nodes = response.nodes.into_iter().map(|node| BalancerNode {
             id: node.node_id,
             rack: node.rack.map(|rack| rack.to_string()),
@@ -111,6 +112,7 @@ impl Client {
             size_bytes: planned.size_bytes,
             reason: planned.reason.to_string(),
         });
+
         Ok(BalancerDescription {
             is_enabled: response.is_enabled,
             reassignments: response.reassignments,
@@ -141,10 +143,11 @@ impl Client {
             .with_broker_ids(brokers.to_vec())
             .with_state(state as i8)
             .with_validate_only(validate_only);
-        let sent = self.send_extension("alterBrokerStates", &request, |response| {
+        self.send_extension("alterBrokerStates", &request, |response| {
             Error::check(response.error_code, response.error_message.as_deref())
-        });
-        sent.await.map(drop)
+        })
+        .await
+        .map(drop)
     }
 
     pub async fn alter_topic_pin(&self, topic: &str, is_pinned: bool) -> Result<(), Error> {

@@ -34,7 +34,8 @@ impl Client {
         F: Future<Output = Result<(), Error>>,
     {
         let unfinished = || {
-            let (mut unfinished, results) = (items.to_vec(), results.lock());
+            let mut unfinished = items.to_vec();
+            let results = results.lock();
             unfinished.retain(|item| {
                 let result = results.get(key(item));
                 result.is_none_or(|result| retriable_error(result).is_some())
@@ -46,10 +47,13 @@ impl Client {
             let error = results.lock().values().find_map(retriable_error).cloned();
             error.map_or(Ok(()), Err)
         };
+
         let Err(error) = self.retry(operation_name, attempt_unfinished).await else {
             return Ok(());
         };
-        let (failed, mut results) = (unfinished(), results.lock());
+
+        let failed = unfinished();
+        let mut results = results.lock();
         for item in &failed {
             // A fatal error of the whole request replaces the item's retriable error from an
             // earlier attempt, because it is the reason why the retries stopped.
@@ -57,6 +61,7 @@ impl Client {
                 results.insert(key(item).clone(), Err(error.clone()));
             }
         }
+
         if failed.len() == items.len() {
             return Err(error);
         }

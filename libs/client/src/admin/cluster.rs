@@ -69,14 +69,17 @@ impl Client {
             }
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
-            let brokers = response.brokers.iter().map(|broker| DescribedBroker {
-                id: broker.broker_id.0,
-                host: broker.host.to_string(),
-                port: broker.port,
-                rack: broker.rack.as_ref().map(|rack| rack.to_string()),
-                is_fenced: broker.is_fenced,
-            });
-            let mut brokers: Vec<DescribedBroker> = brokers.collect();
+            let mut brokers: Vec<DescribedBroker> = response
+                .brokers
+                .iter()
+                .map(|broker| DescribedBroker {
+                    id: broker.broker_id.0,
+                    host: broker.host.to_string(),
+                    port: broker.port,
+                    rack: broker.rack.as_ref().map(|rack| rack.to_string()),
+                    is_fenced: broker.is_fenced,
+                })
+                .collect();
             brokers.sort_by_key(|broker| broker.id);
             Ok(ClusterDescription {
                 cluster_id: response.cluster_id.to_string(),
@@ -102,12 +105,14 @@ impl Client {
             })
             .await?;
         }
+
         let mut request = DescribeLogDirsRequest::default();
         request.topics = None;
         let response = self
             .send_to_broker("describeLogDirs", broker, &request)
             .await?;
         Error::check(response.error_code, None)?;
+
         let non_negative = |bytes: i64| Some(bytes).filter(|&bytes| bytes >= 0);
         let dirs = response.results.into_iter().map(|dir| {
             let mut replicas = Vec::new();

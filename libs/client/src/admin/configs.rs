@@ -208,6 +208,7 @@ impl Client {
         let mut request = DescribeConfigsRequest::default();
         request.resources = vec![requested];
         request.include_synonyms = true;
+
         let operation_name = "describeConfigs";
         if resource.broker().is_some() && self.metadata().brokers.is_empty() {
             self.retry(operation_name, || async {
@@ -216,6 +217,7 @@ impl Client {
             })
             .await?;
         }
+
         let entries = self
             .retry(operation_name, || async {
                 let connection = match resource.broker() {
@@ -223,12 +225,16 @@ impl Client {
                     None => self.any_broker().await?,
                 };
                 let response = connection.send(&request).await?;
-                let result = response.results.into_iter().next();
-                let result = result.ok_or_else(|| missing_result(&resource.name))?;
+                let result = response
+                    .results
+                    .into_iter()
+                    .next()
+                    .ok_or_else(|| missing_result(&resource.name))?;
                 let checked = classify_result(result.error_code, result.error_message.as_deref())?;
                 Ok(checked.map(|()| result.configs))
             })
             .await??;
+
         let entries = entries.into_iter().map(|config| ConfigEntry {
             name: config.name.to_string(),
             value: config.value.map(|value| value.to_string()),
@@ -270,9 +276,11 @@ impl Client {
             config.value = value.cloned().map(StrBytes::from_string);
             altered.configs.push(config);
         }
+
         let mut request = IncrementalAlterConfigsRequest::default();
         request.resources = vec![altered];
         request.validate_only = validate_only;
+
         let operation_name = "incrementalAlterConfigs";
         if resource.broker().is_some() && self.metadata().brokers.is_empty() {
             self.retry(operation_name, || async {
@@ -281,14 +289,18 @@ impl Client {
             })
             .await?;
         }
+
         self.retry(operation_name, || async {
             let connection = match resource.broker() {
                 Some(id) => self.broker(id).await?,
                 None => self.any_broker().await?,
             };
             let response = connection.send(&request).await?;
-            let result = response.responses.into_iter().next();
-            let result = result.ok_or_else(|| missing_result(&resource.name))?;
+            let result = response
+                .responses
+                .into_iter()
+                .next()
+                .ok_or_else(|| missing_result(&resource.name))?;
             classify_result(result.error_code, result.error_message.as_deref())
         })
         .await?

@@ -134,6 +134,7 @@ impl Client {
             }
             request.topics.push(topic);
         }
+
         let request = &request;
         self.with_coordinator(
             "deleteConsumerGroupOffsets",
@@ -141,6 +142,7 @@ impl Client {
             |connection, _| async move {
                 let response = connection.send(request).await?;
                 Error::check(response.error_code, None)?;
+
                 let mut results = PartitionResults::new();
                 for topic in &response.topics {
                     let name: Arc<str> = Arc::from(topic.name.as_str());
@@ -181,11 +183,15 @@ pub(crate) async fn fetch_offsets(
     let version = connection.negotiated_version::<OffsetFetchRequest>(MAX_OFFSET_FETCH_VERSION)?;
     let request = fetch_request(group, partitions, requires_stable, version)?;
     let response = connection.send_version(version, &request).await?;
+
     // From version 8, the response has the same fields but nests them per group.
     let mut entries = Vec::new();
     if version >= 8 {
-        let group_response = response.groups.into_iter().next();
-        let group_response = group_response.ok_or_else(|| missing_group_result(group))?;
+        let group_response = response
+            .groups
+            .into_iter()
+            .next()
+            .ok_or_else(|| missing_group_result(group))?;
         Error::check(group_response.error_code, None)?;
         for topic in group_response.topics {
             let name: Arc<str> = Arc::from(topic.name.as_str());
@@ -214,6 +220,7 @@ pub(crate) async fn fetch_offsets(
             }));
         }
     }
+
     let mut offsets = BTreeMap::new();
     for (tp, offset, leader_epoch, metadata, error_code) in entries {
         Error::check(error_code, None)?;
@@ -257,33 +264,39 @@ fn fetch_request(
     if version >= 7 {
         request.require_stable = requires_stable;
     }
+
     if version >= 8 {
         let mut requested = OffsetFetchRequestGroup::default();
         requested.group_id = group_id(group);
         requested.topics = topics.map(|topics| {
-            let topics = topics.into_iter().map(|(name, ids)| {
-                let mut topic = OffsetFetchRequestTopics::default();
-                topic.name = topic_name(name);
-                topic.partition_indexes = ids;
-                topic
-            });
-            topics.collect()
+            topics
+                .into_iter()
+                .map(|(name, ids)| {
+                    let mut topic = OffsetFetchRequestTopics::default();
+                    topic.name = topic_name(name);
+                    topic.partition_indexes = ids;
+                    topic
+                })
+                .collect()
         });
         request.groups = vec![requested];
         return Ok(request);
     }
+
     if topics.is_none() && version < 2 {
         return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
     }
     request.group_id = group_id(group);
     request.topics = topics.map(|topics| {
-        let topics = topics.into_iter().map(|(name, ids)| {
-            let mut topic = OffsetFetchRequestTopic::default();
-            topic.name = topic_name(name);
-            topic.partition_indexes = ids;
-            topic
-        });
-        topics.collect()
+        topics
+            .into_iter()
+            .map(|(name, ids)| {
+                let mut topic = OffsetFetchRequestTopic::default();
+                topic.name = topic_name(name);
+                topic.partition_indexes = ids;
+                topic
+            })
+            .collect()
     });
     Ok(request)
 }
@@ -306,6 +319,7 @@ pub(crate) async fn commit_offsets(
         let instance_id = committer.instance_id.clone();
         request.group_instance_id = instance_id.map(StrBytes::from_string);
     }
+
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
     for (tp, committed) in offsets {
         let mut partition = OffsetCommitRequestPartition::default();
@@ -323,6 +337,7 @@ pub(crate) async fn commit_offsets(
         topic.partitions = partitions;
         request.topics.push(topic);
     }
+
     let response = connection.send_version(version, &request).await?;
     let mut results = PartitionResults::new();
     for topic in &response.topics {
@@ -338,6 +353,7 @@ pub(crate) async fn commit_offsets(
             results.insert(tp, result);
         }
     }
+
     if offsets.keys().all(|tp| results.contains_key(tp)) {
         Ok(results)
     } else {

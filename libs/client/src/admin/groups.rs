@@ -236,13 +236,17 @@ impl Client {
         let mut request = DescribeGroupsRequest::default();
         request.groups = vec![group_id(group)];
         let request = &request;
+
         self.with_coordinator(
             "describeConsumerGroups",
             group,
             |connection, coordinator| async move {
                 let response = connection.send(request).await?;
-                let described = response.groups.into_iter().next();
-                let described = described.ok_or_else(|| missing_group_result(group))?;
+                let described = response
+                    .groups
+                    .into_iter()
+                    .next()
+                    .ok_or_else(|| missing_group_result(group))?;
                 if described.error_code == ErrorCode::GroupIdNotFound.code()
                     && let Some(found) =
                         describe_new_group(&connection, group, &coordinator).await?
@@ -250,6 +254,7 @@ impl Client {
                     return Ok(found);
                 }
                 Error::check(described.error_code, described.error_message.as_deref())?;
+
                 let protocol_type = described.protocol_type.to_string();
                 let are_consumers = protocol_type == PROTOCOL_TYPE;
                 let members = described.members.into_iter().map(|member| {
@@ -271,6 +276,7 @@ impl Client {
                     }
                     Ok(group_member)
                 });
+
                 Ok(DescribedGroup {
                     name: group.to_owned(),
                     state: GroupState::parse(&described.group_state),
@@ -303,8 +309,11 @@ impl Client {
         let request = &request;
         self.with_coordinator("deleteConsumerGroups", group, |connection, _| async move {
             let response = connection.send(request).await?;
-            let result = response.results.into_iter().next();
-            let result = result.ok_or_else(|| missing_group_result(group))?;
+            let result = response
+                .results
+                .into_iter()
+                .next()
+                .ok_or_else(|| missing_group_result(group))?;
             Error::check(result.error_code, None)
         })
         .await
@@ -343,8 +352,9 @@ impl Client {
             if response.members.len() != members.len() {
                 return Err(missing_group_result(group));
             }
-            let results = response.members.iter();
-            Ok(results
+            Ok(response
+                .members
+                .iter()
                 .map(|member| Error::check(member.error_code, None))
                 .collect())
         })
@@ -362,8 +372,9 @@ async fn list_groups_on_broker(
         if version < 4 {
             return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
-        let states = filter.states.iter();
-        request.states_filter = states
+        request.states_filter = filter
+            .states
+            .iter()
             .map(|state| StrBytes::from_static_str(state.name()))
             .collect();
     }
@@ -420,17 +431,23 @@ async fn describe_new_group(
         Err(Error::Unsupported { .. }) => return Ok(None),
         response => response?,
     };
-    let described = response.groups.into_iter().next();
-    let described = described.ok_or_else(|| missing_group_result(group))?;
+    let described = response
+        .groups
+        .into_iter()
+        .next()
+        .ok_or_else(|| missing_group_result(group))?;
     if let ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion = described.error_code.into()
     {
         return Ok(None);
     }
     Error::check(described.error_code, described.error_message.as_deref())?;
+
     let members = described.members.into_iter().map(|member| {
         let assignment = member.assignment.topic_partitions.iter().flat_map(|topic| {
-            let partitions = topic.partitions.iter();
-            partitions.map(|id| TopicPartition::new(topic.topic_name.as_str(), *id))
+            topic
+                .partitions
+                .iter()
+                .map(|id| TopicPartition::new(topic.topic_name.as_str(), *id))
         });
         let topics = member.subscribed_topic_names.iter();
         GroupMember {
@@ -442,6 +459,7 @@ async fn describe_new_group(
             assignment: assignment.collect(),
         }
     });
+
     Ok(Some(DescribedGroup {
         name: group.to_owned(),
         state: GroupState::parse(&described.group_state),

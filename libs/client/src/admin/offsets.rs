@@ -108,6 +108,7 @@ impl Client {
         {
             return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
+
         let mut topics: BTreeMap<Arc<str>, Vec<ListOffsetsPartition>> = BTreeMap::new();
         for (partition, spec) in requested {
             let mut request_partition = ListOffsetsPartition::default();
@@ -119,6 +120,7 @@ impl Client {
                 .or_default()
                 .push(request_partition);
         }
+
         let mut request = ListOffsetsRequest::default();
         request.replica_id = BrokerId(-1);
         // Versions before 2 have no isolation level and always read uncommitted.
@@ -134,6 +136,7 @@ impl Client {
             topic.partitions = partitions;
             request.topics.push(topic);
         }
+
         let response = connection.send_version(version, &request).await?;
         let mut found = ResultsByPartition::new();
         for topic in &response.topics {

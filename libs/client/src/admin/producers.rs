@@ -119,13 +119,15 @@ impl Client {
                 let unknown = Error::from_code(ErrorCode::UnknownTopicOrPartition, None);
                 return Ok(Err(self.last_topic_error(&tp.topic).unwrap_or(unknown)));
             };
-            let leader = partition.leader;
-            let leader =
-                leader.ok_or_else(|| Error::from_code(ErrorCode::LeaderNotAvailable, None))?;
+            let leader = partition
+                .leader
+                .ok_or_else(|| Error::from_code(ErrorCode::LeaderNotAvailable, None))?;
             let response = self.broker(leader).await?.send(&request).await?;
             let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-            let result = topics.flat_map(|topic| &topic.partitions).next();
-            let result = result.ok_or_else(|| missing_result(&tp.to_string()))?;
+            let result = topics
+                .flat_map(|topic| &topic.partitions)
+                .next()
+                .ok_or_else(|| missing_result(&tp.to_string()))?;
             Error::check(result.error_code, None).map(Ok)
         })
         .await?

@@ -131,8 +131,10 @@ impl Client {
                 .ok_or_else(|| super::topics::missing_result(METADATA_TOPIC))?;
             Error::check(partition.error_code, partition.error_message.as_deref())?;
             let endpoints = response.nodes.iter().map(|node| {
-                let listeners = node.listeners.iter();
-                let texts = listeners.map(|l| format!("{}://{}:{}", l.name, l.host, l.port));
+                let texts = node
+                    .listeners
+                    .iter()
+                    .map(|l| format!("{}://{}:{}", l.name, l.host, l.port));
                 (node.node_id.0, texts.collect())
             });
             Ok(Quorum {
@@ -240,6 +242,7 @@ impl Client {
                 update
             })
             .collect();
+
         self.retry("updateFeatures", || async {
             let connection = self.controller().await?;
             let response = connection.send(&request).await?;
@@ -249,6 +252,7 @@ impl Client {
             {
                 return Err(error.clone());
             }
+
             // From version 2, the top-level error code applies to every feature.
             let mut results: BTreeMap<String, Result<(), Error>> = levels
                 .keys()

@@ -53,20 +53,25 @@ impl Client {
         let mut request = DescribeClientQuotasRequest::default();
         request.components = components.collect();
         request.strict = is_strict;
+
         self.retry("describeClientQuotas", || async {
             let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
-            let entries = response.entries.unwrap_or_default().into_iter();
-            let entries = entries.map(|entry| {
-                let entity = entry.entity.into_iter();
-                let entity = entity.map(|part| {
-                    let name = part.entity_name.map(|name| name.to_string());
-                    (part.entity_type.to_string(), name)
+            let entries = response
+                .entries
+                .unwrap_or_default()
+                .into_iter()
+                .map(|entry| {
+                    let entity = entry.entity.into_iter().map(|part| {
+                        let name = part.entity_name.map(|name| name.to_string());
+                        (part.entity_type.to_string(), name)
+                    });
+                    let values = entry
+                        .values
+                        .into_iter()
+                        .map(|value| (value.key.to_string(), value.value));
+                    (entity.collect(), values.collect())
                 });
-                let values = entry.values.into_iter();
-                let values = values.map(|value| (value.key.to_string(), value.value));
-                (entity.collect(), values.collect())
-            });
             Ok(entries.collect())
         })
         .await
@@ -102,9 +107,11 @@ impl Client {
                 op
             })
             .collect();
+
         let mut request = AlterClientQuotasRequest::default();
         request.entries = vec![entry];
         request.validate_only = validate_only;
+
         self.retry("alterClientQuotas", || async {
             let response = self.controller().await?.send(&request).await?;
             for entry in &response.entries {

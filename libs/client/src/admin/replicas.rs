@@ -94,10 +94,12 @@ impl Client {
                 .map(|ids| ids.iter().map(|&id| BrokerId(id)).collect());
             topic.partitions.push(partition);
         }
+
         let mut request = AlterPartitionReassignmentsRequest::default();
         request.timeout_ms = millis(self.config().request_timeout);
         request.topics = topics.into_values().collect();
         request.allow_replication_factor_change = allow_replication_factor_change;
+
         self.retry("alterPartitionReassignments", || async {
             let connection = self.controller().await?;
             let version =
@@ -110,6 +112,7 @@ impl Client {
                     Some(reason),
                 ));
             }
+
             let response = connection.send_version(version, &request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let mut results = PartitionResults::new();
@@ -173,6 +176,7 @@ impl Client {
             let topics = paths.entry(path).or_default();
             topics.entry(&tp.topic).or_default().push(tp.partition);
         }
+
         let dirs = paths.into_iter().map(|(path, topics)| {
             let mut dir = AlterReplicaLogDir::default();
             dir.path = StrBytes::from_string(path.to_owned());
@@ -187,12 +191,14 @@ impl Client {
         });
         let mut request = AlterReplicaLogDirsRequest::default();
         request.dirs = dirs.collect();
+
         if self.metadata().brokers.is_empty() {
             self.retry("metadata", || async {
                 self.refresh(TopicSelection::None, false).await
             })
             .await?;
         }
+
         let response = self.send_to_broker("alterReplicaLogDirs", broker, &request);
         let mut results = PartitionResults::new();
         for topic in response.await?.results {

@@ -90,6 +90,7 @@ fn alter_request(
             Some(message),
         ))
     };
+
     let name = StrBytes::from_string(user.to_owned());
     let mut request = AlterUserScramCredentialsRequest::default();
     match *change {
@@ -114,6 +115,7 @@ fn alter_request(
                     "iterations must be between {MIN_ITERATIONS} and {MAX_ITERATIONS}"
                 ));
             }
+
             let salt = scram::random_salt();
             let salted_password = scram::salted_password(mechanism, &password.0, &salt, iterations);
             let mut upsertion = ScramCredentialUpsertion::default();

@@ -90,8 +90,12 @@ fn new_topic(name: &str) -> NewTopic {
 }
 
 fn codes<T>(results: Result<Vec<Result<T, Error>>, Error>) -> Vec<Option<ErrorCode>> {
-    let results = results.expect("a result for each topic").into_iter();
-    Vec::from_iter(results.map(|result| result.err().map(|error| error.code().expect("a code"))))
+    Vec::from_iter(
+        results
+            .expect("a result for each topic")
+            .into_iter()
+            .map(|result| result.err().map(|error| error.code().expect("a code"))),
+    )
 }
 
 #[tokio::test]
@@ -147,8 +151,10 @@ async fn unavailable_partitions_do_not_hide_the_result_of_another() {
     broker.topics.lock().extend(["leaderless", "offline"]);
     let client = client_with_api_timeout(&broker, Duration::from_secs(2));
     let queries = expected.map(|(topic, _)| (TopicPartition::new(topic, 0), OffsetSpec::Latest));
-    let found = client.list_offsets(&queries, Isolation::ReadUncommitted);
-    let found = found.await.expect("a result for each partition");
+    let found = client
+        .list_offsets(&queries, Isolation::ReadUncommitted)
+        .await
+        .expect("a result for each partition");
     let found = found.iter().map(|(tp, result)| {
         let offset = result.as_ref().map(|found| found.offset);
         (&*tp.topic, offset.map_err(Error::code))

@@ -74,8 +74,8 @@ impl Client {
                 let result = response
                     .topics
                     .iter()
-                    .find(|result| result.name.as_str() == topic.name);
-                let result = result.ok_or_else(|| missing_result(&topic.name))?;
+                    .find(|result| result.name.as_str() == topic.name)
+                    .ok_or_else(|| missing_result(&topic.name))?;
                 let checked = Error::check(result.error_code, result.error_message.as_deref());
                 results.push(checked.map(|()| result.topic_id));
             }
@@ -92,6 +92,7 @@ impl Client {
         self.send_batch("deleteTopics", topics, |topics| async move {
             let connection = self.controller().await?;
             let version = connection.negotiated_version::<DeleteTopicsRequest>(i16::MAX)?;
+
             let mut request = DeleteTopicsRequest::default();
             request.timeout_ms = millis(self.config().request_timeout);
             for topic in &topics {
@@ -112,17 +113,21 @@ impl Client {
                     }
                 }
             }
+
             let response = connection.send_version(version, &request).await?;
             let mut results = Vec::new();
             for topic in &topics {
-                let result = response.responses.iter().find(|result| match topic {
-                    TopicRef::Name(name) => result
-                        .name
-                        .as_ref()
-                        .is_some_and(|found| found.as_str() == name),
-                    TopicRef::Id(id) => result.topic_id == *id,
-                });
-                let result = result.ok_or_else(|| missing_result(&format!("{topic:?}")))?;
+                let result = response
+                    .responses
+                    .iter()
+                    .find(|result| match topic {
+                        TopicRef::Name(name) => result
+                            .name
+                            .as_ref()
+                            .is_some_and(|found| found.as_str() == name),
+                        TopicRef::Id(id) => result.topic_id == *id,
+                    })
+                    .ok_or_else(|| missing_result(&format!("{topic:?}")))?;
                 results.push(Error::check(
                     result.error_code,
                     result.error_message.as_deref(),
@@ -149,8 +154,8 @@ impl Client {
                 let result = response
                     .results
                     .iter()
-                    .find(|result| result.name.as_str() == new.topic);
-                let result = result.ok_or_else(|| missing_result(&new.topic))?;
+                    .find(|result| result.name.as_str() == new.topic)
+                    .ok_or_else(|| missing_result(&new.topic))?;
                 results.push(Error::check(
                     result.error_code,
                     result.error_message.as_deref(),
@@ -184,6 +189,7 @@ impl Client {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
                 return self.topics(TopicSelection::Named(&names)).await;
             }
+
             let mut described: BTreeMap<String, Topic> = BTreeMap::new();
             let mut cursor: Option<Cursor> = None;
             loop {
@@ -205,6 +211,7 @@ impl Client {
                 request.response_partition_limit = partition_limit;
                 request.cursor = cursor.take();
                 let sent_cursor = request.cursor.clone();
+
                 let response = connection.send(&request).await?;
                 for topic in response.topics {
                     let name = topic
@@ -222,6 +229,7 @@ impl Client {
                     });
                     entry.partitions.extend(partitions);
                 }
+
                 let Some(next) = response.next_cursor else {
                     break;
                 };
@@ -295,12 +303,14 @@ fn growable(new: &NewPartitions) -> CreatePartitionsTopic {
     topic.name = topic_name(&new.topic);
     topic.count = new.total;
     topic.assignments = new.assignment.as_ref().map(|assignment| {
-        let replicas = assignment.iter().map(|replicas| {
-            let mut assigned = CreatePartitionsAssignment::default();
-            assigned.broker_ids = brokers(replicas);
-            assigned
-        });
-        replicas.collect()
+        assignment
+            .iter()
+            .map(|replicas| {
+                let mut assigned = CreatePartitionsAssignment::default();
+                assigned.broker_ids = brokers(replicas);
+                assigned
+            })
+            .collect()
     });
     topic
 }

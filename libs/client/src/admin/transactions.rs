@@ -108,13 +108,20 @@ impl Client {
                 .connect_to_coordinator(CoordinatorType::Transaction, id)
                 .await?;
             let response = connection.send(&request).await?;
-            let found = response.transaction_states.into_iter().next();
-            let found = found.ok_or_else(|| super::topics::missing_result(id))?;
+            let found = response
+                .transaction_states
+                .into_iter()
+                .next()
+                .ok_or_else(|| super::topics::missing_result(id))?;
             Error::check(found.error_code, None)?;
             let mut partitions = BTreeSet::new();
             for topic in &found.topics {
-                let ids = topic.partitions.iter();
-                partitions.extend(ids.map(|&id| TopicPartition::new(topic.topic.as_str(), id)));
+                partitions.extend(
+                    topic
+                        .partitions
+                        .iter()
+                        .map(|&id| TopicPartition::new(topic.topic.as_str(), id)),
+                );
             }
             Ok(DescribedTransaction {
                 coordinator: coordinator.broker,

@@ -178,8 +178,8 @@ impl Connection {
     ) -> Result<PendingResponse<R>, Error> {
         let permit = Arc::clone(&self.shared.in_flight_permits)
             .acquire_owned()
-            .await;
-        let permit = permit.map_err(|_| self.disconnected_error("connection is closed"))?;
+            .await
+            .map_err(|_| self.disconnected_error("connection is closed"))?;
         self.enqueue_with(Some(permit), version, request).await
     }
 

@@ -97,7 +97,8 @@ async fn open_first(
 ) -> Result<Connection, Error> {
     let mut seen = HashSet::new();
     addresses.retain(|address| seen.insert(address.clone()));
-    let (mut remaining, mut attempts) = (addresses.into_iter(), JoinSet::new());
+    let mut remaining = addresses.into_iter();
+    let mut attempts = JoinSet::new();
     let mut last_error = Error::Invalid("no bootstrap server was given".to_owned());
     loop {
         if let Some(address) = remaining.next() {

@@ -209,6 +209,7 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
                     limit: self.max_frame_bytes,
                 });
             };
+
             if !std::mem::replace(&mut self.is_frame_charged, true) {
                 self.metering.charge_frame(&self.address, bytes)?;
             }
@@ -221,9 +222,11 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
                 self.buffer.reserve(additional);
                 return Ok(());
             }
+
             let mut frame = self.buffer.split_to(frame_bytes).freeze();
             frame.advance(frame::LENGTH_BYTES);
             self.is_frame_charged = false;
+
             let Some(head) = self.pending.queue.lock().pop_front() else {
                 return Err(
                     self.disconnected_error("received a response with no request in flight")

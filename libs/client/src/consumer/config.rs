@@ -120,6 +120,7 @@ impl ConsumerConfig {
                 }
             };
         }
+
         let bytes = |name: &str, field: &mut i32| -> Result<(), Error> {
             if let Some(bytes) = properties.number::<i32>(name)? {
                 *field = bytes.max(0);
@@ -135,6 +136,7 @@ impl ConsumerConfig {
         if let Some(records) = properties.number::<usize>("max.poll.records")? {
             self.max_poll_records = records.max(1);
         }
+
         let flag = |name: &str, field: &mut bool| -> Result<(), Error> {
             if let Some(flag) = properties.boolean(name)? {
                 *field = flag;

@@ -66,6 +66,7 @@ impl FetchTask {
                 needed_bytes += missing;
                 memory.try_grow(missing).is_ok()
             };
+
             let response = self.fetch().await?;
             let partitions = response
                 .responses
@@ -81,6 +82,7 @@ impl FetchTask {
             if !grow_to(response_bytes) {
                 continue;
             }
+
             let task = self.clone();
             let decode = pools.work.run(&pools.holder, move || task.decode(response));
             let ((mut fetched, decoded_bytes), _) = decode.await;
@@ -115,7 +117,8 @@ impl FetchTask {
             .iter()
             .map(|target| (&target.partition, target.offset))
             .collect();
-        let (mut fetched, mut decoded_bytes) = (Vec::new(), 0);
+        let mut fetched = Vec::new();
+        let mut decoded_bytes = 0;
         for topic in response.responses {
             let name: Arc<str> = Arc::from(topic.topic.as_str());
             for partition in topic.partitions {

@@ -200,8 +200,9 @@ impl Consumer {
     /// Returns each partition's next offset after the records that `poll` has returned. Omits
     /// partitions whose start offset is not resolved yet.
     pub fn consumed_offsets(&self) -> BTreeMap<TopicPartition, i64> {
-        let positions = self.positions.iter();
-        let mut consumed_offsets: BTreeMap<TopicPartition, i64> = positions
+        let mut consumed_offsets: BTreeMap<TopicPartition, i64> = self
+            .positions
+            .iter()
             .filter_map(|(tp, position)| Some((tp.clone(), position.next_offset?)))
             .collect();
         // Buffered records have been fetched but not returned. Iterate in reverse so that each
@@ -364,11 +365,14 @@ impl Consumer {
             self.offset_lookup.cancel();
             return Ok(());
         }
-        let (client, isolation) = (self.client.clone(), self.config.isolation);
+
+        let client = self.client.clone();
+        let isolation = self.config.isolation;
         let start = || async move { client.list_offsets_once(&requested, isolation).await };
         let Some(results) = self.offset_lookup.wait(deadline, start).await else {
             return Ok(());
         };
+
         let mut errors = Vec::new();
         for (partition, result) in results? {
             match (result, self.positions.get_mut(&partition)) {
@@ -391,6 +395,7 @@ impl Consumer {
         if self.buffered_bytes >= self.config.max_buffered_bytes {
             return;
         }
+
         let metadata = self.client.metadata();
         let now = Instant::now();
         let mut targets: BTreeMap<i32, Vec<FetchTarget>> = BTreeMap::new();
@@ -409,6 +414,7 @@ impl Consumer {
                 None => self.must_refresh = true,
             }
         }
+
         for (broker, mut targets) in targets {
             if !self.fetching_brokers.insert(broker) {
                 continue;
@@ -425,6 +431,7 @@ impl Consumer {
                     position.is_fetching = true;
                 }
             }
+
             let fetch = FetchTask {
                 client: self.client.clone(),
                 config: self.config.clone(),
@@ -456,6 +463,7 @@ impl Consumer {
                 position.is_fetching = false;
             }
         }
+
         let partitions = match fetched.result {
             Ok(partitions) => partitions,
             Err(error) if error.is_retriable() => {
@@ -471,6 +479,7 @@ impl Consumer {
             }
             Err(error) => return Err(error),
         };
+
         let mut failure = None;
         for fetched in partitions {
             let Some(position) = self.positions.get_mut(&fetched.partition) else {

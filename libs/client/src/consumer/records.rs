@@ -79,6 +79,7 @@ pub fn decode_partition(
         Isolation::ReadCommitted => data.aborted_transactions.take().unwrap_or_default(),
         Isolation::ReadUncommitted => Vec::new(),
     });
+
     for batch in batch::split(data.records.take().unwrap_or_default()) {
         if *decoded_bytes > config.max_decoded_bytes {
             break;
@@ -97,6 +98,7 @@ pub fn decode_partition(
                 break;
             }
         };
+
         match read_batch(
             tp,
             &batch,
@@ -131,13 +133,15 @@ fn read_batch(
     decoded: &mut DecodedRecords,
     decoded_bytes: &mut usize,
 ) -> Result<ControlFlow<()>, Box<dyn std::error::Error + Send + Sync>> {
-    let (header, offset) = (batch.header(), decoded.next_offset);
+    let header = batch.header();
+    let offset = decoded.next_offset;
     if header.last_offset() < offset {
         return Ok(ControlFlow::Continue(()));
     }
     if config.check_crcs {
         batch.verify_crc()?;
     }
+
     aborted.begin_up_to(header.last_offset());
     if header.attributes.is_control() {
         if let Some(record) = batch.records(config.max_batch_bytes)?.next() {
@@ -151,6 +155,7 @@ fn read_batch(
     if header.attributes.is_transactional() && aborted.contains(header.producer_id) {
         return Ok(ControlFlow::Continue(()));
     }
+
     // A failure can be as expensive as the largest batch, and can recur in every partition.
     let records = batch
         .records(config.max_batch_bytes)
@@ -158,13 +163,15 @@ fn read_batch(
     if header.attributes.compression()? != Compression::None {
         *decoded_bytes += records.size_bytes();
     }
+
     for record in records {
         let record = record?;
         let record_offset = header.base_offset + i64::from(record.offset_delta);
         if record_offset < offset {
             continue;
         }
-        // The batch's size is left out, or a large one would yield one record at a time.
+        // The decompressed batch does not count toward this limit. Otherwise, a large batch would
+        // yield only one record for each fetch.
         if size_of_val(&decoded.records[..]) > config.max_decoded_bytes {
             decoded.next_offset = record_offset;
             return Ok(ControlFlow::Break(()));
@@ -305,7 +312,8 @@ mod tests {
             max_decoded_bytes: 10_000,
             ..ConsumerConfig::default()
         };
-        let (mut offset, mut fetches) = (0, Vec::new());
+        let mut offset = 0;
+        let mut fetches = Vec::new();
         loop {
             let data = PartitionData::default().with_records(Some(log.to_vec().into()));
             let decoded =

@@ -97,10 +97,12 @@ impl Health {
             .find(|quorum| matches!(quorum, QuorumState::Led(_)))
             .or_else(|| quorums().find(|quorum| *quorum == QuorumState::Lost))
             .unwrap_or(QuorumState::Unknown);
+
         let checked_at = Instant::now();
         let has_response = quorums().next().is_some() || !views.is_empty();
         let voters = views.iter().flat_map(|view| &view.disconnected_voters);
         let mut disconnected = BTreeSet::from_iter(voters.copied());
+
         // Without a quorum, a broker lists all others as up, whether they are or not.
         let has_reliable_view = !views.is_empty() && quorum != QuorumState::Lost;
         let brokers = BTreeMap::from_iter(results.into_iter().map(|(broker, result)| {
@@ -122,6 +124,7 @@ impl Health {
             };
             (broker.id, (broker, status))
         }));
+
         // A voter that has never registered has the ID -1.
         disconnected.retain(|id| *id >= 0 && !brokers.contains_key(id));
         Health {
@@ -140,8 +143,9 @@ impl Health {
 
     /// Returns the broker that is best asked about the cluster, or `None` if no broker is up.
     pub fn source(&self) -> Option<&Broker> {
-        let mut brokers = self.brokers.values();
-        brokers.find_map(|(broker, status)| (*status == BrokerStatus::Up).then_some(broker))
+        self.brokers
+            .values()
+            .find_map(|(broker, status)| (*status == BrokerStatus::Up).then_some(broker))
     }
 
     pub fn is_unreachable(&self, broker: i32) -> bool {

@@ -49,11 +49,16 @@ impl HealthProbe {
         // An earlier check has the newer addresses, unless it reached no broker.
         candidates.extend(self.brokers.clone());
         let shared = client.open_connections().await;
-        let (mut probed, mut running) = (Vec::<Probed>::new(), JoinSet::new());
+
+        let mut probed = Vec::<Probed>::new();
+        let mut running = JoinSet::new();
         for broker in candidates.values() {
             running.spawn(self.probe(broker, client.config(), &shared));
         }
-        let (mut registered, mut views) = (BTreeMap::new(), Vec::new());
+
+        // Collect the results, and also probe each broker that turns out to be new or changed.
+        let mut registered = BTreeMap::new();
+        let mut views = Vec::new();
         while let Some(finished) = running.join_next().await {
             let Ok(mut finished) = finished else { continue };
             for broker in finished.view.iter().flat_map(|view| &view.registered) {
@@ -65,6 +70,7 @@ impl HealthProbe {
             views.extend(finished.view.take());
             probed.push(finished);
         }
+
         let is_closed = |probed: &Probed| matches!(probed.result, ProbeResult::Closed(_));
         if views.is_empty() && probed.iter().any(is_closed) {
             // A bootstrap server's address may differ from all the addresses that were probed.
@@ -74,6 +80,7 @@ impl HealthProbe {
                 views.push(cluster_view(None, &cluster));
             }
         }
+
         if registered.is_empty() {
             // The brokers may all have moved. A new login finds them through a bootstrap server.
             self.brokers.extend(client.metadata().brokers.clone());
@@ -85,6 +92,7 @@ impl HealthProbe {
         let addresses = Vec::from_iter(self.brokers.values().map(|broker| &broker.address));
         self.connections
             .retain(|address, _| addresses.contains(&address));
+
         // A broker that moved was probed at two addresses. A response comes last, and so wins.
         probed.sort_by_key(|probed| probed.result.quorum().is_some());
         let results = probed
@@ -123,6 +131,7 @@ async fn probe(
         let connection = connect(&broker.address, &slot, &config).await?;
         Ok((describe_cluster(&connection).await?, connection))
     });
+
     let mut view = None;
     let mut result = match described.await {
         Err(_) => ProbeResult::Failed(format!("no response within {PROBE_TIMEOUT:?}")),
@@ -140,6 +149,7 @@ async fn probe(
             ProbeResult::Responded(quorum)
         }
     };
+
     // DescribeQuorum can wait for the controller, so it is not sent on a shared connection.
     if let (ProbeResult::Closed(_), Some(connection)) = (&result, fallback)
         && let Ok(Ok(cluster)) = timeout_at(deadline, describe_cluster(&connection)).await
@@ -147,6 +157,7 @@ async fn probe(
         view = Some(cluster_view(Some(broker.id), &cluster));
         result = ProbeResult::Responded(QuorumState::Unknown);
     }
+
     Probed {
         broker,
         result,

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 fn of_three_brokers(results: [ProbeResult; 3]) -> Vec<(Broker, ProbeResult)> {
-    let (address, rack) = (Address::new("host", 9092), None);
+    let address = Address::new("host", 9092);
+    let rack = None;
     let brokers = (1..).map(|id| Broker {
         id,
         address: address.clone(),
@@ -112,7 +113,8 @@ async fn open_connection_answers_for_a_broker_that_closes_the_probes_connection(
         ("127.0.0.1", BrokerStatus::Up),
         ("localhost", BrokerStatus::Refusing),
     ] {
-        let (requests, port) = (AtomicI32::new(0), Arc::new(AtomicI32::new(0)));
+        let requests = AtomicI32::new(0);
+        let port = Arc::new(AtomicI32::new(0));
         let advertised_port = port.clone();
         let broker = FakeBroker::start(move |request| {
             if requests.fetch_add(1, Ordering::Relaxed) == 0 {

@@ -103,6 +103,7 @@ impl ProducerConfig {
         if let Some(name) = properties.get("compression.type") {
             self.compression = parse_compression(name)?;
         }
+
         let duration = |name: &str, field: &mut Duration| -> Result<(), Error> {
             if let Some(ms) = properties.number::<u64>(name)? {
                 *field = Duration::from_millis(ms);
@@ -114,6 +115,7 @@ impl ProducerConfig {
         duration("delivery.timeout.ms", &mut self.delivery_timeout)?;
         duration("request.timeout.ms", &mut self.ack_timeout)?;
         duration("transaction.timeout.ms", &mut self.transaction_timeout)?;
+
         let size = |name: &str, field: &mut usize| -> Result<(), Error> {
             if let Some(size) = properties.number::<usize>(name)? {
                 *field = size;
@@ -127,6 +129,7 @@ impl ProducerConfig {
             "max.in.flight.requests.per.connection",
             &mut self.max_in_flight,
         )?;
+
         if let Some(retries) = properties.number::<u32>("retries")? {
             self.retries = retries;
         }

@@ -249,6 +249,7 @@ impl Producer {
                 )),
             ));
         }
+
         let mut now = Instant::now();
         let deadline = tokio::time::Instant::from(now + config.max_block);
         if let Some(refresh) = self.refresh_if_old(&record.topic, now) {
@@ -266,6 +267,7 @@ impl Producer {
                 fetched?
             }
         };
+
         loop {
             let memory_freed = self.shared.memory_freed.notified();
             let pushed = self.try_push(
@@ -278,6 +280,7 @@ impl Producer {
             if let Some(delivery) = pushed {
                 return Ok(delivery);
             }
+
             let waited = tokio::time::timeout_at(deadline, memory_freed).await;
             waited.map_err(|_| Error::TimedOut {
                 operation: "allocating memory for a record".to_owned(),
@@ -305,7 +308,8 @@ impl Producer {
             let Some(partitions) = self.cached_partitions(&topic, None) else {
                 continue;
             };
-            let (now, now_ms) = (Instant::now(), now_ms());
+            let now = Instant::now();
+            let now_ms = now_ms();
             let mut queues = self.shared.queues.lock();
             // If a record cannot be queued here, `send` will wait for it or report the error.
             while let Some(record) = records.peek_mut()
@@ -345,6 +349,7 @@ impl Producer {
         if queues.buffered_bytes > 0 && queues.buffered_bytes + size_bytes > config.buffer_bytes {
             return Ok(None);
         }
+
         let partition = match (record.partition, &record.key) {
             (Some(partition), _) => partition,
             (None, Some(key)) => partitioner::partition_for_key(key, partitions.count),
@@ -359,6 +364,7 @@ impl Producer {
                 )
             }
         };
+
         let timestamp_ms = record.timestamp_ms.unwrap_or_else(now_ms);
         let entry = Record {
             key: record.key.take(),
@@ -375,6 +381,7 @@ impl Producer {
                 queues.partitions.entry(partition).or_insert(queue)
             }
         };
+
         let PushResult {
             outcome,
             index,
@@ -404,7 +411,8 @@ impl Producer {
             return None;
         }
         *refreshed_at = now;
-        let (client, topic) = (self.shared.client.clone(), Arc::clone(topic));
+        let client = self.shared.client.clone();
+        let topic = Arc::clone(topic);
         let refresh = tokio::spawn(async move {
             if let Err(error) = client
                 .refresh(TopicSelection::Named(&[&topic]), false)
@@ -442,6 +450,7 @@ impl Producer {
             if let Some(partitions) = self.cached_partitions(topic, partition) {
                 return Ok(partitions);
             }
+
             let wait = async {
                 if attempt > 0 {
                     tokio::time::sleep(client.config().backoff(attempt)).await;
@@ -462,6 +471,7 @@ impl Producer {
                 Ok(Ok(_)) => client.last_topic_error(topic),
                 Ok(Err(error)) => Some(error),
             };
+
             if let Some(error) = error {
                 if !error.is_retriable() {
                     return Err(error);

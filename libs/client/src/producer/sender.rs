@@ -163,6 +163,8 @@ impl Sender {
         let mut queues = shared.queues.lock();
         plan.topics_to_refresh.clone_from(&queues.stale_topics);
         let is_flushing = queues.flushing > 0 || queues.closed;
+
+        // Expire overdue batches, and find the partitions that are ready to send.
         let mut ready: Vec<(Instant, TopicPartition)> = Vec::new();
         let mut expired = Completion::default();
         for (partition, queue) in &mut queues.partitions {
@@ -177,6 +179,7 @@ impl Sender {
             }
         }
         shared.apply_completion(&mut queues, &expired);
+
         if let Some(transactions) = &shared.transactions
             && !self.plan_transaction(transactions, &mut queues, &mut plan)
         {
@@ -186,6 +189,7 @@ impl Sender {
             plan.is_done = true;
             return plan;
         }
+
         if config.idempotence && shared.transactions.is_none() && !ready.is_empty() {
             let is_exhausted = self.identity.is_some_and(|identity| {
                 queues
@@ -201,6 +205,7 @@ impl Sender {
                 return plan;
             }
         }
+
         // Oldest first, so that no partition starves when requests are full.
         ready.sort_by_key(|(since, _)| *since);
         let mut in_flight = self.in_flight.lock();
@@ -228,6 +233,7 @@ impl Sender {
                 job.batches.push((partition, outgoing));
             }
         }
+
         for &leader in plan.jobs.keys() {
             *in_flight.entry(leader).or_default() += 1;
         }
@@ -573,6 +579,7 @@ impl BrokerSender {
         let now = Instant::now();
         let backoff = |attempt| shared.client.config().backoff(attempt);
         let mut stale = BTreeSet::new();
+
         let mut queues = shared.queues.lock();
         for (sent, result) in batch_results {
             let Some(queue) = queues.partitions.get_mut(&sent.partition) else {
@@ -590,6 +597,7 @@ impl BrokerSender {
                 &backoff,
                 shared.retry_limits(),
             );
+
             if let Some((error, attempts)) = &completion.retry {
                 // Log exponentially less often, so that a long outage does not flood the log.
                 if attempts.is_power_of_two() {
@@ -608,6 +616,7 @@ impl BrokerSender {
             shared.apply_completion(&mut queues, &completion);
         }
         drop(queues);
+
         if !stale.is_empty() {
             spawn_refresh(shared, stale);
         }

@@ -77,9 +77,8 @@ fn mechanism(properties: &Properties) -> Result<Mechanism, Error> {
 fn jaas_options(properties: &Properties) -> Result<Properties, Error> {
     let mut options = Properties::default();
     if let Some(text) = setting(properties, "sasl.jaas.config") {
-        let module = jaas::parse(text);
-        let module =
-            module.map_err(|error| Error::Invalid(format!("sasl.jaas.config: {error}")))?;
+        let module = jaas::parse(text)
+            .map_err(|error| Error::Invalid(format!("sasl.jaas.config: {error}")))?;
         for (name, value) in module.options {
             options.set(name, value);
         }
@@ -103,6 +102,7 @@ fn oauth(properties: &Properties, options: &Properties) -> Result<SaslLogin, Err
             "sasl.mechanism=OAUTHBEARER needs {TOKEN_URL}; unsecured tokens are not supported"
         )));
     };
+
     let timeout = |name| -> Result<Duration, Error> {
         let ms = properties.number(name)?.unwrap_or(DEFAULT_LOGIN_TIMEOUT_MS);
         Ok(Duration::from_millis(ms.into()))
@@ -114,8 +114,9 @@ fn oauth(properties: &Properties, options: &Properties) -> Result<SaslLogin, Err
         // As in Kafka, the TLS settings for the identity provider are options of the login module.
         tls: tls_settings::parse(options)?,
     };
-    let tokens = TokenSource::new(&settings);
-    let tokens = tokens.map_err(|error| Error::Invalid(format!("{TOKEN_URL}: {error}")))?;
+    let tokens = TokenSource::new(&settings)
+        .map_err(|error| Error::Invalid(format!("{TOKEN_URL}: {error}")))?;
+
     let mut extensions = Extensions::default();
     for (option, value) in options.iter() {
         if let Some(name) = option.strip_prefix("extension_") {
@@ -123,6 +124,7 @@ fn oauth(properties: &Properties, options: &Properties) -> Result<SaslLogin, Err
             inserted.map_err(|error| Error::Invalid(format!("sasl.jaas.config: {error}")))?;
         }
     }
+
     Ok(SaslLogin::OAuthBearer {
         tokens: Arc::new(tokens),
         extensions,

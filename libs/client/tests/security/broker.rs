@@ -78,7 +78,8 @@ impl FakeBroker {
             stream.read_exact(&mut body).await.ok()?;
             let mut body = Bytes::from(body);
             let header = frame::decode_request_header(&mut body).ok()?;
-            let (api, version) = (ApiKey::try_from(header.api_key).ok()?, header.api_version);
+            let api = ApiKey::try_from(header.api_key).ok()?;
+            let version = header.api_version;
             let id = header.correlation_id;
             let lifetime = self.session_lifetime.unwrap_or(Duration::MAX);
             let has_session = logged_in_at.is_some_and(|at| at.elapsed() < lifetime);

@@ -111,10 +111,8 @@ async fn wrong_password_is_tried_only_once() {
 
 #[tokio::test]
 async fn rejected_certificates_are_fatal() {
-    let (ca, other) = (
-        CertificateAuthority::new("ca"),
-        CertificateAuthority::new("other"),
-    );
+    let ca = CertificateAuthority::new("ca");
+    let other = CertificateAuthority::new("other");
     let broker = |host, client_auth| FakeBroker {
         tls: acceptor(&ca, host, client_auth),
         ..FakeBroker::default()
@@ -206,7 +204,8 @@ async fn session_is_renewed_without_failing_a_request() {
     let mut senders = tokio::task::JoinSet::new();
     // There are more senders than in-flight permits, and half of them are cancelled all the time.
     for limit in [DEADLINE, Duration::from_millis(5)].repeat(80) {
-        let (broker, connection) = (broker.clone(), connection.clone());
+        let broker = broker.clone();
+        let connection = connection.clone();
         senders.spawn(async move {
             while broker.logins.load(SeqCst) < 3 {
                 assert!(started.elapsed() < DEADLINE, "no renewal");
@@ -230,8 +229,9 @@ async fn rejected_renewal_is_fatal_and_closes_the_connection() {
     }
     .start()
     .await;
-    let connection = Connection::open(&address, &config(&address, plain("secret"))).await;
-    let connection = connection.expect("connected");
+    let connection = Connection::open(&address, &config(&address, plain("secret")))
+        .await
+        .expect("connected");
     broker.is_user_deleted.store(true, SeqCst);
     let first_error = async {
         loop {

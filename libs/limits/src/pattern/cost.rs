@@ -140,7 +140,8 @@ impl Estimator<'_> {
         match set {
             ClassSet::Item(item) => self.item(item),
             ClassSet::BinaryOp(operation) => {
-                let (left, right) = (self.set(&operation.lhs)?, self.set(&operation.rhs)?);
+                let left = self.set(&operation.lhs)?;
+                let right = self.set(&operation.rhs)?;
                 Ok(self.class(left, false)? + self.class(right, false)?)
             }
         }

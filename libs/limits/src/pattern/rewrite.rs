@@ -167,6 +167,7 @@ impl<'a> Rewriter<'a> {
         };
         let is_ecma = self.syntax == Syntax::Ecma;
         let drops_references = self.lookaround == Lookaround::AsGroup && self.open_classes == 0;
+
         match letter {
             'd' | 'D' | 's' | 'S' | 'w' | 'W' => self.perl_class(letter),
             'b' if self.open_classes > 0 => self.push_code(8),

@@ -9,8 +9,10 @@ use regex_automata::nfa::thompson::{NFA, State};
 pub fn is_match(nfa: &NFA, text: &[u8], budget: &WorkBudget) -> Result<bool, BudgetExhausted> {
     budget.spend(1 + nfa.states().len() / 64)?;
     let mut visited_at = vec![usize::MAX; nfa.states().len()];
-    let (mut current, mut following) = (vec![nfa.start_unanchored()], Vec::new());
-    let (mut steps, max_steps) = (0, budget.remaining());
+    let mut current = vec![nfa.start_unanchored()];
+    let mut following = Vec::new();
+    let mut steps = 0;
+    let max_steps = budget.remaining();
     let mut position = 0;
     while !current.is_empty() && steps <= max_steps {
         while let Some(id) = current.pop() {

@@ -66,7 +66,8 @@ fn expensive_patterns_are_rejected() {
 
 #[test]
 fn malformed_patterns_are_rejected() {
-    let (deep, long) = ("(".repeat(9000) + &")".repeat(9000), "a".repeat(40_000));
+    let deep = "(".repeat(9000) + &")".repeat(9000);
+    let long = "a".repeat(40_000);
     for source in [
         "(", "a)(b", "*", r"\", "[a", "(?=a)", r"(a)\1", &deep, &long,
     ] {

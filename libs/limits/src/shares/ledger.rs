@@ -166,7 +166,8 @@ mod tests {
 
     #[test]
     fn replayed_state_may_exceed_the_share_but_not_grow() {
-        let (mut ledger, tenant) = (Ledger::new(8, ShareRule::DEFAULT), Holder::tenant("a"));
+        let mut ledger = Ledger::new(8, ShareRule::DEFAULT);
+        let tenant = Holder::tenant("a");
         ledger.add(tenant.name(), 20);
         assert_eq!(ledger.try_add(&tenant, 0), Ok(()));
         assert!(ledger.try_add(&tenant, 1).is_err());

@@ -74,11 +74,14 @@ impl PoolState {
 
     fn enqueue(&mut self, waiter: Waiter) -> u64 {
         let name = waiter.holder.name();
-        let index = self.queues.iter().position(|(other, _)| other == name);
-        let index = index.unwrap_or_else(|| {
-            self.queues.push_back((name.clone(), WaitQueue::default()));
-            self.queues.len() - 1
-        });
+        let index = self
+            .queues
+            .iter()
+            .position(|(other, _)| other == name)
+            .unwrap_or_else(|| {
+                self.queues.push_back((name.clone(), WaitQueue::default()));
+                self.queues.len() - 1
+            });
         self.next_ticket += 1;
         self.queues[index].1.push(self.next_ticket, waiter);
         self.next_ticket
@@ -86,11 +89,14 @@ impl PoolState {
 
     /// Removes the next waiter that can be served, and moves its holder behind the other holders.
     fn pop_ready(&mut self) -> Option<(Waiter, Charge)> {
-        let mut queues = self.queues.iter().enumerate();
-        let (index, charge) = queues.find_map(|(index, (_, queue))| {
-            let waiter = queue.peek()?;
-            Some((index, self.charge_for(&waiter.holder, waiter.amount)?))
-        })?;
+        let (index, charge) = self
+            .queues
+            .iter()
+            .enumerate()
+            .find_map(|(index, (_, queue))| {
+                let waiter = queue.peek()?;
+                Some((index, self.charge_for(&waiter.holder, waiter.amount)?))
+            })?;
         let (name, mut queue) = self.queues.remove(index)?;
         let waiter = queue.pop()?;
         if !queue.is_empty() {
@@ -175,7 +181,8 @@ impl Pool {
     /// more than a tenant's share. Otherwise a tenant could have other tenants disconnected.
     pub fn is_blocked_by(&self, holder: &Holder) -> bool {
         let state = self.0.lock();
-        let (ledger, own_name) = (&state.ledger, holder.name());
+        let ledger = &state.ledger;
+        let own_name = holder.name();
         let held_by = |name| ledger.holdings().held_by(name);
         let is_dominant = held_by(own_name) > ledger.rule().tenant_limit(ledger.capacity(), 0);
         let mut queues = state.queues.iter();
@@ -266,7 +273,8 @@ impl Reservation {
         if amount >= self.charge.amount {
             return;
         }
-        let (mut state, name) = (self.pool.0.lock(), self.holder.name());
+        let mut state = self.pool.0.lock();
+        let name = self.holder.name();
         state.ledger.subtract(name, self.charge.amount - amount);
         if self.charge.is_overdraft {
             state.overdrawn.retain(|holder| holder.name() != name);

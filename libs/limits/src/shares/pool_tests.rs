@@ -19,7 +19,8 @@ fn holder(name: &str) -> Holder {
 }
 
 fn start(pool: &Pool, name: &str, amount: usize) -> PendingReservation {
-    let (pool, holder) = (pool.clone(), holder(name));
+    let pool = pool.clone();
+    let holder = holder(name);
     Box::pin(async move { pool.reserve(&holder, amount).await })
 }
 
@@ -118,7 +119,8 @@ fn canceled_waiter_holds_nothing() {
 
 #[test]
 fn reservation_without_waiting_stays_within_the_share() {
-    let (pool, tenant) = (pool(), holder("a"));
+    let pool = pool();
+    let tenant = holder("a");
     assert!(pool.try_reserve(&tenant, 351).is_err());
     assert!(pool.try_reserve_spare(&tenant, 176).is_none());
     let mut spare = pool.try_reserve_spare(&tenant, 175).expect("half is spare");

@@ -135,6 +135,7 @@ impl SigningKey {
             None => None,
             Some(name) => Some(Algorithm::from_name(name)?),
         };
+
         // Some providers add or drop leading zeros, so numbers are normalized.
         let number = |name: &str| {
             let bytes = decode_base64url(jwk[name].as_str()?)?;
@@ -157,6 +158,7 @@ impl SigningKey {
             }
             Some(point)
         };
+
         let key = match (jwk["kty"].as_str()?, jwk["crv"].as_str()) {
             ("RSA", _) => PublicKey::Rsa {
                 n: number("n")?,

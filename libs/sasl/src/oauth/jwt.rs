@@ -94,7 +94,8 @@ impl Jwt<'_> {
         rules: &ClaimRules,
         now: SystemTime,
     ) -> Result<ValidToken, TokenError> {
-        let (key_id, text) = (self.key_id.as_deref(), self.signed_text.as_bytes());
+        let key_id = self.key_id.as_deref();
+        let text = self.signed_text.as_bytes();
         keys.verify(key_id, self.algorithm, text, &self.signature)?;
         rules.check(&self.claims, now)
     }

@@ -40,7 +40,8 @@ impl ScramChallenge {
         }
         let (credential, _) = credential_or_decoy(mechanism, &first.user, credentials);
         let nonce = format!("{}{server_nonce}", first.nonce);
-        let (salt, iterations) = (encode(&credential.salt), credential.iterations);
+        let salt = encode(&credential.salt);
+        let iterations = credential.iterations;
         Ok(ScramChallenge {
             mechanism,
             user: first.user,

@@ -122,8 +122,8 @@ fn final_message_must_repeat_the_nonce_and_the_header() {
         ("c=eSws,r=clientserver", false),
     ] {
         let request = ScramRequest::new(Sha256, "alice", "secret", "client");
-        let server = ScramChallenge::new(Sha256, &request.message(), "server", &users);
-        let server = server.expect("valid");
+        let server =
+            ScramChallenge::new(Sha256, &request.message(), "server", &users).expect("valid");
         let challenge = server.message();
         let first = ServerFirst::parse(&challenge).expect("valid");
         let (_, last) = request.sign(&first, without_proof);

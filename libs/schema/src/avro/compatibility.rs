@@ -131,10 +131,13 @@ impl<'a> PairGraph<'a> {
     }
 
     fn expand(&mut self, index: usize) {
-        let (reader_id, writer_id) = (self.pairs[index].reader, self.pairs[index].writer);
-        let (reader, writer) = (&self.reader[reader_id], &self.writer[writer_id]);
+        let reader_id = self.pairs[index].reader;
+        let writer_id = self.pairs[index].writer;
+        let reader = &self.reader[reader_id];
+        let writer = &self.writer[writer_id];
         let mut problems = Vec::new();
         self.steps += reader.aliases.len();
+
         match (&reader.kind, &writer.kind) {
             (_, Kind::Union(branches)) => {
                 for branch in branches {
@@ -173,6 +176,7 @@ impl<'a> PairGraph<'a> {
             }
             _ => {}
         }
+
         problems.truncate(MAX_REPORTED);
         problems.shrink_to_fit();
         self.pairs[index].problems = problems;
@@ -216,7 +220,8 @@ impl<'a> PairGraph<'a> {
     /// Reports each problem that makes the root fail, at its shortest path.
     fn report(&self, root_name: &'a str) -> Vec<Incompatibility> {
         let mut reached_from = HashMap::new();
-        let (mut queue, mut seen) = (VecDeque::from([0]), HashSet::from([0]));
+        let mut queue = VecDeque::from([0]);
+        let mut seen = HashSet::from([0]);
         let mut report = Vec::new();
         while let Some(index) = queue.pop_front() {
             let pair = &self.pairs[index];
@@ -224,7 +229,8 @@ impl<'a> PairGraph<'a> {
                 continue;
             }
             for problem in pair.problems.iter().take(MAX_REPORTED - report.len()) {
-                let (mut path, mut current) = (Vec::new(), index);
+                let mut path = Vec::new();
+                let mut current = index;
                 while let Some((parent, field)) = reached_from.get(&current) {
                     path.extend(*field);
                     current = *parent;
@@ -256,6 +262,7 @@ impl<'a> PairGraph<'a> {
         if let Problem::NoDefault(field) | Problem::AmbiguousAlias(field) = problem {
             path.push(&field.name);
         }
+
         let (rule, message) = match problem {
             Problem::Type => (
                 "TYPE_MISMATCH",

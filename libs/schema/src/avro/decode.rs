@@ -79,6 +79,7 @@ impl Decoder<'_> {
             Token::Bytes(bytes) => bytes,
             _ => &[],
         })?;
+
         let is_readable = self.style == JsonStyle::Readable;
         let logical = self.types[id].logical.filter(|_| is_readable);
         if let Some(logical) = logical
@@ -88,6 +89,7 @@ impl Decoder<'_> {
             self.output.extend(json.as_bytes());
             return Ok(());
         }
+
         match token {
             Token::Null => self.output.extend(b"null"),
             Token::Boolean(value) => push_json(&mut self.output, &value),
@@ -132,7 +134,8 @@ impl Decoder<'_> {
         branch: TypeId,
         depth: usize,
     ) -> Result<(), FieldError> {
-        let (start, earlier_wrappers) = (self.output.len(), self.wrappers.len());
+        let start = self.output.len();
+        let earlier_wrappers = self.wrappers.len();
         let earlier_rejected = self.rejected_values;
         self.value(branch, depth)?;
         let is_rejected = self.rejected_values > earlier_rejected;
@@ -154,7 +157,8 @@ impl Decoder<'_> {
     }
 
     fn array(&mut self, items: TypeId, depth: usize) -> Result<(), FieldError> {
-        let (mut left_in_block, mut index) = (0, 0_usize);
+        let mut left_in_block = 0;
+        let mut index = 0_usize;
         self.output.push(b'[');
         while self.reader.has_item(&mut left_in_block)? {
             self.output.extend((index > 0).then_some(b','));

@@ -186,7 +186,8 @@ impl Encoder<'_> {
     }
 
     fn mismatch(&self, id: TypeId, value: &Value) -> FieldError {
-        let (expected, actual) = (self.expectation(id), describe(value));
+        let expected = self.expectation(id);
+        let actual = describe(value);
         format!("expected {expected}, but found {actual}").into()
     }
 
@@ -311,8 +312,9 @@ pub fn find_branch(types: &Types, branches: &[TypeId], name: &str) -> Option<usi
 
 /// Returns the bytes that a string stands for, with one code point for each.
 fn code_points(value: &Value) -> Option<Vec<u8>> {
-    let characters = value.as_str()?.chars();
-    characters
+    value
+        .as_str()?
+        .chars()
         .map(|character| u8::try_from(character).ok())
         .collect()
 }

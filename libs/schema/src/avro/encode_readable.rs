@@ -26,6 +26,7 @@ impl Encoder<'_> {
         if depth > MAX_DEPTH {
             return Err(format!("the nesting exceeds {MAX_DEPTH} levels").into());
         }
+
         let avro_type = &self.types[id];
         match (&avro_type.kind, text.as_bytes().first()) {
             (Kind::Union(branches), _) => self.readable_union(id, branches, json, depth + 1)?,
@@ -159,7 +160,8 @@ impl Encoder<'_> {
         depth: usize,
     ) -> Result<(), FieldError> {
         self.spend(branches.len())?;
-        let (types, text) = (self.types, json.get());
+        let types = self.types;
+        let text = json.get();
         let is_object = text.starts_with('{');
         let wrapped = match is_object.then(|| members(json)).transpose()?.as_deref() {
             Some([(name, inner)]) => find_branch(types, branches, name).zip(Some(*inner)),

@@ -37,9 +37,9 @@ impl Logical {
                     .filter(|digits| *digits > 0)?;
                 let scale = properties
                     .get("scale")
-                    .map_or(Some(0), |scale| scale.as_u64());
-                let scale =
-                    scale.filter(|scale| *scale <= precision.min(MAX_DECIMAL_SCALE))? as usize;
+                    .map_or(Some(0), |scale| scale.as_u64())
+                    .filter(|scale| *scale <= precision.min(MAX_DECIMAL_SCALE))?
+                    as usize;
                 Logical::Decimal { precision, scale }
             }
             ("big-decimal", Kind::Bytes) => Logical::BigDecimal,
@@ -203,9 +203,12 @@ fn date(days_since_1970: i64) -> Option<String> {
 
 fn time(count: i64, digits: u32) -> Option<String> {
     let per_second = 10_i64.pow(digits);
-    let (seconds, fraction) = (count.div_euclid(per_second), count % per_second);
+    let seconds = count.div_euclid(per_second);
+    let fraction = count % per_second;
     (0..SECONDS_PER_DAY).contains(&seconds).then(|| {
-        let (hours, minutes, width) = (seconds / 3600, seconds / 60 % 60, digits as usize);
+        let hours = seconds / 3600;
+        let minutes = seconds / 60 % 60;
+        let width = digits as usize;
         format!(
             "{hours:02}:{minutes:02}:{:02}.{fraction:0width$}",
             seconds % 60

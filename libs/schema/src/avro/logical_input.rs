@@ -135,7 +135,8 @@ fn twos_complement(digits: &str, is_negative: bool) -> Vec<u8> {
 
 /// Parses numbers that have the given widths and are joined by `separator`.
 fn numbers<const N: usize>(text: &str, separator: char, widths: [usize; N]) -> Option<[i64; N]> {
-    let (mut parts, mut numbers) = (text.split(separator), [0; N]);
+    let mut parts = text.split(separator);
+    let mut numbers = [0; N];
     for (number, width) in numbers.iter_mut().zip(widths) {
         let part = parts
             .next()
@@ -156,7 +157,8 @@ fn date(text: &str) -> Option<i64> {
 fn time(text: &str, digits: u32) -> Option<i64> {
     let (clock, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let [hours, minutes, seconds] = numbers(clock, ':', [2, 2, 2])?;
-    let (significant, width) = (fraction.trim_end_matches('0'), digits as usize);
+    let significant = fraction.trim_end_matches('0');
+    let width = digits as usize;
     if hours > 23 || minutes > 59 || seconds > 59 {
         return None;
     }

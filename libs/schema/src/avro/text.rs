@@ -9,7 +9,8 @@ use serde_json::Value;
 /// Parses a schema's JSON. Like Java's parser, it allows `//` and `/* */` comments.
 pub fn parse_json(text: &str, budget: &WorkBudget) -> Result<Value, String> {
     let mut bytes = text.as_bytes().to_vec();
-    let (mut position, mut is_in_string) = (0, false);
+    let mut position = 0;
+    let mut is_in_string = false;
     while let Some(rest @ [first, ..]) = text.as_bytes().get(position..) {
         let comment_bytes = match rest {
             _ if is_in_string => None,

@@ -80,8 +80,10 @@ impl<'a> Compiler<'a> {
     }
 
     fn list(&mut self, parent: &Subschema<'a>, name: &str) -> Vec<NodeId> {
-        let schemas = keyword(parent, name).and_then(Value::as_array);
-        let schemas = schemas.into_iter().flatten();
+        let schemas = keyword(parent, name)
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
         schemas.map(|schema| self.child(parent, schema)).collect()
     }
 
@@ -108,6 +110,7 @@ impl<'a> Compiler<'a> {
             }
         }
         node.has_default = at.schema.get("default").is_some();
+
         if let Some(reference) = at.schema["$ref"].as_str() {
             let target = self.resolver.resolve(at, reference)?;
             node.all_of.push(self.id_of(target));
@@ -121,6 +124,7 @@ impl<'a> Compiler<'a> {
                 node.all_of.push(self.id_of(target));
             }
         }
+
         // These values are copied, and a `$ref` into one makes its parts be copied again.
         for value in ["enum", "const"]
             .iter()
@@ -131,6 +135,7 @@ impl<'a> Compiler<'a> {
         node.assertions = assertions(at);
         node.asserts_format = at.is_classic();
         self.applicators(at, &mut node);
+
         let own_pattern = node.assertions.pattern.iter();
         for pattern in own_pattern.chain(node.pattern_properties.keys()) {
             self.matchers.add_pattern(pattern, budget)?;
@@ -242,8 +247,9 @@ fn assertions(at: &Subschema) -> Assertions {
 
 fn values(at: &Subschema) -> Option<BTreeMap<String, Value>> {
     let entry = |value: &Value| (identity(value), value.clone());
-    let listed = at.schema["enum"].as_array();
-    let listed: Option<BTreeMap<_, _>> = listed.map(|list| list.iter().map(entry).collect());
+    let listed: Option<BTreeMap<_, _>> = at.schema["enum"]
+        .as_array()
+        .map(|list| list.iter().map(entry).collect());
     let Some(constant) = keyword(at, "const").map(entry) else {
         return listed;
     };

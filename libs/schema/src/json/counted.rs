@@ -28,7 +28,9 @@ pub fn remove_count(pattern: &str) -> Option<(String, RangeInclusive<usize>)> {
         let term = &terms[*index];
         (term.min < term.max, term.max)
     })?;
-    let (mut source, mut min, mut max) = ("^".to_owned(), 0_usize, 0_usize);
+    let mut source = "^".to_owned();
+    let mut min = 0_usize;
+    let mut max = 0_usize;
     for (index, term) in terms.iter().enumerate() {
         if index != removed && term.min < term.max {
             return None;

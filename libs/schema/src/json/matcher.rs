@@ -89,8 +89,9 @@ impl Matchers {
 
     pub fn add_format(&mut self, format: &str) {
         if FORMATS.contains(&format) && !self.formats.contains_key(format) {
-            let options = jsonschema::options().with_draft(Draft::Draft202012);
-            let options = options.should_validate_formats(true);
+            let options = jsonschema::options()
+                .with_draft(Draft::Draft202012)
+                .should_validate_formats(true);
             if let Ok(validator) = options.build(&json!({ "format": format })) {
                 self.formats.insert(format.to_owned(), validator);
             }

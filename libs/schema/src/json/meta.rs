@@ -22,7 +22,8 @@ pub fn check(document: &Value) -> Result<(), Error> {
         && let Err(error) = validator.validate(document)
     {
         let cause = cause(&error);
-        let (path, problem) = (cause.instance_path(), cause.to_string());
+        let path = cause.instance_path();
+        let problem = cause.to_string();
         return Err(Error(format!("#{path}: {problem:.300}")));
     }
     Err(Error(

@@ -143,9 +143,12 @@ impl<'a> Resolver<'a> {
         if self.subschemas.len() >= MAX_SUBSCHEMAS {
             return Err(too_many_subschemas());
         }
+
+        // A subschema with its own ID changes the base URI.
         let schema = located.schema;
-        let id = schema[located.draft.id_keyword()].as_str();
-        let id = id.filter(|_| !located.is_classic() || schema.get("$ref").is_none());
+        let id = schema[located.draft.id_keyword()]
+            .as_str()
+            .filter(|_| !located.is_classic() || schema.get("$ref").is_none());
         let (path, id_anchor) = split_fragment(id.unwrap_or_default());
         if !path.is_empty()
             && let Some(base) = join(&located.base, path)
@@ -156,6 +159,8 @@ impl<'a> Resolver<'a> {
             let entry = self.targets.entry(located.base.to_string());
             entry.or_insert_with(|| located.clone());
         }
+
+        // Register the anchors that references can point to.
         let dynamic = schema["$dynamicAnchor"].as_str();
         let anchors = [Some(id_anchor), schema["$anchor"].as_str(), dynamic];
         for anchor in anchors.into_iter().flatten().filter(|a| !a.is_empty()) {
@@ -167,6 +172,7 @@ impl<'a> Resolver<'a> {
             let declarations = self.dynamic_anchors.entry(anchor).or_default();
             declarations.push(located.clone());
         }
+
         self.subschemas.insert(schema, located.clone());
         for (keyword, value) in schema.as_object().into_iter().flatten() {
             let children: Vec<&Value> = match value {

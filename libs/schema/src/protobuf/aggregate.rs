@@ -12,7 +12,8 @@ pub fn wrap<'a>(source: &'a str, values: &[Range<usize>]) -> Cow<'a, str> {
     if values.is_empty() {
         return Cow::Borrowed(source);
     }
-    let (mut wrapped, mut end) = (String::new(), 0);
+    let mut wrapped = String::new();
+    let mut end = 0;
     for value in values {
         wrapped.extend([&source[end..value.start], "{", &source[value.clone()], "}"]);
         end = value.end;
@@ -42,7 +43,8 @@ pub fn is_constant(value: &str) -> bool {
 
 /// Removes the optional punctuation, which clients change when they print a schema again.
 pub fn canonical(aggregate: &str) -> String {
-    let (mut kept, mut open) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut open = Vec::new();
     for token in tokens(aggregate) {
         match token {
             // After a `=`, a `[` would start an option's list when the text is parsed again.
@@ -68,7 +70,8 @@ pub fn canonical(aggregate: &str) -> String {
 
 /// Splits at the spaces outside of strings, which the parser writes with double quotes.
 fn tokens(aggregate: &str) -> impl Iterator<Item = &str> {
-    let (mut in_string, mut escaped) = (false, false);
+    let mut in_string = false;
+    let mut escaped = false;
     aggregate.split(move |c| {
         in_string ^= c == '"' && !escaped;
         escaped = c == '\\' && !escaped;

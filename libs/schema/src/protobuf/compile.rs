@@ -70,6 +70,7 @@ fn compile_root(
     if text.trim().is_empty() {
         return Err(Error("the schema is empty".to_owned()));
     }
+
     let mut linker = Linker {
         dependencies,
         budget,
@@ -85,9 +86,11 @@ fn compile_root(
             print_upload(upload, plain.descriptor.parent_pool())?
         }
     };
+
     linker.budget.spend(price::source_units(&source))?;
     let file = linker.link_root(&source)?;
     check_map_entries(file.descriptor.parent_pool())?;
+
     let canonical = file.print(
         PrintOrder::Canonical,
         MapEntries::Named(&file.implicit_entries),

@@ -104,6 +104,7 @@ pub fn check_source(source: &str) -> Result<Vec<Range<usize>>, Error> {
     let mut copied = CopiedText::default();
     let mut values = OptionValues::default();
     let mut position = 0;
+
     while let Some(&byte) = bytes.get(position) {
         let fail = move |problem: &str| {
             let line = 1 + bytes[..position].iter().filter(|&&b| b == b'\n').count();
@@ -113,6 +114,7 @@ pub fn check_source(source: &str) -> Result<Vec<Range<usize>>, Error> {
             .scan(byte, position)
             .map_err(|problem| fail(&problem))?;
         position += 1;
+
         match (byte, bytes.get(position)) {
             (b'#', _) | (b'/', Some(b'/')) => {
                 position += source[position..].find('\n').unwrap_or(bytes.len());
@@ -136,6 +138,7 @@ pub fn check_source(source: &str) -> Result<Vec<Range<usize>>, Error> {
             (b'=' | b';' | b':' | b',', _) => dots = 0,
             _ => {}
         }
+
         values.scan(source, byte, position, closers.len());
         if closers.len() > MAX_NESTING {
             return Err(fail(&format!("nested deeper than {MAX_NESTING} levels")));
@@ -186,8 +189,9 @@ fn check_types(
         check_names(message.oneof_decl.iter().map(|oneof| oneof.name()))?;
         let reserved = message.reserved_range.iter().map(|r| (r.start(), r.end()));
         let extensions = message.extension_range.iter().map(|r| (r.start(), r.end()));
-        let ranges = reserved.chain(extensions);
-        let ranges = ranges.map(|(start, end)| (start, end.saturating_sub(1)));
+        let ranges = reserved
+            .chain(extensions)
+            .map(|(start, end)| (start, end.saturating_sub(1)));
         check_members(message.name(), message.field.len(), ranges.collect())?;
         check_types(name_bytes, &message.nested_type, &message.enum_type)?;
     }
@@ -195,8 +199,10 @@ fn check_types(
         let name = enumeration.name();
         check_name(prefix_bytes, name)?;
         check_names(enumeration.value.iter().map(|value| value.name()))?;
-        let ranges = enumeration.reserved_range.iter();
-        let ranges = ranges.map(|range| (range.start(), range.end()));
+        let ranges = enumeration
+            .reserved_range
+            .iter()
+            .map(|range| (range.start(), range.end()));
         check_members(name, enumeration.value.len(), ranges.collect())?;
     }
     Ok(())

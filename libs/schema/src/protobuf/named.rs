@@ -29,8 +29,11 @@ impl ProtobufSchema {
         json: &str,
         budget: &WorkBudget,
     ) -> Result<Vec<u8>, Error> {
-        let descriptor = self.file().parent_pool().get_message_by_name(name);
-        let descriptor = descriptor.ok_or_else(|| unknown_message(name))?;
+        let descriptor = self
+            .file()
+            .parent_pool()
+            .get_message_by_name(name)
+            .ok_or_else(|| unknown_message(name))?;
         let indexes = encode_indexes(&self.indexes(&descriptor, budget)?);
         budget.spend(price::json_units(json, self.max_fields))?;
         Ok([indexes, record::message_from_json(&descriptor, json)?].concat())

@@ -22,8 +22,11 @@ pub fn of(element: DescriptorView, pool: &DescriptorPool) -> Result<Vec<String>,
         let name = element.text("name").unwrap_or_default();
         Error(format!("the options of {name:.64} are invalid: {problem}"))
     };
-    let unresolved = options.children("uninterpreted_option").into_iter();
-    let unresolved: Option<Vec<_>> = unresolved.map(uninterpreted).collect();
+    let unresolved: Option<Vec<_>> = options
+        .children("uninterpreted_option")
+        .into_iter()
+        .map(uninterpreted)
+        .collect();
     let mut unresolved = unresolved.ok_or_else(|| invalid("one lacks a name or a value"))?;
     unresolved.sort_by(|(first, _), (second, _)| first.cmp(second));
     let standard = options.0.descriptor();
@@ -135,20 +138,24 @@ fn literals(value: &Value, kind: &Kind) -> Vec<String> {
             None => number.to_string(),
         },
         Value::Message(message) => {
-            let members = members(message, ['[', ']']).into_iter();
-            let members: Vec<_> = members.map(|(k, v)| format!(" {k}: {v}")).collect();
+            let members: Vec<_> = members(message, ['[', ']'])
+                .into_iter()
+                .map(|(k, v)| format!(" {k}: {v}"))
+                .collect();
             format!("{{{} }}", members.join(","))
         }
         Value::List(items) => return items.iter().flat_map(|item| literals(item, kind)).collect(),
         Value::Map(entries) => {
             let value_field = kind.as_message().and_then(|entry| entry.get_field(2));
             let value_kind = value_field.map_or(Kind::Bytes, |field| field.kind());
-            let entries = entries.iter().map(|(key, value)| {
-                let key = literals(&key.clone().into(), kind).concat();
-                let value = literals(value, &value_kind).concat();
-                format!("{{ key: {key}, value: {value} }}")
-            });
-            let mut entries: Vec<_> = entries.collect();
+            let mut entries: Vec<_> = entries
+                .iter()
+                .map(|(key, value)| {
+                    let key = literals(&key.clone().into(), kind).concat();
+                    let value = literals(value, &value_kind).concat();
+                    format!("{{ key: {key}, value: {value} }}")
+                })
+                .collect();
             entries.sort_unstable();
             return entries;
         }

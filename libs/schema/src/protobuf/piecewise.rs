@@ -51,14 +51,18 @@ impl<'a> EncodedMessage<'a> {
         {
             return None;
         }
-        let (mut remainder, mut nested) = (Vec::new(), HashMap::<_, Vec<_>>::new());
+
+        let mut remainder = Vec::new();
+        let mut nested = HashMap::<_, Vec<_>>::new();
         let mut rest = self.bytes;
         while !rest.is_empty() {
             let start = rest;
             let (number, wire_type) = decode_key(&mut rest).ok()?;
             let key = &start[..start.len() - rest.len()];
-            let field = self.descriptor.get_field(number);
-            let field = field.filter(|_| wire_type == WireType::LengthDelimited);
+            let field = self
+                .descriptor
+                .get_field(number)
+                .filter(|_| wire_type == WireType::LengthDelimited);
             let Some((descriptor, field)) = field.as_ref().and_then(separable_type).zip(field)
             else {
                 skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok()?;
@@ -69,6 +73,7 @@ impl<'a> EncodedMessage<'a> {
                 remainder.extend_from_slice(encoded);
                 continue;
             };
+
             self.budget.spend(price::VALUE_UNITS).ok()?;
             let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
             let messages = nested.entry(number).or_default();
@@ -85,12 +90,13 @@ impl<'a> EncodedMessage<'a> {
                 ..*self
             });
         }
+
         (!nested.is_empty()).then_some(SplitMessage { remainder, nested })
     }
 
     fn decode_piece(&self, bytes: &[u8]) -> Result<DynamicMessage, Error> {
-        let units = price::message_units(&self.descriptor, bytes, self.budget.remaining());
-        let units = units.inspect_err(|_| cost::exhaust(self.budget))?;
+        let units = price::message_units(&self.descriptor, bytes, self.budget.remaining())
+            .inspect_err(|_| cost::exhaust(self.budget))?;
         self.budget.spend(match units {
             ..=SMALL_PIECE_UNITS => units / PRICE_PER_TIME_UNIT,
             _ => units,

@@ -103,7 +103,10 @@ impl Walk<'_> {
         });
         self.budget
             .spend(MESSAGE_UNITS + declared * FIELD_VISIT_UNITS)?;
-        let (size, mut type_url, mut value) = (bytes.len(), None, None);
+
+        let size = bytes.len();
+        let mut type_url = None;
+        let mut value = None;
         let mut is_closed = false;
         while !bytes.is_empty() {
             let Ok((number, wire_type)) = decode_key(bytes) else {
@@ -114,6 +117,7 @@ impl Walk<'_> {
                 descriptor.map_or((None, 0), |message| field_kind(message, number));
             self.budget
                 .spend(VALUE_UNITS + visits * FIELD_VISIT_UNITS)?;
+
             let length = match wire_type {
                 WireType::Varint => decode_varint(bytes).map(|_| 0),
                 WireType::ThirtyTwoBit => Ok(4),
@@ -137,6 +141,7 @@ impl Walk<'_> {
                 self.is_malformed = true;
                 break;
             };
+
             match (&kind, number) {
                 (Some(Kind::String), 1) => type_url = str::from_utf8(content).ok(),
                 (Some(Kind::Bytes), 2) => value = Some(content),
@@ -153,6 +158,8 @@ impl Walk<'_> {
                     .spend(packed_count(number, content) * VALUE_UNITS)?,
             }
         }
+
+        // An `Any` holds another encoded message, which is charged too.
         if let Some(any) = descriptor.filter(|message| message.full_name() == "google.protobuf.Any")
         {
             self.any_bytes += size - bytes.len();

@@ -161,8 +161,10 @@ impl Formatter for BoundedFormatter {
 }
 
 pub fn from_json(file: &FileDescriptor, json: &str) -> Result<Vec<u8>, Error> {
-    let descriptor = file.messages().next();
-    let descriptor = descriptor.ok_or_else(|| Error("the schema has no message".to_owned()))?;
+    let descriptor = file
+        .messages()
+        .next()
+        .ok_or_else(|| Error("the schema has no message".to_owned()))?;
     Ok([vec![0], message_from_json(&descriptor, json)?].concat())
 }
 
@@ -181,8 +183,8 @@ pub fn message_from_json(descriptor: &MessageDescriptor, json: &str) -> Result<V
 
 /// Returns the keys of the objects that are open at the position of an error, as `.a.b`.
 fn error_path(json: &str, error: &serde_json::Error) -> String {
-    let lines = json.split_inclusive('\n');
-    let line_start: usize = lines
+    let line_start: usize = json
+        .split_inclusive('\n')
         .take(error.line().saturating_sub(1))
         .map(str::len)
         .sum();
@@ -195,7 +197,9 @@ fn error_path(json: &str, error: &serde_json::Error) -> String {
         end -= 1;
     }
     let mut keys: Vec<Option<&str>> = Vec::new();
-    let (mut string_start, mut last_string, mut escaped) = (None, "", false);
+    let mut string_start = None;
+    let mut last_string = "";
+    let mut escaped = false;
     for (index, byte) in json.bytes().enumerate().take(end) {
         match (string_start, byte) {
             (Some(start), b'"') if !escaped => {

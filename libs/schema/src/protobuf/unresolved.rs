@@ -29,6 +29,7 @@ impl UnresolvedOptions {
             imports,
             visible_files: visible_files(file, imports),
         };
+
         let mut search_units = 0;
         visit(&mut dynamic, file.package(), &mut |element, path| {
             // Each option is searched in each scope of the path.
@@ -40,6 +41,7 @@ impl UnresolvedOptions {
             }
         });
         budget.spend(search_units)?;
+
         let mut removed = HashMap::new();
         visit(&mut dynamic, file.package(), &mut |element, path| {
             let options = DescriptorView(element).child("options");
@@ -62,6 +64,7 @@ impl UnresolvedOptions {
                 removed.insert(path.to_owned(), unresolved);
             }
         });
+
         *file = (dynamic.transcode_to()).map_err(|error| Error(error.to_string()))?;
         Ok(Self(removed))
     }

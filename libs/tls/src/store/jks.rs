@@ -33,8 +33,9 @@ pub(super) fn key_entries(
     let mut keys = Vec::new();
     for Entry { key, chain } in entries(bytes, password, KEYSTORE_PASSWORD)? {
         let Some(key) = key else { continue };
-        let password = key_password.or(password);
-        let password = password.ok_or(LoadFailure::NoStorePassword(KEYSTORE_PASSWORD))?;
+        let password = key_password
+            .or(password)
+            .ok_or(LoadFailure::NoStorePassword(KEYSTORE_PASSWORD))?;
         let key = PrivatePkcs8KeyDer::from(decrypt(key, password)?).into();
         keys.push(KeyEntry { key, chain });
     }
@@ -45,8 +46,8 @@ pub(super) fn trusted_certificates(
     bytes: &[u8],
     password: Option<&str>,
 ) -> Result<Vec<CertificateDer<'static>>, LoadFailure> {
-    let entries = entries(bytes, password, TRUSTSTORE_PASSWORD)?.into_iter();
-    Ok(entries
+    Ok(entries(bytes, password, TRUSTSTORE_PASSWORD)?
+        .into_iter()
         .filter_map(|entry| entry.chain.into_iter().next())
         .collect())
 }
@@ -116,7 +117,8 @@ impl<'a> Reader<'a> {
 
     fn entry(&mut self, version: usize) -> Option<Entry<'a>> {
         let tag = self.integer(4)?;
-        let (_alias, _timestamp) = (self.length_prefixed(2)?, self.take(8)?);
+        let _alias = self.length_prefixed(2)?;
+        let _timestamp = self.take(8)?;
         let (key, count) = match tag {
             KEY_TAG => (Some(self.length_prefixed(4)?), self.integer(4)?),
             CERTIFICATE_TAG => (None, 1),

@@ -50,7 +50,8 @@ impl KeyStoreSettings {
 
     /// Returns the key entries in the order of the file.
     pub(crate) fn parse(&self, bytes: &[u8]) -> Result<Vec<KeyEntry>, LoadFailure> {
-        let (password, key_password) = (reveal(&self.password), reveal(&self.key_password));
+        let password = reveal(&self.password);
+        let key_password = reveal(&self.key_password);
         match Format::detect(bytes)? {
             Format::Pem => Ok(vec![pem::key_entry(&text(bytes), key_password)?]),
             Format::Pkcs12 => pkcs12::key_entries(bytes, password, key_password),

@@ -33,7 +33,8 @@ pub enum PemError {
 
 /// Returns the only private key, with all certificates as its chain.
 pub(super) fn key_entry(text: &str, password: Option<&str>) -> Result<KeyEntry, LoadFailure> {
-    let (mut chain, mut keys) = (Vec::new(), Vec::new());
+    let mut chain = Vec::new();
+    let mut keys = Vec::new();
     for Section { label, der } in sections(text)? {
         match label.as_str() {
             "CERTIFICATE" => chain.push(CertificateDer::from(der)),
@@ -104,8 +105,8 @@ mod tests {
     use super::*;
 
     fn found(text: &str) -> Result<Vec<(String, Vec<u8>)>, PemError> {
-        let sections = sections(text)?.into_iter();
-        Ok(sections
+        Ok(sections(text)?
+            .into_iter()
             .map(|section| (section.label, section.der))
             .collect())
     }

@@ -86,7 +86,8 @@ fn decode(
         ) => {}
         Err(error) => return Err(LoadFailure::Pkcs12(error.to_string())),
     }
-    let (mut archive, mut is_complete) = (Pkcs12Archive::default(), true);
+    let mut archive = Pkcs12Archive::default();
+    let mut is_complete = true;
     for store in split_safes(bytes).map_err(|error| LoadFailure::Pkcs12(error.to_string()))? {
         let mut passwords = [password.unwrap_or_default()]
             .into_iter()
@@ -107,11 +108,13 @@ fn split_safes(bytes: &[u8]) -> der::Result<Vec<Vec<u8>>> {
     let mut store = Pfx::from_der(bytes)?;
     store.mac_data = None;
     let safes = AuthenticatedSafe::from_der(store.auth_safe.content.value())?;
-    let stores = safes.into_iter().map(|safe| {
-        store.auth_safe.content = Any::new(Tag::OctetString, vec![safe].to_der()?)?;
-        store.to_der()
-    });
-    stores.collect()
+    safes
+        .into_iter()
+        .map(|safe| {
+            store.auth_safe.content = Any::new(Tag::OctetString, vec![safe].to_der()?)?;
+            store.to_der()
+        })
+        .collect()
 }
 
 /// Finds the key's certificate and follows its issuers. A store does not record their order.

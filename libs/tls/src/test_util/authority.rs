@@ -76,7 +76,8 @@ impl CertificateAuthority {
     /// Writes the keystore and truststore to `dir` and returns the listener settings that refer to
     /// them.
     pub fn settings(&self, dir: &Path, keystore: &str) -> String {
-        let (keys, trusted) = (dir.join("keystore.pem"), dir.join("truststore.pem"));
+        let keys = dir.join("keystore.pem");
+        let trusted = dir.join("truststore.pem");
         std::fs::write(&keys, keystore).expect("write keystore");
         std::fs::write(&trusted, &self.pem).expect("write truststore");
         format!(

@@ -84,17 +84,16 @@ fn listener(authority: &CertificateAuthority) -> TlsSettings {
 
 #[test]
 fn client_auth_decides_which_clients_are_accepted() {
-    let (mill, foreign) = (
-        CertificateAuthority::new("mill"),
-        CertificateAuthority::new("foreign"),
-    );
+    let mill = CertificateAuthority::new("mill");
+    let foreign = CertificateAuthority::new("foreign");
     let clients = [
         None,
         inline(mill.sign_client("alice", CertificateFlaw::ClientAuthOnly)),
         inline(mill.sign_client("alice", CertificateFlaw::Expired)),
         inline(foreign.sign_client("alice", CertificateFlaw::None)),
     ];
-    let (expired, untrusted) = ("client's certificate expired", "not signed by a CA");
+    let expired = "client's certificate expired";
+    let untrusted = "not signed by a CA";
     for (client_auth, outcomes) in [
         (ClientAuth::None, ["anonymous"; 4]),
         (
@@ -173,7 +172,8 @@ fn certificate_in_the_truststore_still_expires() {
 fn trusted_certificate_that_is_not_a_ca_cannot_sign_others() {
     let key = || rcgen::KeyPair::generate().expect("a key");
     let params = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a host name");
-    let (own_key, forged_key) = (key(), key());
+    let own_key = key();
+    let forged_key = key();
     let own = params.self_signed(&own_key).expect("signed").pem();
     let server = settings(own_key.serialize_pem() + &own, own);
     let mut forged = rcgen::CertificateParams::default();

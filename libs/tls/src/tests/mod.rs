@@ -85,10 +85,8 @@ fn an_encrypted_key_needs_its_password() {
 #[test]
 fn inconsistent_keystore_or_truststore_is_rejected() {
     let authority = CertificateAuthority::new("mill");
-    let (one, other) = (
-        authority.sign("localhost", CertificateFlaw::None),
-        authority.sign("localhost", CertificateFlaw::None),
-    );
+    let one = authority.sign("localhost", CertificateFlaw::None);
+    let other = authority.sign("localhost", CertificateFlaw::None);
     let begin = "-----BEGIN CERTIFICATE-----";
     let (key, _) = one
         .split_once(begin)

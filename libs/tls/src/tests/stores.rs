@@ -12,8 +12,9 @@ const CHAINS: [&str; 4] = [
 ];
 
 fn trusted_subjects(store: &TrustStoreSettings) -> Vec<String> {
-    let certificates = store.parse(&store.read().expect("the file exists"));
-    let certificates = certificates.expect("the store is valid");
+    let certificates = store
+        .parse(&store.read().expect("the file exists"))
+        .expect("the store is valid");
     certificates
         .iter()
         .filter_map(crate::subject_name)

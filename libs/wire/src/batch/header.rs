@@ -131,6 +131,7 @@ impl BatchHeader {
                 remaining,
             });
         }
+
         let mut cursor = bytes;
         let base_offset = cursor.get_i64();
         let length = cursor.get_i32();
@@ -145,6 +146,7 @@ impl BatchHeader {
                 remaining,
             });
         }
+
         let leader_epoch = cursor.get_i32();
         cursor.advance(1);
         let crc = cursor.get_u32();
@@ -157,6 +159,7 @@ impl BatchHeader {
                 last_offset_delta,
             });
         }
+
         let base_timestamp_ms = cursor.get_i64();
         let max_timestamp_ms = cursor.get_i64();
         let producer_id = cursor.get_i64();
@@ -170,6 +173,7 @@ impl BatchHeader {
             .ok()
             .filter(|&count| !is_uncompressed || count as usize <= payload / MIN_RECORD_BYTES)
             .ok_or(Error::BadCount { count, payload })?;
+
         Ok(BatchHeader {
             base_offset,
             size_bytes,

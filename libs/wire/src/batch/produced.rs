@@ -173,8 +173,8 @@ impl Batch {
         match codec.map_err(RecordsError::Batch)? {
             Compression::None => self.validate_records(&mut SliceSource::new(payload), rules),
             codec => {
-                let decoder = Decoder::new(codec, payload, rules.limit_bytes);
-                let decoder = decoder.map_err(RecordsError::Compression)?;
+                let decoder = Decoder::new(codec, payload, rules.limit_bytes)
+                    .map_err(RecordsError::Compression)?;
                 self.validate_records(&mut DecompressingSource::new(decoder), rules)
             }
         }

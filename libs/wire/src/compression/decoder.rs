@@ -88,8 +88,10 @@ pub fn decoder_memory_bytes(codec: Compression, bytes: &[u8]) -> usize {
 fn zstd_window_bytes(bytes: &[u8]) -> usize {
     const MAGIC: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
     const SINGLE_SEGMENT: u8 = 1 << 5;
-    let content = zstd_safe::get_frame_content_size(bytes).ok().flatten();
-    let content = content.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+    let content = zstd_safe::get_frame_content_size(bytes)
+        .ok()
+        .flatten()
+        .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
     let window = match bytes.strip_prefix(&MAGIC) {
         Some([flags, ..]) if flags & SINGLE_SEGMENT != 0 => None,
         Some([_, window, ..]) => {

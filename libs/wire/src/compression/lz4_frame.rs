@@ -120,8 +120,10 @@ impl<'a> Reader<'a> {
     }
 
     fn read_block(&mut self, length: u32, remaining: usize) -> Result<(), CodecError> {
-        let block = self.rest.split_off(..(length & !UNCOMPRESSED) as usize);
-        let block = block.ok_or_else(|| malformed("a block is truncated"))?;
+        let block = self
+            .rest
+            .split_off(..(length & !UNCOMPRESSED) as usize)
+            .ok_or_else(|| malformed("a block is truncated"))?;
         if block.len() > self.max_block_bytes {
             return Err(malformed("a block exceeds the frame's maximum block size"));
         }

@@ -267,7 +267,8 @@ mod tests {
         step: usize,
     ) -> Result<Vec<u8>, Error> {
         let mut decoder = Decoder::new(codec, bytes, limit_bytes)?;
-        let (mut out, mut buffer) = (Vec::new(), vec![0; step]);
+        let mut out = Vec::new();
+        let mut buffer = vec![0; step];
         loop {
             match decoder.fill(&mut buffer)? {
                 0 => return Ok(out),

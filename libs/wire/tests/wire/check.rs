@@ -28,7 +28,8 @@ fn assert_accepted<R: Request>(version: i16, body: &[u8]) {
 #[test]
 fn five_bytes_do_not_allocate_four_gibibytes() {
     let body = [0xff, 0xff, 0xff, 0xff, 0x0f];
-    let (count, remaining) = (u32::MAX as usize - 1, 0);
+    let count = u32::MAX as usize - 1;
+    let remaining = 0;
     let long = |min_bytes| FieldError::LongArray {
         count,
         min_bytes,

@@ -111,8 +111,10 @@ fn framing_and_payloads_make_up_the_same_frame() {
                 |lengths| encode_response_framing(ApiKey::Fetch, version, 5, &response, lengths);
             assert!(encode(&lengths[..3]).is_err());
             let framing = encode(&lengths).unwrap();
-            let payloads = records.into_iter().filter(|bytes| !bytes.is_empty());
-            let payloads = payloads.chain([Bytes::new()]);
+            let payloads = records
+                .into_iter()
+                .filter(|bytes| !bytes.is_empty())
+                .chain([Bytes::new()]);
             let parts = framing.into_iter().zip(payloads);
             let written = Vec::from_iter(parts.flat_map(<[Bytes; 2]>::from)).concat();
             assert!(written == whole, "version {version}, {lengths:?}");

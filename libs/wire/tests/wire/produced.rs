@@ -351,8 +351,9 @@ fn assert_validator_matches_reader(
     match batch.validate_produced_records(&rules) {
         Ok(produced) => {
             prop_assert!(is_dense);
-            let times = records.unwrap().into_iter();
-            let latest = times
+            let latest = records
+                .unwrap()
+                .into_iter()
                 .map(|record| batch.header().timestamp_ms(&record))
                 .max();
             prop_assert_eq!(latest.unwrap().max(-1), produced.max_timestamp_ms);

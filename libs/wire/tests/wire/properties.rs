@@ -10,7 +10,9 @@ use std::fmt::Write as _;
 fn check(text: &str, expected: Expect) {
     let shown = match Properties::parse(text) {
         Ok(properties) => properties.iter().fold(String::new(), |mut shown, entry| {
-            let (line, name, value) = (entry.line, &entry.name, &entry.value);
+            let line = entry.line;
+            let name = &entry.name;
+            let value = &entry.value;
             writeln!(shown, "{line}: {name:?} = {value:?}")
                 .expect("writing to a String cannot fail");
             shown

@@ -57,7 +57,8 @@ fn pick<T: Copy>(choices: &[T]) -> T {
 }
 
 pub fn order(encoder: &Encoder) -> Result<ProducerRecord> {
-    let ((customer, country), (product, price_cents)) = (pick(&CUSTOMERS), pick(&PRODUCTS));
+    let (customer, country) = pick(&CUSTOMERS);
+    let (product, price_cents) = pick(&PRODUCTS);
     let quantity: u32 = random_range(1..=4);
     let order = json!({
         "id": format!("{:08x}", rand::random::<u32>()),
@@ -72,7 +73,8 @@ pub fn order(encoder: &Encoder) -> Result<ProducerRecord> {
 }
 
 pub fn click() -> ProducerRecord {
-    let ((customer, _), (product, _)) = (pick(&CUSTOMERS), pick(&PRODUCTS));
+    let (customer, _) = pick(&CUSTOMERS);
+    let (product, _) = pick(&PRODUCTS);
     let click = json!({
         "customer": customer,
         "page": format!("/products/{product}"),

@@ -76,7 +76,8 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
 
 /// Retries the setup until the services respond. Returns the ID of the orders' schema.
 async fn prepare(options: &Options, session: &Session, timeout: Duration) -> Result<i32> {
-    let (started_at, mut last_message) = (Instant::now(), String::new());
+    let started_at = Instant::now();
+    let mut last_message = String::new();
     loop {
         match setup::ensure(session, options.tiered).await {
             Err(error) if !error.is::<setup::NotEmpty>() && started_at.elapsed() < timeout => {

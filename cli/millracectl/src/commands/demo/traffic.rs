@@ -103,8 +103,8 @@ fn member(settings: &Settings, name: &str, topic: &str, batch: usize) -> Result<
 async fn produce(producer: &Producer, schemas: &mut Schemas, schema_id: i32) -> Result<()> {
     let encoder = schemas
         .encoder(&schema_id.to_string(), ORDERS_SUBJECT)
-        .await?;
-    let encoder = encoder.context("the orders have no schema")?;
+        .await?
+        .context("the orders have no schema")?;
     for tick in 0_u64.. {
         // The load rises and falls about every two minutes, which gives the charts a shape.
         let load = 1.0 + 0.4 * (3.0 * tick as f64 / TICKS_PER_MINUTE as f64).sin();

@@ -26,6 +26,7 @@ pub async fn run(
     let mut ticks = interval(config.heartbeat_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last_response_at = Instant::now();
+
     loop {
         ticks.tick().await;
         if heartbeat_state.polled_at().elapsed() > config.max_poll_interval {
@@ -42,6 +43,7 @@ pub async fn run(
             heartbeat_state.mark_lost();
             return;
         }
+
         // A response that arrives after the session has expired is useless.
         let heartbeat = timeout(
             config.session_timeout,
@@ -58,6 +60,7 @@ pub async fn run(
                 after: config.session_timeout,
             },
         };
+
         debug!(group = coordinator.key(), %error, "heartbeat failed");
         match error.code() {
             Some(ErrorCode::RebalanceInProgress) => {
@@ -81,6 +84,7 @@ pub async fn run(
             }
             _ => coordinator.handle_error(&error).await,
         }
+
         if last_response_at.elapsed() > config.session_timeout {
             // The session has probably expired. Rejoin on the next poll.
             heartbeat_state.request_rejoin();

@@ -98,6 +98,7 @@ impl JoinTask {
         if version < min_version {
             return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
         }
+
         // The response arrives only when all members have joined. The coordinator connection's
         // request timeout allows for that.
         let joined = connection
@@ -112,18 +113,21 @@ impl JoinTask {
             member_id: self.member_id.clone(),
             instance_id: self.config.instance_id.clone(),
         };
+
         let is_leader = joined.leader == joined.member_id;
         let (counts, assignments) = if is_leader {
             self.assign_partitions(&joined).await?
         } else {
             (None, Vec::new())
         };
+
         let version = connection.negotiated_version::<SyncGroupRequest>(i16::MAX)?;
         let request = self.sync_request(&membership, assignments, version);
         let synced = connection.send_version(version, &request).await?;
         Error::check(synced.error_code, None)?;
         let assigned = Assignment::decode(synced.assignment)?.partitions;
         let assigned: Vec<TopicPartition> = TopicPartition::flatten(assigned).collect();
+
         // No heartbeats are sent yet, so this must finish well within the session timeout.
         let fetch_timeout = self.config.session_timeout / 3;
         let committed = if assigned.is_empty() {
@@ -135,6 +139,7 @@ impl JoinTask {
             let offset = committed.get(&tp).cloned();
             (tp, offset)
         });
+
         let heartbeat_state = Arc::new(HeartbeatState::new());
         let mut heartbeats = JoinSet::new();
         heartbeats.spawn(heartbeat::run(

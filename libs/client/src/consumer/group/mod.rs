@@ -270,6 +270,7 @@ impl GroupConsumer {
         let Some(membership) = self.membership.clone() else {
             return Err(Error::from_code(ErrorCode::UnknownMemberId, None));
         };
+
         let committer = Committer {
             generation: membership.generation,
             member_id: membership.member_id,
@@ -294,6 +295,7 @@ impl GroupConsumer {
                 }
             }
         };
+
         let limit = self.client.config().request_timeout;
         let result = coordinator.retry("OffsetCommit", limit, attempt).await;
         let results = match result.flatten() {
@@ -303,6 +305,7 @@ impl GroupConsumer {
                 return Err(error);
             }
         };
+
         for (tp, result) in results {
             if let Err(error) = result {
                 match error.code() {
@@ -528,6 +531,7 @@ impl GroupConsumer {
         {
             return Ok(());
         }
+
         let start = || {
             let client = self.client.clone();
             let lookup = TopicLookup {
@@ -549,6 +553,7 @@ impl GroupConsumer {
                 Ok((found, counts != assigned_counts))
             }
         };
+
         let Some(result) = self.topic_lookup.wait(deadline, start).await else {
             return Ok(());
         };
@@ -557,6 +562,7 @@ impl GroupConsumer {
             self.heartbeat_state.request_rejoin();
         }
         self.topics = found.subscribed;
+
         // If a topic is still being created, check again soon.
         let soon = self.client.config().retry_backoff_max;
         self.topics_checked_at = if found.missing.is_empty() {

@@ -51,8 +51,9 @@ impl GroupConsumer {
 
     /// Returns the offsets that mark all records returned by `poll` as processed.
     pub fn offsets_to_commit(&self) -> BTreeMap<TopicPartition, CommittedOffset> {
-        let offsets = self.consumer.consumed_offsets().into_iter();
-        offsets
+        self.consumer
+            .consumed_offsets()
+            .into_iter()
             .map(|(tp, offset)| (tp, CommittedOffset::at(offset)))
             .collect()
     }

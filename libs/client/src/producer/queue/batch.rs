@@ -17,8 +17,9 @@ const RECORD_OVERHEAD_BYTES: usize = 21;
 
 /// Returns an upper bound on a record's encoded size in a batch.
 pub fn record_bytes(record: &ProducerRecord) -> usize {
-    let headers = record.headers.iter();
-    let headers: usize = headers
+    let headers: usize = record
+        .headers
+        .iter()
         .map(|(key, value)| 10 + key.len() + value.map_or(0, |value| value.len()))
         .sum();
     let field = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);

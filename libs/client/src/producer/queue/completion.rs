@@ -62,6 +62,7 @@ impl PartitionQueue {
         let Some(index) = self.batches.iter().position(|batch| batch.key == key) else {
             return Completion::default();
         };
+
         let error = match result {
             Ok(ack) => {
                 self.sequences.mark_established();
@@ -78,6 +79,7 @@ impl PartitionQueue {
             self.sequences.mark_established();
             return self.remove(index, Ok(ack));
         }
+
         let action = self.action_for(index, &error, limits);
         let batch = &mut self.batches[index];
         let is_expired = now >= batch.created + limits.delivery_timeout;
@@ -87,6 +89,7 @@ impl PartitionQueue {
             }
             return self.remove(index, Err(error));
         }
+
         if action == ErrorAction::RetryInNewEpoch {
             batch.sequence = None;
             self.sequences.request_epoch_bump();

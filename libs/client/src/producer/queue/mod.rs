@@ -191,7 +191,8 @@ impl PartitionQueue {
         // Close the batch, also for retries. A record appended now would be acknowledged without
         // ever being sent.
         batch.is_full = true;
-        let (sequence, records) = (&mut batch.sequence, batch.record_count);
+        let sequence = &mut batch.sequence;
+        let records = batch.record_count;
         let identity = self.sequences.assign(sequence, records);
         Some(OutgoingBatch {
             key: batch.key,

@@ -218,7 +218,8 @@ fn transactional_batch_is_not_retried_in_a_new_epoch() {
         ..LIMITS
     };
     let fenced = Err(Error::from_code(ErrorCode::InvalidProducerEpoch, None));
-    let (now, backoff) = (partition.now, |_| Duration::ZERO);
+    let now = partition.now;
+    let backoff = |_| Duration::ZERO;
     let completion = partition
         .queue
         .complete(0, fenced, Bytes::new(), now, &backoff, limits);
@@ -230,7 +231,8 @@ fn transactional_batch_is_not_retried_in_a_new_epoch() {
 #[test]
 fn discarding_keeps_in_flight_batches() {
     let mut partition = TestPartition::established();
-    let (in_flight, queued) = (partition.batch(), partition.batch());
+    let in_flight = partition.batch();
+    let queued = partition.batch();
     partition.take();
     assert_eq!(partition.queue.discard_queued().freed_bytes, 100);
     assert!(in_flight.result.get().is_none());

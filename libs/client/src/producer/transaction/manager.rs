@@ -76,9 +76,11 @@ impl TransactionManager {
         let version = connection
             .negotiated_version::<AddPartitionsToTxnRequest>(MAX_ADD_PARTITIONS_VERSION)?;
         let response = connection.send_version(version, &request).await?;
-        let topics = response.results_by_topic_v3_and_below.iter();
-        let results = topics.flat_map(|topic| &topic.results_by_partition);
-        let codes = results.map(|result| result.partition_error_code);
+        let codes = response
+            .results_by_topic_v3_and_below
+            .iter()
+            .flat_map(|topic| &topic.results_by_partition)
+            .map(|result| result.partition_error_code);
         check_partitions(codes, partitions.len())
     }
 

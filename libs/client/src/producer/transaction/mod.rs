@@ -168,7 +168,8 @@ impl TransactionalProducer {
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
         group: &GroupMetadata,
     ) -> Result<(), Error> {
-        let (manager, limit) = (&self.manager, self.config().max_block);
+        let manager = &self.manager;
+        let limit = self.config().max_block;
         if manager.protocol == TransactionProtocol::V1 {
             let attempt = || manager.add_offsets(&group.group);
             manager
@@ -192,7 +193,8 @@ impl TransactionalProducer {
     /// An empty transaction sends no request, and so succeeds even if the producer is fenced.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
         self.producer.flush().await;
-        let (manager, limit) = (&self.manager, self.config().max_block);
+        let manager = &self.manager;
+        let limit = self.config().max_block;
         let is_started = manager.state().start_commit()?;
         let committed = if is_started {
             manager
@@ -223,7 +225,9 @@ impl TransactionalProducer {
 
     /// Returns the new producer ID and epoch.
     async fn abort_on_coordinator(&self, first: AbortRequest) -> Result<ProducerIdentity, Error> {
-        let (manager, config, current) = (&self.manager, self.config(), self.identity());
+        let manager = &self.manager;
+        let config = self.config();
+        let current = self.identity();
         let coordinator = &manager.coordinator;
         if first == AbortRequest::EndTxn {
             let next = coordinator

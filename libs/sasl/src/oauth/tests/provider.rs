@@ -51,8 +51,8 @@ impl Provider {
         while stream.read_line(&mut request).await? > "\r\n".len() {}
         let length = request
             .lines()
-            .find_map(|line| line.strip_prefix("content-length: "));
-        let length = length.map_or(0, |text| text.parse().expect("a number"));
+            .find_map(|line| line.strip_prefix("content-length: "))
+            .map_or(0, |text| text.parse().expect("a number"));
         (&mut stream)
             .take(length)
             .read_to_string(&mut request)

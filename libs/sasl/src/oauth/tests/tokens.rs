@@ -96,7 +96,8 @@ fn hmac_is_rejected_even_if_the_jwks_has_the_secret() {
 
 #[test]
 fn header_must_fit_a_key_of_the_jwks() {
-    let (issuer, attacker) = (TokenIssuer::new("k"), TokenIssuer::new("k"));
+    let issuer = TokenIssuer::new("k");
+    let attacker = TokenIssuer::new("k");
     let error = |signer: &TokenIssuer, header: Value| {
         let token = signer.sign_bytes(
             header.to_string().as_bytes(),

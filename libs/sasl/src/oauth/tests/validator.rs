@@ -58,7 +58,8 @@ async fn login(listener: Arc<FixedCredentials>, token: String) -> Result<String,
 
 #[tokio::test]
 async fn rotated_key_works_on_the_first_attempt_and_the_removed_key_stops_working() {
-    let (old, new) = (TokenIssuer::new("old"), TokenIssuer::new("new"));
+    let old = TokenIssuer::new("old");
+    let new = TokenIssuer::new("new");
     let provider = Provider::start(&old.jwks()).await;
     let listener = start(settings(&provider.url));
     assert_eq!(
@@ -94,7 +95,8 @@ async fn logins_with_unknown_keys_share_a_refresh() {
 
 #[tokio::test]
 async fn failed_refresh_keeps_the_previous_keys() {
-    let (old, new) = (TokenIssuer::new("old"), TokenIssuer::new("new"));
+    let old = TokenIssuer::new("old");
+    let new = TokenIssuer::new("new");
     let provider = Provider::start(&old.jwks()).await;
     let listener = start(settings(&provider.url));
     login(listener.clone(), token(&old)).await.expect("valid");
@@ -132,7 +134,8 @@ async fn login_does_not_wait_forever_for_a_silent_provider() {
 #[tokio::test(start_paused = true)]
 async fn periodic_refresh_revokes_a_key_of_a_file() {
     let dir = tempfile::tempdir().expect("temporary directory");
-    let (issuer, path) = (TokenIssuer::new("k"), dir.path().join("a b.json"));
+    let issuer = TokenIssuer::new("k");
+    let path = dir.path().join("a b.json");
     std::fs::write(&path, issuer.jwks()).expect("write");
     let listener = start(settings(&format!(
         "file://{}/a%20b.json",

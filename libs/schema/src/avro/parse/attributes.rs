@@ -41,8 +41,10 @@ impl Attributes {
     }
 
     pub fn texts(&mut self, key: &str) -> Result<Vec<String>, String> {
-        let items = self.list(key)?.into_iter();
-        items.map(|item| into_text(item, key)).collect()
+        self.list(key)?
+            .into_iter()
+            .map(|item| into_text(item, key))
+            .collect()
     }
 
     pub fn aliases(&mut self) -> Result<Vec<String>, String> {

@@ -62,8 +62,9 @@ struct Parser {
 
 impl Parser {
     fn document(&mut self, text: &str, budget: &WorkBudget) -> Result<TypeId, String> {
-        let root = self.schema(parse_json(text, budget)?, "");
-        let root = root.map_err(|message| format!("{}{message}", self.location()))?;
+        let root = self
+            .schema(parse_json(text, budget)?, "")
+            .map_err(|message| format!("{}{message}", self.location()))?;
         for (name, location) in std::mem::take(&mut self.forward_references) {
             if self.definition(&name) == DefinitionState::Missing {
                 return Err(format!(
@@ -163,7 +164,8 @@ impl Parser {
     }
 
     fn union(&mut self, branches: Vec<Value>, namespace: &str) -> Result<TypeId, String> {
-        let (mut ids, mut seen) = (Vec::new(), HashSet::new());
+        let mut ids = Vec::new();
+        let mut seen = HashSet::new();
         for branch in branches {
             if branch.is_array() {
                 return Err("a union cannot directly contain a union".to_owned());
@@ -215,7 +217,8 @@ impl Parser {
         if Kind::primitive(name.full()).is_some() {
             return Err(format!("{} is the name of a primitive type", name.full()));
         }
-        let (id, earlier) = (self.id(&name), self.definition(&name));
+        let id = self.id(&name);
+        let earlier = self.definition(&name);
         if earlier == DefinitionState::InProgress {
             return Err(format!("{} is defined again inside itself", name.full()));
         }
@@ -260,19 +263,24 @@ impl Parser {
                 (Kind::Enum { symbols, default }, positions)
             }
             _ => {
-                let fields = attributes.list("fields")?.into_iter();
-                let fields = fields.map(|field| self.field(field, name.namespace()));
-                let fields = fields.collect::<Result<Vec<_>, _>>()?;
+                let fields = attributes
+                    .list("fields")?
+                    .into_iter()
+                    .map(|field| self.field(field, name.namespace()))
+                    .collect::<Result<Vec<_>, _>>()?;
                 let positions = positions("field", fields.iter().map(|field| &field.name))?;
                 let is_error = keyword == "error";
                 (Kind::Record { fields, is_error }, positions)
             }
         };
-        let (mut aliases, mut seen) = (Vec::new(), HashSet::new());
+
+        let mut aliases = Vec::new();
+        let mut seen = HashSet::new();
         for alias in attributes.aliases()? {
             let alias = self.name(&alias, name.namespace())?;
             aliases.extend(seen.insert(alias.clone()).then_some(alias));
         }
+
         let doc = attributes.optional_text("doc");
         let properties = attributes.into_type_properties();
         Ok(Type {

@@ -179,7 +179,8 @@ fn union_is_wrapped_only_where_its_branch_is_ambiguous() {
 fn value_that_its_branch_rejects_is_not_copied_to_another_branch() {
     let big = logical("bytes", "big-decimal");
     let digit = "{'type':'bytes','logicalType':'decimal','precision':1}";
-    let (map, text_record) = ("{'type':'map','values':'string'}", field("f", "'string'"));
+    let map = "{'type':'map','values':'string'}";
+    let text_record = field("f", "'string'");
     let records = format!("[{},{}]", wrap(&big), record("S", &text_record));
     let cases = [
         (format!("[{big},'string']"), "{'bytes':'0x3335'}"),
@@ -373,7 +374,8 @@ proptest! {
 
     #[test]
     fn displayed_text_encodes_to_the_same_bytes((schema, payload) in records()) {
-        let (schema, mut payload) = (parse(&schema), payload);
+        let schema = parse(&schema);
+        let mut payload = payload;
         if matches!(schema.types[schema.root].kind, crate::avro::Kind::Bytes) {
             let last_of_length = payload.iter().position(|byte| *byte < 0x80).expect("a length");
             payload.drain(..=last_of_length);

@@ -175,7 +175,8 @@ fn inlined_form_defines_each_referenced_type_once() {
 
 #[test]
 fn invalid_default_fails_only_the_records_that_need_it() {
-    let (text, budget) = (wrap("'string','default':null"), crate::cost::unlimited());
+    let text = wrap("'string','default':null");
+    let budget = crate::cost::unlimited();
     let schema = AvroSchema::parse_within(&json(&text), &[], &budget).expect("readable");
     assert!(schema.check_defaults(&budget).is_err());
     assert_eq!(schema.encode(r#"{"f":""}"#), Ok(vec![0]));

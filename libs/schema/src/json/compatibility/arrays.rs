@@ -52,9 +52,12 @@ impl Comparison<'_> {
         let Some(id) = node.item_schema(index) else {
             return Ok(Vec::new());
         };
-        let nodes = writer.nodes(self.writer);
-        let written: Vec<_> = nodes.filter_map(|node| node.item_schema(index)).collect();
+        let written: Vec<_> = writer
+            .nodes(self.writer)
+            .filter_map(|node| node.item_schema(index))
+            .collect();
         let findings = self.reads_all(id, &written)?;
+
         let closed = self.reader.is_false(id);
         let (rule, message) = match (index < node.prefix_items.len(), in_prefix) {
             (true, true) => return Ok(below(&format!("[{index}]"), findings)),

@@ -51,7 +51,8 @@ impl Comparison<'_> {
         read_id: NodeId,
         written_id: NodeId,
     ) -> Result<Option<Vec<(NodeId, NodeId)>>, BudgetExhausted> {
-        let (read, written) = (&self.reader.nodes[read_id], &self.writer.nodes[written_id]);
+        let read = &self.reader.nodes[read_id];
+        let written = &self.writer.nodes[written_id];
         if read.alias.or(written.alias).is_some() {
             let targets = (
                 read.alias.unwrap_or(read_id),
@@ -63,7 +64,8 @@ impl Comparison<'_> {
             return Ok(None);
         }
         self.budget.spend(read.weight)?;
-        let (read_edges, written_edges) = (read.edges(), written.edges());
+        let read_edges = read.edges();
+        let written_edges = written.edges();
         let edges = read_edges.iter().zip(&written_edges);
         let same = read.assertions == written.assertions
             && read_edges.len() == written_edges.len()

@@ -96,6 +96,7 @@ impl Comparison<'_> {
                 findings.push(finding("PATTERN_PROPERTIES_NARROWED", message));
             }
         }
+
         let sources = |written: &Node| {
             undeclared_schemas(written, |p| !node.pattern_properties.contains_key(p))
         };
@@ -112,9 +113,12 @@ impl Comparison<'_> {
                 message,
             ));
         }
+
         if let Some(id) = node.property_names {
-            let nodes = writer.nodes(self.writer);
-            let written: Vec<_> = nodes.filter_map(|node| node.property_names).collect();
+            let written: Vec<_> = writer
+                .nodes(self.writer)
+                .filter_map(|node| node.property_names)
+                .collect();
             let names =
                 self.reads_with(id, &WriterValues::any().only(TypeSet::STRING), &written)?;
             let message = "the writer allows property names that the reader rejects";
@@ -197,9 +201,10 @@ impl Comparison<'_> {
         }
         for (name, id) in &node.dependent_schemas {
             if self.may_write(writer, name)? {
-                let nodes = writer.nodes(self.writer);
-                let written = nodes.filter_map(|node| node.dependent_schemas.get(name).copied());
-                let written: Vec<_> = written.collect();
+                let written: Vec<_> = writer
+                    .nodes(self.writer)
+                    .filter_map(|node| node.dependent_schemas.get(name).copied())
+                    .collect();
                 let narrowed = self.reads_with(*id, &writer.only(TypeSet::OBJECT), &written)?;
                 let message = "the reader further restricts objects that have this property";
                 let narrowed = summarize(narrowed, "DEPENDENCY_SCHEMA_NARROWED", message);
@@ -212,8 +217,10 @@ impl Comparison<'_> {
 
 /// Returns `additionalProperties` and the schemas of the selected patterns.
 fn undeclared_schemas(node: &Node, selected: impl Fn(&str) -> bool) -> Vec<NodeId> {
-    let patterns = node.pattern_properties.iter();
-    let schemas = patterns.filter_map(|(pattern, id)| selected(pattern).then_some(*id));
+    let schemas = node
+        .pattern_properties
+        .iter()
+        .filter_map(|(pattern, id)| selected(pattern).then_some(*id));
     let additional = node.additional_properties.unwrap_or(ANY);
     schemas.chain([additional]).collect()
 }

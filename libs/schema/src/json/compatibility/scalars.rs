@@ -19,8 +19,9 @@ impl Comparison<'_> {
         writer: &WriterValues,
     ) -> Result<Option<Findings>, BudgetExhausted> {
         const CONSTANTS: &[Value] = &[Value::Null, Value::Bool(false), Value::Bool(true)];
-        let mut nodes = writer.nodes(self.writer);
-        let listed = nodes.find_map(|node| node.assertions.values.as_ref());
+        let listed = writer
+            .nodes(self.writer)
+            .find_map(|node| node.assertions.values.as_ref());
         let finite = writer
             .types
             .without(TypeSet::NULL)
@@ -31,6 +32,7 @@ impl Comparison<'_> {
             None if finite => CONSTANTS.iter().collect(),
             None => return Ok(None),
         };
+
         let mut findings = Vec::new();
         'values: for value in values {
             if !writer.types.overlaps(TypeSet::of(value)) {
@@ -44,6 +46,7 @@ impl Comparison<'_> {
                     continue 'values;
                 }
             }
+
             let rule = match listed {
                 Some(_) => "ENUM_ARRAY_NARROWED",
                 None => type_rule(writer.types, self.reader.nodes[id].assertions.types),
@@ -101,7 +104,8 @@ fn numbers(read: &Assertions, writer: &WriterValues, graph: &Graph) -> Findings 
             (false, false) => "MAXIMUM_ADDED",
             (false, true) => "MAXIMUM_DECREASED",
         };
-        let (keyword, limit) = (bound.keyword(), &bound.limit);
+        let keyword = bound.keyword();
+        let limit = &bound.limit;
         let message = format!("the writer allows numbers beyond the reader's {keyword} {limit}");
         findings.push(finding(rule, message));
     }

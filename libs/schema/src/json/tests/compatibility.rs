@@ -16,8 +16,10 @@ fn every_rule_has_its_verdict() {
     let lines: Vec<_> = (lines.filter(|line| !line.is_empty() && !line.starts_with('#'))).collect();
     let mut wrong = Vec::new();
     for case in lines.chunks(3) {
-        let (writer, reader) = (expand(case[0]), expand(case[1]));
-        let (forward, swapped) = (rules(&reader, &writer), rules(&writer, &reader));
+        let writer = expand(case[0]);
+        let reader = expand(case[1]);
+        let forward = rules(&reader, &writer);
+        let swapped = rules(&writer, &reader);
         let correct = match case[2].strip_prefix("one way ") {
             Some(expected) => forward.is_empty() && swapped == expected,
             None if case[2] == "ok" => forward.is_empty(),

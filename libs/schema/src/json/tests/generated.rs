@@ -30,8 +30,8 @@ fn words(text: &'static str) -> impl Strategy<Value = &'static str> {
 fn keyword() -> impl Strategy<Value = String> {
     let assertion = words(ASSERTIONS).prop_map(str::to_owned);
     assertion.prop_recursive(2, 12, 2, |keyword| {
-        let object = prop::collection::vec(keyword, 0..3);
-        let object = object.prop_map(|keywords| format!("{{{}}}", keywords.join(",")));
+        let object = prop::collection::vec(keyword, 0..3)
+            .prop_map(|keywords| format!("{{{}}}", keywords.join(",")));
         let schema = prop_oneof![4 => object, 1 => Just("false".to_owned())];
         (words(APPLICATORS), schema.clone(), schema)
             .prop_map(|(applicator, x, y)| applicator.replace('X', &x).replace('Y', &y))
@@ -68,7 +68,8 @@ proptest! {
             prop_assert_eq!(reader.check_reads(reader), []);
             for writer in versions.iter().filter(|w| reader.check_reads(w).is_empty()) {
                 for (text, _) in records().filter(|(text, _)| writer.encode(text).is_ok()) {
-                    let (read, written) = (reader.canonical(), writer.canonical());
+                    let read = reader.canonical();
+                    let written = writer.canonical();
                     prop_assert!(reader.encode(&text).is_ok(), "{read} reads {written}: {text}");
                 }
             }

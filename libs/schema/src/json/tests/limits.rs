@@ -36,7 +36,8 @@ fn nesting_is_limited() {
                     nest("{'items':", inner, "}", levels)
                 )
             };
-            let (reader, writer) = (parse(&deep(INTEGER, 98)), parse(&deep(NUMBER, 98)));
+            let reader = parse(&deep(INTEGER, 98));
+            let writer = parse(&deep(NUMBER, 98));
             assert_eq!(rules(&reader, &writer), "TYPE_NARROWED");
             assert_rejected(&deep("{'type':5}", 98), "#/items");
             assert_rejected(&deep(INTEGER, 99), "deeper than 100");
@@ -57,7 +58,8 @@ fn long_chains_of_references_do_not_overflow_the_stack() {
             "{'additionalProperties':NEXT}",
             "{'items':NEXT}",
         ] {
-            let (reader, writer) = (chain(2_000, link, INTEGER), chain(2_000, link, NUMBER));
+            let reader = chain(2_000, link, INTEGER);
+            let writer = chain(2_000, link, NUMBER);
             assert_eq!(rules(&reader, &reader), "", "{link}");
             assert_ne!(rules(&reader, &writer), "", "{link}");
             assert!(reader.encode("0.5").is_err() || link.contains("ies'") || link.contains("ems"));
@@ -130,7 +132,8 @@ fn wide_schemas_are_compared_or_rejected() {
         let properties: Vec<_> = (0..count).map(|n| format!("'p{n}':{value}")).collect();
         format!("{{'properties':{{{}}}}}", properties.join(","))
     };
-    let (integers, numbers) = (parse(&wide(10_000, INTEGER)), parse(&wide(10_000, NUMBER)));
+    let integers = parse(&wide(10_000, INTEGER));
+    let numbers = parse(&wide(10_000, NUMBER));
     assert_eq!(rules(&numbers, &integers), "");
     assert_eq!(integers.check_reads(&numbers).len(), 20);
     assert_rejected(&wide(50_001, "true"), "more than 50000 subschemas");
@@ -143,7 +146,8 @@ fn union_of_many_types_can_grow() {
         let event = |n| format!("'{n}':{{'type':'object','properties':{{'t':{{'const':{n}}}}}}}");
         let branches: Vec<_> = (0..count).map(branch).collect();
         let events: Vec<_> = (0..count).map(event).collect();
-        let (branches, events) = (branches.join(","), events.join(","));
+        let branches = branches.join(",");
+        let events = events.join(",");
         parse(&format!(
             "{{'oneOf':[{branches}],'definitions':{{{events}}}}}"
         ))

@@ -62,8 +62,8 @@ fn references_resolve_by_name_or_id() {
         ("", "d/a.json", "d/a.json", "{'$ref':'b.json'}"),
     ] {
         let root = format!("{{'$id':'{id}','items':{{'$ref':'{reference}'}}}}");
-        let schema = parse_with(&root, &[("d/b.json", plain), (name, text)]);
-        let schema = schema.unwrap_or_else(|error| panic!("{root}: {error}"));
+        let schema = parse_with(&root, &[("d/b.json", plain), (name, text)])
+            .unwrap_or_else(|error| panic!("{root}: {error}"));
         assert!(
             schema.encode("[1]").is_ok() && schema.encode("[0.5]").is_err(),
             "{root}"

@@ -31,6 +31,7 @@ pub fn check(
     {
         return Err(Failure::new("the value is not allowed by enum or const"));
     }
+
     match value {
         Value::Number(number) => check_number(own, number),
         Value::String(text) => {

@@ -36,8 +36,11 @@ impl<'a> Scope<'a> {
             implicit: HashMap::new(),
         };
         let fields = [parent.children("field"), parent.children("extension")].concat();
-        let groups = fields.into_iter().filter(|field| is_group(*field));
-        let groups: HashSet<_> = groups.filter_map(|field| scope.local_type(field)).collect();
+        let groups: HashSet<_> = fields
+            .into_iter()
+            .filter(|field| is_group(*field))
+            .filter_map(|field| scope.local_type(field))
+            .collect();
         let messages = parent.children(list);
         let last_counted = messages.iter().rposition(|message| !message.is_map_entry());
         for (position, message) in messages.into_iter().enumerate() {
@@ -173,6 +176,7 @@ impl Printer<'_> {
         if self.order == PrintOrder::Canonical && can_reorder(&fields) {
             fields.sort_by_key(|field| oneof_index(*field).is_some());
         }
+
         let oneofs = message.children("oneof_decl");
         let mut members: HashMap<i32, Vec<DescriptorView>> = HashMap::new();
         for field in &fields {
@@ -180,6 +184,7 @@ impl Printer<'_> {
                 members.entry(index).or_default().push(*field);
             }
         }
+
         for field in fields {
             let Some(index) = oneof_index(field) else {
                 self.messages_before(&[field], scope)?;
@@ -194,6 +199,7 @@ impl Printer<'_> {
                 let name = field.name()?;
                 return Err(Error(format!("the oneof of {name} does not exist")));
             };
+
             self.messages_before(&members, scope)?;
             self.open(&format!("oneof {}", oneof.name()?))?;
             self.options(*oneof)?;
@@ -221,6 +227,7 @@ impl Printer<'_> {
             _ if self.syntax == "proto2" || field.flag("proto3_optional") => "optional ",
             _ => "",
         };
+
         let local_type = scope.local_type(field).unwrap_or_default();
         let is_implicit = |message: &DescriptorView| message.is_map_entry() || is_group(field);
         let implicit = scope.implicit.get(local_type).copied().filter(is_implicit);
@@ -229,10 +236,12 @@ impl Printer<'_> {
             return Ok(());
         };
         scope.implicit.remove(local_type);
+
         if is_group(field) {
             let header = format!("{label}group {local_type} {tail}");
             return self.block(&header, implicit, &scope.name);
         }
+
         let mut entry = implicit.children("field");
         entry.sort_by_key(|member| member.number("number"));
         let numbers = entry.iter().map(|member| member.number("number"));
@@ -241,7 +250,8 @@ impl Printer<'_> {
                 "the map {name} must be a repeated entry with the fields 1 and 2"
             )));
         }
-        let (key, value) = (type_name(entry[0])?, type_name(entry[1])?);
+        let key = type_name(entry[0])?;
+        let value = type_name(entry[1])?;
         self.line(&format!("map<{key}, {value}> {name} {tail};"));
         Ok(())
     }

@@ -99,8 +99,10 @@ impl Printer<'_> {
     }
 
     fn option_statements(&self, element: DescriptorView) -> Result<Vec<String>, Error> {
-        let options = options::of(element, self.pool)?.into_iter();
-        Ok(options.map(|option| format!("option {option};")).collect())
+        Ok(options::of(element, self.pool)?
+            .into_iter()
+            .map(|option| format!("option {option};"))
+            .collect())
     }
 
     fn options(&mut self, element: DescriptorView) -> Result<(), Error> {
@@ -156,7 +158,8 @@ impl Printer<'_> {
             self.sort(rest, |value| value.number("number"));
         }
         for value in values {
-            let (name, number) = (value.name()?, value.number("number").unwrap_or(0));
+            let name = value.name()?;
+            let number = value.number("number").unwrap_or(0);
             let options = bracketed(&options::of(value, self.pool)?);
             self.line(&format!("{name} = {number}{options};"));
         }
@@ -170,8 +173,12 @@ impl Printer<'_> {
         let mut ranges = element.children("reserved_range");
         self.sort(&mut ranges, |range| range.number("start"));
         let ranges = ranges.iter().map(|item| range(*item, end_offset)).collect();
-        let names = element.values("reserved_name").iter();
-        let mut names: Vec<_> = names.filter_map(Value::as_str).map(quote).collect();
+        let mut names: Vec<_> = element
+            .values("reserved_name")
+            .iter()
+            .filter_map(Value::as_str)
+            .map(quote)
+            .collect();
         self.sort(&mut names, String::clone);
         for list in [ranges, names] {
             if !list.is_empty() {

@@ -34,7 +34,8 @@ fn positions(schema: &ProtobufSchema) -> String {
 
 #[test]
 fn explicit_entry_is_counted_and_implicit_entry_is_not() {
-    let (explicit, implicit) = (order(ENTRY, EVENTS), order(MAP, EVENTS));
+    let explicit = order(ENTRY, EVENTS);
+    let implicit = order(MAP, EVENTS);
     assert_eq!(nested(&explicit, 1), "Created");
     assert_eq!(nested(&implicit, 1), "Cancelled");
     assert_eq!(positions(&explicit), "TagsEntry Created Cancelled");
@@ -75,7 +76,8 @@ fn stored_forms_keep_the_indexes_of_source_and_of_descriptors() {
 
 #[test]
 fn spellings_are_the_same_schema_only_when_normalized() {
-    let (explicit, implicit) = (order(ENTRY, EVENTS), order(MAP, EVENTS));
+    let explicit = order(ENTRY, EVENTS);
+    let implicit = order(MAP, EVENTS);
     assert!(!explicit.matches(&implicit, TextForm::AsSent));
     assert!(!order(ENTRY, "").matches(&order(MAP, ""), TextForm::AsSent));
     assert!(!explicit.matches(&implicit, TextForm::NormalizedWithSameIndexes));
@@ -89,7 +91,8 @@ fn spellings_are_the_same_schema_only_when_normalized() {
 
 #[test]
 fn other_indexes_are_told_apart_from_other_differences() {
-    let (explicit, implicit) = (order(ENTRY, EVENTS), order(MAP, EVENTS));
+    let explicit = order(ENTRY, EVENTS);
+    let implicit = order(MAP, EVENTS);
     assert!(explicit.matches_except_for_indexes(&implicit, TextForm::AsSent));
     assert!(explicit.matches_except_for_indexes(&explicit, TextForm::Normalized));
     assert!(!explicit.matches_except_for_indexes(&order(MAP, ""), TextForm::AsSent));
@@ -133,12 +136,15 @@ fn spellings_are_interchangeable_only_if_all_indexes_are_the_same() {
 
 #[test]
 fn position_of_a_oneof_is_ignored_unless_it_changes_an_index() {
-    let (oneof, plain) = ("oneof k { int32 a = 1; }", "string b = 2;");
-    let (stored, reprinted) = (order(oneof, plain), order(plain, oneof));
+    let oneof = "oneof k { int32 a = 1; }";
+    let plain = "string b = 2;";
+    let stored = order(oneof, plain);
+    let reprinted = order(plain, oneof);
     assert!(reprinted.matches(&stored, TextForm::AsSent));
     assert!(parse(&reprinted.serialized()).matches(&stored, TextForm::AsSent));
 
-    let (oneof, plain) = ("oneof k { group A = 1 {} }", "optional group B = 2 {}");
+    let oneof = "oneof k { group A = 1 {} }";
+    let plain = "optional group B = 2 {}";
     let groups = |first, second| parse(&format!("message M {{ {first} {second} }}"));
     assert!(!groups(plain, oneof).matches(&groups(oneof, plain), TextForm::AsSent));
 }

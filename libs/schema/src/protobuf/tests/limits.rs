@@ -84,7 +84,8 @@ fn huge_declarations_are_rejected() {
 
 #[test]
 fn text_that_the_compiler_would_multiply_is_rejected() {
-    let (long, ranges) = ("M".repeat(10_000), "1,".repeat(100));
+    let long = "M".repeat(10_000);
+    let ranges = "1,".repeat(100);
     for (text, expected) in [
         (
             format!("extend {long} {{ optional bool a = 1; }}"),
@@ -130,8 +131,9 @@ fn search_for_options_in_many_scopes_is_charged() {
 fn long_cycles_of_messages_and_chains_of_imports_are_handled() {
     on_small_stack(|| {
         let cycle = |last: &str| {
-            let links = (0..3_000).map(|n| format!("message M{n} {{ M{} m = 1; }}", n + 1));
-            let links: String = links.collect();
+            let links: String = (0..3_000)
+                .map(|n| format!("message M{n} {{ M{} m = 1; }}", n + 1))
+                .collect();
             proto3(&format!(
                 "{links} message M3000 {{ M0 m = 1; {last} x = 2; }}"
             ))

@@ -81,7 +81,8 @@ fn printing_preserves_the_descriptors_of_the_well_known_files() {
     assert!(pool.files().len() > 10);
     for file in pool.files() {
         let schema = parse(&BASE64_STANDARD.encode(file.encode_to_vec()));
-        let (before, after) = (file.file_descriptor_proto(), schema.file());
+        let before = file.file_descriptor_proto();
+        let after = schema.file();
         let after = after.file_descriptor_proto();
         assert_eq!(after.message_type.len(), before.message_type.len());
         for (after, before) in after.message_type.iter().zip(&before.message_type) {

@@ -36,7 +36,8 @@ fn report(mismatches: Vec<String>, checked: usize, at_least: usize) {
 
 #[test]
 fn every_message_version_round_trips_kafka_bytes() {
-    let (mut mismatches, mut checked) = (Vec::new(), 0);
+    let mut mismatches = Vec::new();
+    let mut checked = 0;
     let mut seen = HashSet::new();
     for (kind, line, words) in golden("fill") {
         let version = words[0].parse().unwrap();
@@ -60,7 +61,8 @@ fn every_message_version_round_trips_kafka_bytes() {
 
 #[test]
 fn default_messages_match_kafka() {
-    let (mut mismatches, mut checked) = (Vec::new(), 0);
+    let mut mismatches = Vec::new();
+    let mut checked = 0;
     for (kind, line, words) in golden("default") {
         for (version, golden) in outcomes(words[0]) {
             checked += 1;
@@ -75,7 +77,9 @@ fn default_messages_match_kafka() {
 
 #[test]
 fn fields_missing_from_a_version_are_ignored_or_rejected_as_in_kafka() {
-    let (mut mismatches, mut checked, mut dropped) = (Vec::new(), 0, 0);
+    let mut mismatches = Vec::new();
+    let mut checked = 0;
+    let mut dropped = 0;
     for (kind, line, words) in golden("only") {
         let from = words[0].parse().unwrap();
         let is_dropped = DROPS_TAGGED_FIELDS

@@ -69,7 +69,8 @@ fn mutated_messages_are_rejected_or_round_trip() {
     } else {
         10
     };
-    let (mut accepted, mut rejected) = (0, 0);
+    let mut accepted = 0;
+    let mut rejected = 0;
     for (kind, _, version, bytes) in filled() {
         for _ in 0..rounds {
             let mut changed = bytes.clone();
