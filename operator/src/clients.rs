@@ -98,8 +98,9 @@ pub async fn brokers(client: &Client) -> Result<BrokerRacks, Error> {
             "the cluster reports more than {MAX_NODES} brokers"
         )));
     }
-    let brokers = metadata.brokers.values();
-    Ok(brokers
+    Ok(metadata
+        .brokers
+        .values()
         .map(|broker| {
             (
                 broker.id,
@@ -168,6 +169,7 @@ impl KafkaClients {
         let CachedClient {
             client, account, ..
         } = self.client(cluster).await?;
+
         // The wait for a client can outlast the lease, because both depend on the API server.
         if !self.fence.is_open() {
             // The error must be retriable, or callers would take it for a rejection by the brokers.
@@ -176,8 +178,10 @@ impl KafkaClients {
                 reason: FencedError.to_string(),
             });
         }
+
         account.retain();
-        let (fence, lease_runtime) = (self.fence.clone(), Handle::current());
+        let fence = self.fence.clone();
+        let lease_runtime = Handle::current();
         // The task has its own timeout, because it continues if the reconcile is canceled.
         let task = self.transport.thread.spawn_pinned(move || {
             millrace_process::contain_panic(async move {
@@ -189,8 +193,10 @@ impl KafkaClients {
                 })?
             })
         });
+
         let result = task.await;
         self.evict_largest();
+
         let Ok(Some(result)) = result else {
             return Err(Error::Connect {
                 address: cluster.address().to_string(),
@@ -296,8 +302,9 @@ impl KafkaClients {
     /// that replaces the client.
     async fn security(&self, cluster: &ObjectKey) -> anyhow::Result<Security> {
         let name = names::authority_secret(&cluster.name, AuthorityRole::Internal.name());
-        let data = secrets::read(&self.kubernetes, &cluster.namespace, &name).await?;
-        let data = data.with_context(|| format!("Secret {name} does not exist"))?;
+        let data = secrets::read(&self.kubernetes, &cluster.namespace, &name)
+            .await?
+            .with_context(|| format!("Secret {name} does not exist"))?;
         let request = CertificateRequest {
             common_name: names::OPERATOR_COMMON_NAME,
             organization: Some(ORGANIZATION),

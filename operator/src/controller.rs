@@ -120,10 +120,12 @@ pub async fn run_controller<K: Controlled, P: Reconciler<K>>(
     let events = watcher(objects, watcher::Config::default())
         .default_backoff()
         .modify(|object| object.managed_fields_mut().clear());
-    let (mut events, mut triggers) = (reflector(writer, events).boxed(), triggers.boxed());
+    let mut events = reflector(writer, events).boxed();
+    let mut triggers = triggers.boxed();
     let start = |key, triggers| controller.clone().reconcile_until_deleted(key, triggers);
     // Until the first list is complete, every object would appear to be deleted.
-    let (mut scheduler, mut is_listed) = (Scheduler::default(), false);
+    let mut scheduler = Scheduler::default();
+    let mut is_listed = false;
     loop {
         tokio::select! {
             biased;
@@ -176,8 +178,11 @@ impl<K: Controlled, P: Reconciler<K>> Controller<K, P> {
             Event::Apply(object) | Event::Delete(object) => [ObjectKey::of(object)].into(),
             Event::Init | Event::InitApply(_) => BTreeSet::new(),
             Event::InitDone => {
-                let listed = self.store.state().into_iter();
-                let listed = listed.map(|object| ObjectKey::of(&*object));
+                let listed = self
+                    .store
+                    .state()
+                    .into_iter()
+                    .map(|object| ObjectKey::of(&*object));
                 listed.chain(scheduler.keys().cloned()).collect()
             }
         }

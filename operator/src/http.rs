@@ -1,12 +1,9 @@
-//! An HTTP client for the admin ports of brokers, Flink and Kafka Connect.
+//! JSON requests to the admin ports of brokers, Flink and Kafka Connect.
 
 use crate::untrusted::{self, MAX_MESSAGE_BYTES, cut, memory};
 use axum::BoxError;
-use axum::http::{Method, Request, StatusCode, header};
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use axum::http::{Method, Request, header};
+use millrace_http_client::{HttpClient, Response};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use serde::de::DeserializeOwned;
@@ -14,9 +11,6 @@ use serde_json::Value;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
 /// The default time limit for one request, including connecting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,8 +64,9 @@ impl Endpoint {
         path: &str,
         body: Option<&Value>,
     ) -> Result<T, Error> {
-        let response = tokio::time::timeout(self.timeout, self.send(method, path, body)).await;
-        let response = response.map_err(|_| Error::TimedOut(self.timeout))?;
+        let response = tokio::time::timeout(self.timeout, self.send(method, path, body))
+            .await
+            .map_err(|_| Error::TimedOut(self.timeout))?;
         let (status, body) = response.map_err(|error| {
             Error::Transport(anyhow::Error::from_boxed(error).root_cause().to_string())
         })?;
@@ -93,7 +88,7 @@ impl Endpoint {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<(StatusCode, Bytes), BoxError> {
+    ) -> Result<Response, BoxError> {
         let mut request = Request::builder()
             .method(method)
             .uri(path)
@@ -102,51 +97,16 @@ impl Endpoint {
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        let request = request.body(body.map(Value::to_string).unwrap_or_default().into())?;
-        let stream = TcpStream::connect(self.address).await?;
-        match &self.tls {
-            None => exchange(stream, request).await,
-            Some((config, name)) => {
-                let connector = TlsConnector::from(config.clone());
-                let stream = connector
-                    .connect(ServerName::try_from(*name)?, stream)
-                    .await?;
-                exchange(stream, request).await
-            }
-        }
-    }
-}
+        let request = request.body(body.map(Value::to_string).unwrap_or_default())?;
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Bytes), BoxError> {
-    let (mut sender, connection) = http1::Builder::new()
-        .max_buf_size(MAX_BUFFER_BYTES)
-        .handshake(TokioIo::new(stream))
-        .await?;
-    let response = async {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        let mut frames = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
-        // The frames are copied, because each tiny frame could keep a whole read buffer alive.
-        let mut body = Vec::new();
-        while let Some(frame) = frames.frame().await {
-            let data = frame?.into_data().unwrap_or_default();
-            // The buffer grows by doubling.
-            memory::charge(2 * data.len())?;
-            body.extend_from_slice(&data);
+        let host = self.address.ip().to_string();
+        let mut client = HttpClient::new(&host, self.address.port(), MAX_RESPONSE_BYTES);
+        client.max_buffer_bytes = MAX_BUFFER_BYTES;
+        client.charge_memory = memory::charge;
+        if let Some((config, name)) = &self.tls {
+            client.tls = Some((config.clone(), ServerName::try_from(*name)?));
         }
-        Ok((status, body.into()))
-    };
-    // The response reports any error of the connection.
-    let drive = async {
-        let _ = connection.await;
-        std::future::pending().await
-    };
-    tokio::select! {
-        response = response => response,
-        never = drive => never,
+        Ok(client.send(request).await?)
     }
 }
 
@@ -175,7 +135,7 @@ mod tests {
 
     #[tokio::test]
     async fn response_is_charged_for_its_parsed_size() {
-        let pool = memory::new_pool();
+        let pool = memory::new_memory_pool();
         for (entries, fits) in [(1000, true), (100_000, false)] {
             let response = format!(
                 "HTTP/1.0 200 OK\r\n\r\n[{}0]",

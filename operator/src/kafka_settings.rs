@@ -12,8 +12,11 @@ pub async fn describe_overrides(
     resource: &ConfigResource,
     source: ConfigSource,
 ) -> Result<Properties, Error> {
-    let entries = client.describe_configs(resource).await?.into_iter();
-    let own = entries.filter(|entry| entry.source == source);
+    let own = client
+        .describe_configs(resource)
+        .await?
+        .into_iter()
+        .filter(|entry| entry.source == source);
     Ok(own
         .map(|entry| (entry.name, entry.value.unwrap_or_default()))
         .collect())

@@ -176,7 +176,8 @@ impl LeaderElector {
                 Ok(ElectionResult::Leader) => return,
                 Ok(ElectionResult::Standby) if !has_logged => {
                     has_logged = true;
-                    let (lease, holder) = (&self.candidate.name, self.holder());
+                    let lease = &self.candidate.name;
+                    let holder = self.holder();
                     tracing::info!(
                         lease,
                         holder,
@@ -205,7 +206,8 @@ impl LeaderElector {
             match self.try_acquire_or_renew().await {
                 Ok(ElectionResult::Standby) => {
                     self.fence.close();
-                    let (lease, holder) = (&self.candidate.name, self.holder());
+                    let lease = &self.candidate.name;
+                    let holder = self.holder();
                     tracing::error!(lease, holder, "lost the lease to another operator");
                     return;
                 }
@@ -263,6 +265,7 @@ impl LeaderElector {
         if !self.fence.is_open() {
             self.read().await?;
         }
+
         let me = &self.candidate.identity;
         let next = match &self.observed {
             None => Lease {
@@ -270,7 +273,7 @@ impl LeaderElector {
                     name: Some(self.candidate.name.clone()),
                     ..ObjectMeta::default()
                 },
-                spec: Some(claimed_spec(&LeaseSpec::default(), me)),
+                spec: Some(acquired_spec(&LeaseSpec::default(), me)),
             },
             Some(ObservedLease { lease, since }) => {
                 let spec = lease.spec.clone().unwrap_or_default();
@@ -281,10 +284,11 @@ impl LeaderElector {
                 }
                 Lease {
                     metadata: lease.metadata.clone(),
-                    spec: Some(claimed_spec(&spec, me)),
+                    spec: Some(acquired_spec(&spec, me)),
                 }
             }
         };
+
         match self.write(&next).await {
             Ok(lease) => {
                 self.has_led = true;
@@ -372,7 +376,7 @@ fn lease_state(spec: &LeaseSpec, me: &str, unchanged: Duration) -> LeaseState {
     }
 }
 
-fn claimed_spec(before: &LeaseSpec, me: &str) -> LeaseSpec {
+fn acquired_spec(before: &LeaseSpec, me: &str) -> LeaseSpec {
     let now = MicroTime(k8s_openapi::jiff::Timestamp::now());
     let is_mine = before.holder_identity.as_deref() == Some(me);
     let transitions = before.lease_transitions.unwrap_or_default();
@@ -423,11 +427,11 @@ mod tests {
     #[test]
     fn new_holder_increments_lease_transitions() {
         assert_eq!(
-            claimed_spec(&held_by("other"), "me").lease_transitions,
+            acquired_spec(&held_by("other"), "me").lease_transitions,
             Some(4)
         );
         assert_eq!(
-            claimed_spec(&held_by("me"), "me").lease_transitions,
+            acquired_spec(&held_by("me"), "me").lease_transitions,
             Some(3)
         );
     }

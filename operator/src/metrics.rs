@@ -59,18 +59,21 @@ pub struct Metrics {
 impl Default for Metrics {
     fn default() -> Metrics {
         let mut registry = Registry::with_prefix("millrace_operator");
+
         let leader = Gauge::default();
         registry.register(
             "leader",
             "1 while this operator holds the leader lease, 0 otherwise",
             leader.clone(),
         );
+
         let reconciles = Family::default();
         registry.register(
             "reconciles",
             "Number of reconciles, by object kind and outcome",
             reconciles.clone(),
         );
+
         let durations = Family::new_with_constructor(duration_histogram as fn() -> Histogram);
         registry.register_with_unit(
             "reconcile_duration",
@@ -78,18 +81,21 @@ impl Default for Metrics {
             Unit::Seconds,
             durations.clone(),
         );
+
         let writes = Family::default();
         registry.register(
             "writes",
             "Number of mutating requests sent to the API server",
             writes.clone(),
         );
+
         let held = Family::default();
         registry.register(
             "pool_held",
             "Amount of a shared pool that each of its largest namespaces holds",
             held.clone(),
         );
+
         let resident = Gauge::default();
         registry.register_with_unit(
             "resident_memory",
@@ -97,6 +103,7 @@ impl Default for Metrics {
             Unit::Bytes,
             resident.clone(),
         );
+
         Metrics {
             registry,
             leader,
@@ -135,7 +142,7 @@ impl Metrics {
         durations.observe(elapsed.as_secs_f64());
     }
 
-    /// Reports the largest holders of a pool from now on.
+    /// Reports the largest holders of a pool of memory or slots from now on.
     pub fn add_pool(&self, name: String, pool: &Pool) {
         self.pools.lock().push((name, pool.clone()));
     }

@@ -29,7 +29,8 @@ struct Bucket {
 impl ChangePacer {
     /// Takes a token if the object has changed, and returns how long its reconcile must wait.
     pub fn delay(&self, key: &ObjectKey, metadata: &ObjectMeta) -> Duration {
-        let (mut buckets, now) = (self.0.lock(), Instant::now());
+        let mut buckets = self.0.lock();
+        let now = Instant::now();
         let full_at = match buckets.get(key) {
             Some(last) if last.resource_version == metadata.resource_version => {
                 return Duration::ZERO;

@@ -31,7 +31,8 @@ pub async fn check_unchanged<K: Resource<DynamicType = ()>>(
     client: &Client,
     object: &K,
 ) -> Result<(), kube::Error> {
-    let (resource, key) = (ApiResource::erase::<K>(&()), ObjectKey::of(object));
+    let resource = ApiResource::erase::<K>(&());
+    let key = ObjectKey::of(object);
     check(client, &resource, &key.namespace, &key.name, |current| {
         current.resource_version == object.meta().resource_version
     })

@@ -66,6 +66,7 @@ impl StatusReporter {
         if before == Some(status) {
             return Ok(());
         }
+
         let key = ObjectKey::of(object);
         let patch = json!({
             "apiVersion": K::api_version(&()),
@@ -78,6 +79,7 @@ impl StatusReporter {
         let parameters = PatchParams::apply(self.manager).force();
         api.patch_status(&key.name, &parameters, &Patch::Apply(&patch))
             .await?;
+
         let before = before.map_or(&[][..], HasConditions::conditions);
         let mut events = status.other_events(before);
         events.extend(EventInfo::from_transition(before, status.conditions()));

@@ -68,10 +68,14 @@ pub async fn lead(
 ) -> anyhow::Result<()> {
     let fence = Fence::closed();
     let mut elector = new_elector(&settings.common, &transport, fence.clone());
+
+    // Report ready once the API server answers, so that a standby does not block a rollout.
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         () = wait_for_api_server(&elector) => admin.set_ready(),
     }
+
+    // Only the holder of the lease may write.
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         () = elector.acquire() => {}
@@ -81,19 +85,22 @@ pub async fn lead(
         "acquired the lease; this operator is the leader"
     );
     admin.metrics.set_leader(true);
+
     let operator_namespace = transport.default_namespace().to_owned();
     let client = api_client::fenced(transport, fence.clone(), admin.metrics.clone());
     let events = EventPublisher::new(client.clone(), elector.identity());
     let tasks = TaskTracker::new();
     let controllers_stop = stop.child_token();
-    let response_memory = memory::new_pool();
+
+    let response_memory = memory::new_memory_pool();
     admin
         .metrics
         .add_pool("response_bytes".to_owned(), &response_memory);
-    let ledger_memory = ledger_entries::new_pool();
+    let ledger_memory = ledger_entries::new_memory_pool();
     admin
         .metrics
         .add_pool("claim_bytes".to_owned(), &ledger_memory);
+
     let runtime = ControllerRuntime {
         ledger_memory,
         reporter: StatusReporter::new(client.clone(), events),
@@ -111,6 +118,7 @@ pub async fn lead(
         tasks: tasks.clone(),
         stop: controllers_stop.clone(),
     };
+
     let (clusters, writer) = reflector::store();
     let dependents = DependentTriggers::default();
     let workloads = WorkloadContext::new(&runtime, clusters.clone(), settings, operator_namespace);
@@ -132,10 +140,14 @@ pub async fn lead(
         ("stream", tasks.spawn(stream::run(workloads))),
         ("user", tasks.spawn(user_controller)),
     ];
+
+    // Run until the lease is lost, a controller ends, or the process is asked to stop.
     let (lost_lease, result) = tokio::select! {
         () = elector.keep_renewing() => (true, Ok(())),
         result = supervise(controllers, stop) => (false, result),
     };
+
+    // Let running reconciles finish before the lease is released.
     controllers_stop.cancel();
     tasks.close();
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait())
@@ -144,6 +156,7 @@ pub async fn lead(
     {
         tracing::warn!("running reconciles did not finish in time; exiting anyway");
     }
+
     admin.metrics.set_leader(false);
     if lost_lease {
         bail!("lost the lease to another operator");
@@ -209,8 +222,10 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
 
 /// Creates the leader elector. Its requests bypass the fence, and it retries them itself.
 fn new_elector(common: &CommonSettings, transport: &Client, fence: Fence) -> LeaderElector {
-    let namespace = common.lease_namespace.as_deref();
-    let namespace = namespace.unwrap_or(transport.default_namespace());
+    let namespace = common
+        .lease_namespace
+        .as_deref()
+        .unwrap_or(transport.default_namespace());
     let identity = common.identity.clone();
     let candidate = Candidate {
         name: common.lease_name.clone(),

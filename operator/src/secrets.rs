@@ -121,6 +121,8 @@ impl SecretStore {
         } = extra;
         let fields = format!("{:?}", (data.keys(), labels.keys(), annotations.keys()));
         annotations.insert(FIELDS_ANNOTATION.to_owned(), short_hash(&fields));
+
+        // Skip the write if the Secret is up to date.
         let resource_version = current.metadata.resource_version.clone();
         if contains(Some(&current.data), data)
             && contains(current.metadata.labels.as_ref(), &labels)
@@ -130,6 +132,7 @@ impl SecretStore {
         {
             return Ok(resource_version.unwrap_or_default());
         }
+
         let name = &current.name;
         let data = data
             .iter()
@@ -146,12 +149,13 @@ impl SecretStore {
             data: Some(data.collect()),
             ..Secret::default()
         };
+
         let parameters = PatchParams::apply(names::MANAGER).force();
         let written = self
             .api
             .patch(name, &parameters, &Patch::Apply(&secret))
-            .await;
-        let written = written.map_err(|source| api_error(name, source))?;
+            .await
+            .map_err(|source| api_error(name, source))?;
         tracing::info!(
             namespace = written.namespace(),
             kind = "Secret",
@@ -237,13 +241,16 @@ pub fn short_hash(text: &str) -> String {
 }
 
 fn controller(metadata: &ObjectMeta) -> Option<&OwnerReference> {
-    let mut owners = metadata.owner_references.iter().flatten();
-    owners.find(|owner| owner.controller == Some(true))
+    metadata
+        .owner_references
+        .iter()
+        .flatten()
+        .find(|owner| owner.controller == Some(true))
 }
 
 fn contains<V: PartialEq>(all: Option<&BTreeMap<String, V>>, part: &BTreeMap<String, V>) -> bool {
-    let mut entries = part.iter();
-    entries.all(|(key, value)| all.and_then(|all| all.get(key)) == Some(value))
+    part.iter()
+        .all(|(key, value)| all.and_then(|all| all.get(key)) == Some(value))
 }
 
 fn api_error(name: &str, source: kube::Error) -> Error {

@@ -16,8 +16,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The name of the implicit pool in a cluster without `spec.pools`.
-pub const DEFAULT_POOL: &str = "broker";
+/// The name of the implicit node pool in a cluster without `spec.pools`.
+pub const DEFAULT_NODE_POOL: &str = "broker";
 /// The number of brokers if `spec.replicas` is unset.
 pub const DEFAULT_REPLICAS: i32 = 3;
 /// The volume size if `storage.size` is unset.
@@ -92,7 +92,7 @@ pub struct KafkaClusterSpec {
     /// and `storage`. Removing a pool drains its brokers, and then deletes their pods and volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
-    pub pools: Vec<Pool>,
+    pub pools: Vec<NodePool>,
     /// If set, topics with `remote.storage.enable` keep their older records in object storage. Can
     /// be added to an existing cluster, but not removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -162,7 +162,7 @@ pub struct KafkaClusterSpec {
 /// A group of identically configured brokers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::pool()))]
-pub struct Pool {
+pub struct NodePool {
     /// Name of the pool. Its pods are named `<cluster>-<pool>-<ordinal>`. A cluster without `pools`
     /// has one implicit pool named `broker`.
     #[schemars(length(max = 15), extend("x-kubernetes-validations" = rules::cluster::pool_name()))]
@@ -200,10 +200,10 @@ impl Role {
     }
 }
 
-impl Pool {
-    /// Returns a pool with both roles and default storage.
-    pub fn new(name: &str, replicas: i32) -> Pool {
-        Pool {
+impl NodePool {
+    /// Returns a node pool with both roles and default storage.
+    pub fn new(name: &str, replicas: i32) -> NodePool {
+        NodePool {
             name: name.to_owned(),
             replicas,
             roles: Role::all(),
@@ -322,7 +322,7 @@ pub struct KafkaClusterStatus {
     /// Status and broker ID range of each pool.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
-    pub pools: Vec<PoolStatus>,
+    pub pools: Vec<NodePoolStatus>,
     /// Status of each broker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub brokers: Vec<BrokerStatus>,
@@ -346,7 +346,7 @@ pub struct KafkaClusterStatus {
 /// Status of a pool of brokers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct PoolStatus {
+pub struct NodePoolStatus {
     /// Name of the pool.
     #[schemars(length(max = 63))]
     pub name: String,
@@ -467,21 +467,23 @@ pub struct RollBlocker {
 }
 
 impl KafkaClusterSpec {
-    /// Returns the configured pools, or the implicit default pool if there are none.
-    pub fn effective_pools(&self) -> Vec<Pool> {
+    /// Returns the configured node pools, or the implicit default one if there are none.
+    pub fn effective_node_pools(&self) -> Vec<NodePool> {
         if !self.pools.is_empty() {
             return self.pools.clone();
         }
-        vec![Pool {
+        vec![NodePool {
             storage: self.storage.clone().unwrap_or_default(),
-            ..Pool::new(DEFAULT_POOL, self.replicas.unwrap_or(DEFAULT_REPLICAS))
+            ..NodePool::new(DEFAULT_NODE_POOL, self.replicas.unwrap_or(DEFAULT_REPLICAS))
         }]
     }
 
     /// Returns `grants` and the grants that `allowedNamespaces` stands for.
     pub fn topic_grants(&self) -> Vec<Grant> {
-        let allowed = self.allowed_namespaces.iter();
-        let allowed = allowed.map(|namespace| Grant::for_any_name(namespace));
+        let allowed = self
+            .allowed_namespaces
+            .iter()
+            .map(|namespace| Grant::for_any_name(namespace));
         allowed.chain(self.grants.iter().cloned()).collect()
     }
 }
@@ -496,8 +498,11 @@ impl KafkaCluster {
     }
 
     pub fn listener_status(&self, name: &str) -> Option<&ListenerStatus> {
-        let mut all = self.status.as_ref()?.listeners.iter();
-        all.find(|status| status.name == name)
+        self.status
+            .as_ref()?
+            .listeners
+            .iter()
+            .find(|status| status.name == name)
     }
 }
 

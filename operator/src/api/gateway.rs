@@ -153,8 +153,8 @@ impl KafkaClusterSpec {
         name: Option<&str>,
     ) -> Option<&Listener> {
         methods.iter().find_map(|method| {
-            let listeners = self.listeners.iter();
-            listeners
+            self.listeners
+                .iter()
                 .filter(|it| it.authentication_type() == *method)
                 .filter(|it| name.is_none_or(|name| name == it.name))
                 .min_by_key(|it| it.kind != ListenerType::Internal)
@@ -190,8 +190,8 @@ impl KafkaCluster {
             settings.push(("ssl.truststore.type", "PEM".to_owned()));
             settings.push(("ssl.truststore.certificates", status.certificates.concat()));
         }
-        let settings = settings.into_iter();
         settings
+            .into_iter()
             .map(|(name, value)| (format!("schema.registry.{name}"), value))
             .collect()
     }

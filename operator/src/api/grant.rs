@@ -60,8 +60,9 @@ pub fn is_granted(grants: &[Grant], namespace: &str, name: &str) -> bool {
 }
 
 fn of_namespace<'a>(grants: &'a [Grant], namespace: &str) -> impl Iterator<Item = &'a Grant> {
-    let grants = grants.iter();
-    grants.filter(move |grant| grant.namespace == "*" || grant.namespace == namespace)
+    grants
+        .iter()
+        .filter(move |grant| grant.namespace == "*" || grant.namespace == namespace)
 }
 
 /// Returns the widest access to `name` that any of the grants gives `namespace`.

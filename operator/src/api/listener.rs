@@ -322,8 +322,10 @@ impl Listener {
     }
 
     pub fn broker(&self, id: i32) -> Option<&BrokerConfiguration> {
-        let mut brokers = self.configuration.brokers.iter();
-        brokers.find(|broker| broker.broker == id)
+        self.configuration
+            .brokers
+            .iter()
+            .find(|broker| broker.broker == id)
     }
 
     /// Returns the host that the spec tells a broker to advertise.

@@ -145,7 +145,10 @@ impl KafkaCluster {
     }
 
     pub fn authority_status(&self, role: AuthorityRole) -> Option<&AuthorityStatus> {
-        let mut all = self.status.as_ref()?.certificate_authorities.iter();
-        all.find(|status| status.name == role)
+        self.status
+            .as_ref()?
+            .certificate_authorities
+            .iter()
+            .find(|status| status.name == role)
     }
 }

@@ -315,7 +315,7 @@ impl KafkaUser {
         [name.to_owned(), format!("CN={name}")]
     }
 
-    /// Returns whether the status claims the user. A tenant may have forged that claim.
+    /// Returns whether the status says that the object owns the user. A tenant may have forged it.
     pub fn is_managing(&self) -> bool {
         self.status.as_ref().is_some_and(|it| it.username.is_some())
     }

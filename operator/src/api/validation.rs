@@ -114,6 +114,7 @@ fn check_structure(
         });
     };
     let number = |name: &str| schema[name].as_f64();
+
     let kind = schema["type"].as_str().unwrap_or_default();
     let has_valid_type = match kind {
         "object" => value.is_object(),
@@ -133,6 +134,7 @@ fn check_structure(
         };
         return reject(format!("must be of type {kind}: \"{}\"", type_name(value)));
     }
+
     if let Value::Array(options) = &schema["enum"]
         && !options.contains(value)
     {
@@ -142,6 +144,7 @@ fn check_structure(
             options.join(", ")
         ));
     }
+
     match value {
         Value::Number(value) => {
             let value = value.as_f64().unwrap_or_default();
@@ -160,6 +163,7 @@ fn check_structure(
             if let Some(max) = number("maxLength").filter(|max| length > *max) {
                 reject(format!("Too long: may not be more than {max} bytes"));
             }
+
             let pattern = schema["pattern"].as_str();
             let matches = |pattern| Regex::new(pattern).is_ok_and(|regex| regex.is_match(text));
             if let Some(pattern) = pattern.filter(|pattern| !matches(pattern)) {
@@ -174,6 +178,7 @@ fn check_structure(
             if let Some(max) = number("maxItems").filter(|max| length > *max) {
                 reject(format!("Too many: {length}: must have at most {max} items"));
             }
+
             let mut seen = BTreeSet::new();
             for (index, item) in items.iter().enumerate() {
                 let field = format!("{field}[{index}]");
@@ -223,6 +228,7 @@ fn check_object(
         "" => name.to_owned(),
         field => format!("{field}.{name}"),
     };
+
     let required = schema["required"].as_array().into_iter().flatten();
     for name in required.filter_map(Value::as_str) {
         if !fields.contains_key(name) && schema["properties"][name]["default"].is_null() {
@@ -232,6 +238,7 @@ fn check_object(
             });
         }
     }
+
     let preserves_unknown_fields = schema["x-kubernetes-preserve-unknown-fields"] == true;
     // Kubernetes validates these top-level fields itself.
     let is_envelope =
@@ -260,8 +267,10 @@ fn list_item_key(list: &Value, item: &Value) -> Option<Value> {
     match list["x-kubernetes-list-type"].as_str()? {
         "set" => Some(item.clone()),
         "map" => {
-            let names = list["x-kubernetes-list-map-keys"].as_array()?;
-            let names = names.iter().filter_map(Value::as_str);
+            let names = list["x-kubernetes-list-map-keys"]
+                .as_array()?
+                .iter()
+                .filter_map(Value::as_str);
             Some(
                 names
                     .map(|name| (name.to_owned(), item[name].clone()))

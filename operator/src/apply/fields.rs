@@ -14,8 +14,11 @@ use serde_json::{Map, Value, json};
 
 /// Returns the fields that `manager` has applied and still owns, other than those of the status.
 pub fn applied_fields<'a>(object: &'a ObjectMeta, manager: &str) -> Option<&'a Value> {
-    let mut entries = object.managed_fields.iter().flatten();
-    let entry = entries.find(|entry| is_entry_of(entry, manager, "Apply"))?;
+    let entry = object
+        .managed_fields
+        .iter()
+        .flatten()
+        .find(|entry| is_entry_of(entry, manager, "Apply"))?;
     Some(&entry.fields_v1.as_ref()?.0)
 }
 
@@ -84,8 +87,11 @@ fn covers(fields: &Value, value: &Value) -> bool {
             .iter()
             .all(|(name, child)| covers(&fields[format!("f:{name}")], child)),
         Value::Array(items) => items.iter().all(|item| {
-            let mut owned = fields.as_object().into_iter().flatten();
-            owned.any(|(element, fields)| identifies(element, item) && covers(fields, item))
+            fields
+                .as_object()
+                .into_iter()
+                .flatten()
+                .any(|(element, fields)| identifies(element, item) && covers(fields, item))
         }),
         _ => false,
     }

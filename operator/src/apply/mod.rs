@@ -112,7 +112,8 @@ impl Applier {
     pub async fn sync(&self, owner: &Owner, desired: &DesiredObjects<'_>) -> Result<bool, Error> {
         let mut hasher = DefaultHasher::new();
         (desired, &owner.annotations).hash(&mut hasher);
-        let (uid, hash) = (&owner.reference.uid, hasher.finish());
+        let uid = &owner.reference.uid;
+        let hash = hasher.finish();
         if self
             .unexpired()
             .get(uid)
@@ -159,27 +160,32 @@ impl Applier {
                 deleted.or_else(|error| deferred.defer(kind, error))?;
             }
         }
+
         let mut listed = api.list().await?;
-        let manifests = desired.manifests.iter();
-        let manifests: Vec<_> = manifests
+        let manifests: Vec<_> = desired
+            .manifests
+            .iter()
             .filter(|manifest| manifest.kind == kind)
             .map(|manifest| (manifest, listed.remove(&manifest.name)))
             .collect();
+
         // Pruning comes first, because a renamed object may need its predecessor's quota.
         for (name, object) in listed {
-            if let Some(object) = api.claim_surplus(object).await?
+            if let Some(object) = api.owned_surplus(object).await?
                 && desired.pruning.includes(kind, name)
             {
                 let deleted = api.delete(&object).await;
                 deleted.or_else(|error| deferred.defer(kind, error))?;
             }
         }
+
         let mut has_changed = false;
         for (manifest, mut current) in manifests {
             // An object that lacks the labels is not in the list.
             if current.is_none() {
                 current = api.get(&manifest.name).await?;
             }
+
             let before = (current.as_ref()).map(|object| ObservedObject::new(kind, object));
             let after = match api.apply(manifest, current).await {
                 Ok(object) => ObservedObject::new(kind, &object),

@@ -40,8 +40,11 @@ impl<'a> ObjectApi<'a> {
     /// Returns the objects that have the owner's labels, by name.
     pub async fn list(&self) -> Result<BTreeMap<String, ObjectMeta>, Error> {
         let selected = ListParams::default().labels(&self.owner.selector());
-        let objects = self.api.list(&selected).await?.into_iter();
-        Ok(objects
+        Ok(self
+            .api
+            .list(&selected)
+            .await?
+            .into_iter()
             .map(|object| (object.name_any(), object.metadata))
             .collect())
     }
@@ -59,7 +62,8 @@ impl<'a> ObjectApi<'a> {
         if object.deletion_timestamp.is_some() {
             return Ok(());
         }
-        let (resource, namespace) = (&self.kind.resource(), &self.owner.namespace);
+        let resource = &self.kind.resource();
+        let namespace = &self.owner.namespace;
         let name = object.name.as_deref().unwrap_or_default();
         let unchanged = Preconditions {
             uid: object.uid.clone(),
@@ -85,7 +89,7 @@ impl<'a> ObjectApi<'a> {
 
     /// Returns an object without a manifest if it belongs to the owner. Labels are not enough to
     /// adopt it, because users put them on their own objects too.
-    pub(super) async fn claim_surplus(
+    pub(super) async fn owned_surplus(
         &self,
         object: ObjectMeta,
     ) -> Result<Option<ObjectMeta>, Error> {
@@ -103,7 +107,8 @@ impl<'a> ObjectApi<'a> {
         manifest: &Manifest,
         current: Option<ObjectMeta>,
     ) -> Result<ObjectMeta, Error> {
-        let (kind, name) = (self.kind.name(), manifest.name.clone());
+        let kind = self.kind.name();
+        let name = manifest.name.clone();
         let classify = |error| Error::for_object(kind, &manifest.name, error);
         let Some(current) = current else {
             return self.create(manifest).await.map_err(classify);
@@ -179,7 +184,8 @@ impl<'a> ObjectApi<'a> {
         manifest: &Manifest,
         current: Option<&ObjectMeta>,
     ) -> Result<ObjectMeta, kube::Error> {
-        let (name, mut body) = (&manifest.name, manifest.body.clone());
+        let name = &manifest.name;
+        let mut body = manifest.body.clone();
         let metadata = &mut body["metadata"];
         metadata["annotations"][HASH_ANNOTATION] = json!(hash(manifest));
         metadata["annotations"][NAME_ANNOTATION] = json!(name);

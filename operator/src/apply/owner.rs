@@ -51,8 +51,12 @@ impl Owner {
 
     /// Returns the label selector for the resource's objects.
     pub fn selector(&self) -> String {
-        let labels = self.labels.iter();
-        Vec::from_iter(labels.map(|(name, value)| format!("{name}={value}"))).join(",")
+        Vec::from_iter(
+            self.labels
+                .iter()
+                .map(|(name, value)| format!("{name}={value}")),
+        )
+        .join(",")
     }
 
     /// Returns whether the object has all of the resource's labels and no owner.

@@ -33,7 +33,8 @@ pub async fn find_conflicting(
 }
 
 fn is_conflicting(service: &Service, manifests: &[&Manifest]) -> bool {
-    let (name, spec) = (service.name_any(), json!(service.spec));
+    let name = service.name_any();
+    let spec = json!(service.spec);
     let own = manifests.iter().find(|manifest| manifest.name == name);
     let holds_needed_port = node_ports(&spec).any(|port| {
         let needs_port =
@@ -57,6 +58,9 @@ fn changes_class(service: &ObjectMeta, spec: &Value, manifest: &Manifest) -> boo
 }
 
 fn node_ports(spec: &Value) -> impl Iterator<Item = i64> {
-    let ports = spec["ports"].as_array().into_iter().flatten();
-    ports.filter_map(|port| port["nodePort"].as_i64())
+    spec["ports"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|port| port["nodePort"].as_i64())
 }

@@ -20,7 +20,7 @@ fn clients_of(address: Address) -> (KafkaClients, ClusterEndpoint) {
         KafkaTransport::default(),
         Fence::always_open(),
         kubernetes,
-        memory::new_pool(),
+        memory::new_memory_pool(),
     );
     let cluster = ClusterEndpoint {
         key: ObjectKey {

@@ -60,8 +60,8 @@ impl Addresses {
 
     /// Returns each listener's name and the broker's assigned address on it.
     pub fn of_broker(&self, id: i32) -> impl Iterator<Item = (&str, String)> {
-        let listeners = self.by_listener.iter();
-        listeners
+        self.by_listener
+            .iter()
             .filter_map(move |(name, it)| Some((name.as_str(), it.brokers.get(&id)?.to_string())))
     }
 
@@ -86,16 +86,24 @@ impl Addresses {
             ListenerType::Internal => internal_hosts(plan),
             _ => service_hosts(plan, &names::listener_service(&plan.name(), &listener.name)),
         };
-        let known = self.by_listener.get(&listener.name).into_iter();
-        let known = known.flat_map(|it| it.bootstrap.iter().chain(it.brokers.values()));
+        let known = self
+            .by_listener
+            .get(&listener.name)
+            .into_iter()
+            .flat_map(|it| it.bootstrap.iter().chain(it.brokers.values()));
         hosts.extend(known.map(|address| address.host.clone()));
         let advertised = snapshot
             .pods
             .values()
             .filter_map(|pod| pod.addresses.get(&listener.name));
         hosts.extend(advertised.filter_map(|text| Some(Address::parse(text).ok()?.host)));
-        let bootstrap = listener.configuration.bootstrap.iter();
-        hosts.extend(bootstrap.flat_map(|it| it.alternative_names.clone()));
+        hosts.extend(
+            listener
+                .configuration
+                .bootstrap
+                .iter()
+                .flat_map(|it| it.alternative_names.clone()),
+        );
         hosts
     }
 
@@ -169,7 +177,8 @@ impl Resolver<'_> {
     }
 
     fn bootstrap(&mut self) -> Option<Vec<Address>> {
-        let (plan, listener) = (self.plan, self.listener);
+        let plan = self.plan;
+        let listener = self.listener;
         let service = match listener.kind {
             ListenerType::Internal => names::bootstrap_service(&plan.name()),
             _ => names::listener_service(&plan.name(), &listener.name),

@@ -29,8 +29,6 @@ pub struct ClusterHealth {
     pub rebuilding_bytes: Option<u64>,
     pub under_replicated: Vec<PartitionProblem>,
     pub under_replicated_count: usize,
-    /// The previous release does not report this.
-    #[serde(default)]
     pub remote_storage: Option<RemoteStorageHealth>,
 }
 
@@ -75,9 +73,9 @@ pub struct RestartImpact {
     /// The brokers that can restart together. Each is included if it is safe in combination with
     /// the ones included before it.
     pub restartable: Vec<i32>,
-    /// The brokers that can restart if no other does. The previous release does not report this.
+    /// The brokers that can restart if no other does.
     #[serde(default)]
-    pub restartable_alone: Option<Vec<i32>>,
+    pub restartable_alone: Vec<i32>,
     /// Why the other brokers must wait.
     #[serde(default)]
     pub blocked_by: Vec<RollBlocker>,
@@ -109,8 +107,10 @@ impl ClusterReconciler {
     pub async fn fetch_health(&self, snapshot: &ClusterSnapshot) -> Result<ClusterHealth, Error> {
         const PATH: &str = "/cluster-health";
         let first: ClusterHealth = self.ask_any(snapshot, &[], PATH).await?;
-        let mut pods = snapshot.pods.values();
-        let has_other_view = pods.any(|pod| pod.is_ready && !first.serving.contains(&pod.id));
+        let has_other_view = snapshot
+            .pods
+            .values()
+            .any(|pod| pod.is_ready && !first.serving.contains(&pod.id));
         if first.metadata_leader.is_some() || !has_other_view {
             return Ok(first);
         }
@@ -139,7 +139,8 @@ impl ClusterReconciler {
     ) -> Result<T, Error> {
         let mut pods = Vec::from_iter(snapshot.pods.values().filter(|pod| pod.may_serve()));
         pods.sort_by_key(|pod| (pod.is_node_lost, last.contains(&pod.id)));
-        let (mut last_error, mut timeouts) = (Error::Transport("no broker is ready".to_owned()), 0);
+        let mut last_error = Error::Transport("no broker is ready".to_owned());
+        let mut timeouts = 0;
         for pod in pods {
             match self.ask(pod, path).await {
                 Ok(response) => return Ok(response),
@@ -154,8 +155,11 @@ impl ClusterReconciler {
     }
 
     async fn ask<T: DeserializeOwned>(&self, pod: &ObservedPod, path: &str) -> Result<T, Error> {
-        let ip = pod.ip.as_ref().and_then(|ip| ip.parse().ok());
-        let ip = ip.ok_or_else(|| Error::Transport("the pod has no IP address".to_owned()))?;
+        let ip = pod
+            .ip
+            .as_ref()
+            .and_then(|ip| ip.parse().ok())
+            .ok_or_else(|| Error::Transport("the pod has no IP address".to_owned()))?;
         let mut body = self.clients.admin_get(ip, path).await?;
         untrusted::cut_report(&mut body);
         serde_json::from_value(body).map_err(|error| Error::Malformed(error.to_string()))
@@ -172,7 +176,7 @@ mod tests {
             "blockedByCount": 1, "unavailable": [], "unavailableCount": 0, "down": [], "metadataLeader": null}"#;
         let impact: RestartImpact = serde_json::from_str(body).expect("an impact");
         assert_eq!(impact.restartable, [2]);
-        assert_eq!(impact.restartable_alone, Some(vec![1, 2]));
+        assert_eq!(impact.restartable_alone, [1, 2]);
         assert_eq!(impact.blocked_by[0].topic.as_deref(), Some("orders"));
     }
 }

@@ -89,8 +89,10 @@ fn secret_store(client: &Client, cluster: &KafkaCluster) -> SecretStore {
 fn cloud_variables(secret: &SecretData) -> Result<SecretData, String> {
     let is_allowed = |key: &str| {
         let is_variable = |byte: u8| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_');
-        let mut prefixes = VARIABLE_PREFIXES.into_iter();
-        key.bytes().all(is_variable) && prefixes.any(|prefix| key.starts_with(prefix))
+        key.bytes().all(is_variable)
+            && VARIABLE_PREFIXES
+                .into_iter()
+                .any(|prefix| key.starts_with(prefix))
     };
     let variables: SecretData = secret
         .iter()

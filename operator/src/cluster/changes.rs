@@ -8,7 +8,7 @@ use super::credentials::{self, Credentials};
 use super::roll::{PodStates, RollAction};
 use super::{Error, features, pod_annotations, racks, volumes};
 use crate::apply::{DesiredObjects, Owner, Pruning};
-use crate::objects::{ClusterPlan, Kind, PlannedPool, names};
+use crate::objects::{ClusterPlan, Kind, PlannedNodePool, names};
 use crate::observed::ClusterSnapshot;
 
 /// The desired and the observed state of a cluster.
@@ -73,13 +73,16 @@ impl ClusterReconciler {
             addresses,
             bucket_credentials,
         } = *state;
-        let (client, namespace) = (&self.client, &plan.namespace());
+        let client = &self.client;
+        let namespace = &plan.namespace();
         let mut progress = Progress::default();
+
         // Annotate racks first, because the brokers are already starting.
         if let Some(rack) = &plan.cluster.spec.rack {
             let annotated = racks::annotate_pods(client, namespace, &rack.topology_key, snapshot);
             progress.absorb(annotated.await, rejections)?;
         }
+
         // A broker's certificate must name its address before that address lets it start.
         let is_rolled_out = features::is_rolled_out(pod_states);
         let synced = credentials::sync(client, plan, snapshot, addresses, is_rolled_out).await;
@@ -91,9 +94,11 @@ impl ClusterReconciler {
                 .iter()
                 .flat_map(|it| it.keystores.problems.clone()),
         );
+
         let copied = bucket_credentials.write_copy(client, plan.cluster, is_rolled_out);
         let is_copied = progress.absorb(copied.await, rejections)?.is_some();
         rejections.extend(bucket_credentials.problem.clone());
+
         let can_start_pods = addresses.pending_service.is_none()
             && is_copied
             && !bucket_credentials.are_missing()
@@ -104,11 +109,13 @@ impl ClusterReconciler {
         if let Some(service) = &addresses.pending_service {
             progress.waiting_for = Some(format!("waiting for Service {service} to get an address"));
         }
+
         let applied = self
             .apply_objects(plan, snapshot, can_start_pods, rejections)
             .await;
         let applied = progress.absorb(applied, rejections)?;
         progress.has_written = applied == Some(true);
+
         // Until the StatefulSet update is in effect, recreated pods would use the old template.
         let is_observed = snapshot.sets.values().all(|set| set.is_generation_observed);
         if applied == Some(false) && can_start_pods && is_observed {
@@ -130,14 +137,18 @@ impl ClusterReconciler {
         let namespace = &plan.namespace();
         let owner = Owner::new(plan.cluster, names::labels(&plan.name()));
         let mut plan = plan.clone();
-        // The pools of a deleted cluster would look like running pools that the spec has dropped.
+
+        // The node pools of a deleted cluster would look like running pools that the spec has
+        // dropped.
         for (name, set) in &snapshot.sets {
             if set.object.owner.is_some() && set.object.owner != plan.cluster.metadata.uid {
-                let (kind, name) = (Kind::StatefulSet.name(), name.clone());
+                let kind = Kind::StatefulSet.name();
+                let name = name.clone();
                 return Err(Error::PendingDeletion { kind, name });
             }
         }
-        let is_updated = |pool: &PlannedPool| can_start_pods && !pool.is_removed();
+
+        let is_updated = |pool: &PlannedNodePool| can_start_pods && !pool.is_removed();
         let can_expand = plan.decided_id().is_some();
         for pool in plan
             .pools
@@ -156,16 +167,18 @@ impl ClusterReconciler {
                 result => _ = result?,
             }
         }
+
         for pool in plan.pools.iter().filter(|pool| is_updated(pool)) {
             if volumes::replace_outdated(&self.client, &plan, pool, snapshot).await? {
                 return Ok(true);
             }
         }
+
         let mut manifests = plan.manifests();
         if !can_start_pods {
             manifests.retain(|it| !matches!(it.kind, Kind::ConfigMap | Kind::StatefulSet));
         }
-        // A pool's ConfigMap is needed for as long as its StatefulSet exists.
+        // A node pool's ConfigMap is needed for as long as its StatefulSet exists.
         let kept = Vec::from_iter(
             snapshot
                 .sets

@@ -23,7 +23,8 @@ pub async fn add_unwatched(
     snapshot: &mut ClusterSnapshot,
 ) -> Result<(), Error> {
     let api: Api<Claim> = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
-    let (cluster_name, pools) = (cluster.name_any(), cluster.spec.effective_pools());
+    let cluster_name = cluster.name_any();
+    let pools = cluster.spec.effective_node_pools();
     let mut parameters = ListParams::default().limit(PAGE_SIZE);
     loop {
         let page = api.list(&parameters).await?;
@@ -48,9 +49,9 @@ pub async fn add_unwatched(
     }
 }
 
-/// Returns the pool in a name of the form `data-<cluster>-<pool>-<broker>`.
+/// Returns the node pool in a name of the form `data-<cluster>-<pool>-<broker>`.
 fn pool_of<'a>(claim: &'a str, cluster: &str) -> Option<&'a str> {
-    let rest = claim.strip_prefix(&names::claim(&names::pool(cluster, "")))?;
+    let rest = claim.strip_prefix(&names::claim(&names::node_pool(cluster, "")))?;
     let (pool, broker) = rest.split_once('-')?;
     broker.parse::<i32>().is_ok().then_some(pool)
 }
@@ -74,7 +75,7 @@ pub async fn record_contents(
             continue;
         }
         let metadata = json!({
-            "labels": names::pool_selector(&cluster.name_any(), &pod.pool),
+            "labels": names::node_pool_selector(&cluster.name_any(), &pod.pool),
             "annotations": { (CLUSTER_ID_ANNOTATION): id },
         });
         let namespace = cluster.namespace().unwrap_or_default();
@@ -83,7 +84,8 @@ pub async fn record_contents(
     Ok(())
 }
 
-/// Hides the claims that have a pool's labels but not a broker's name, such as a user's clones.
+/// Hides the claims that have a node pool's labels but not a broker's name, such as a user's
+/// clones.
 pub fn hide_copies(cluster: &str, snapshot: &mut ClusterSnapshot) {
     snapshot
         .claims

@@ -51,10 +51,12 @@ pub async fn sync(
         problems: Vec::new(),
         needs_polling: spec_names_secrets(plan),
     };
+
     let peer_version = sync.peer_secret().await?;
     let cluster_ca = sync.authority(AuthorityRole::Cluster).await?;
     let clients_ca = sync.authority(AuthorityRole::Clients).await?;
     let internal_ca = sync.authority(AuthorityRole::Internal).await?;
+
     let store = &sync.store;
     let mut referenced = BTreeMap::new();
     for name in keystores::referenced_secrets(plan) {
@@ -63,6 +65,7 @@ pub async fn sync(
     let current = store
         .read_owned(&names::certificates_secret(&plan.name()))
         .await?;
+
     let inputs = KeystoreInputs {
         plan,
         snapshot,
@@ -76,6 +79,8 @@ pub async fn sync(
     };
     let mut keystores = inputs.build();
     keystores.problems.extend(sync.problems);
+
+    // Files that are no longer needed stay in the Secret until the rollout has finished.
     let mut files = if is_rolled_out {
         SecretData::new()
     } else {
@@ -83,6 +88,7 @@ pub async fn sync(
     };
     files.extend(keystores.files.clone());
     let version = store.write(&current, &files, Default::default()).await?;
+
     Ok(Credentials {
         authorities: sync.authorities,
         keystores,
@@ -113,8 +119,11 @@ impl CredentialSync<'_> {
             return Ok(secret.metadata.resource_version.unwrap_or_default());
         }
         let current = self.store.read_owned(&name).await?;
-        let value = current.data.get(names::PEERS_FILE).cloned();
-        let value = value.unwrap_or_else(|| random_password().into());
+        let value = current
+            .data
+            .get(names::PEERS_FILE)
+            .cloned()
+            .unwrap_or_else(|| random_password().into());
         let data = [(names::PEERS_FILE.to_owned(), value)];
         Ok(self
             .store
@@ -169,8 +178,10 @@ impl CredentialSync<'_> {
         let cluster = self.plan.cluster;
         let subject = format!("{} {} CA", self.plan.name(), role.name());
         let policy = RotationPolicy::new(subject, &cluster.spec.authority(role));
+
         let current = self.store.read_owned(&name).await?;
         let existing = GeneratedAuthority::from_secret(&current.data).ok();
+
         let lost_rotation = cluster
             .authority_status(role)
             .and_then(|status| status.rotation);
@@ -186,11 +197,13 @@ impl CredentialSync<'_> {
             ));
             return Ok((Source { name, data }, None));
         }
+
         let authority = GeneratedAuthority::advance(existing, &policy, self.now)?;
         let data = authority.to_secret();
         self.store
             .write(&current, &data, Default::default())
             .await?;
+
         let status = AuthorityStatus {
             rotation: Some(authority.rotation),
             previous_trusted_until: authority.previous_trusted_until(&policy).map(Time),

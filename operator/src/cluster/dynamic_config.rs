@@ -27,8 +27,10 @@ pub struct DynamicConfig {
 
 impl DynamicConfig {
     pub fn new(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> DynamicConfig {
-        let (revisions, static_settings) = (plan.revisions(), plan.static_settings());
-        let (pods, sets) = (&snapshot.pods, &snapshot.sets);
+        let revisions = plan.revisions();
+        let static_settings = plan.static_settings();
+        let pods = &snapshot.pods;
+        let sets = &snapshot.sets;
         let is_rolled_out = pods.len() == revisions.len()
             && pods
                 .values()

@@ -54,6 +54,7 @@ impl HealthHistory {
             remote_storage: (result.as_ref().ok()).and_then(|health| health.remote_storage.clone()),
             ..HealthHistory::default()
         };
+
         let mut add = |reason, grace, subjects: Vec<String>, message| {
             let mut is_past_grace = false;
             for subject in subjects {
@@ -68,6 +69,7 @@ impl HealthHistory {
                 is_past_grace,
             });
         };
+
         if let Ok(health) = result {
             if health.offline_count > 0 {
                 let partitions = names(&health.offline);
@@ -78,6 +80,7 @@ impl HealthHistory {
                     offline_message(health),
                 );
             }
+
             if health.rebuilding_count > 0 {
                 let partitions = names(&health.rebuilding);
                 add(
@@ -87,6 +90,7 @@ impl HealthHistory {
                     rebuilding_message(health),
                 );
             }
+
             if health.under_replicated_count > 0 {
                 let listed = &health.under_replicated;
                 let message = describe("under-replicated", listed, health.under_replicated_count);
@@ -98,10 +102,12 @@ impl HealthHistory {
                 );
             }
         }
+
         if let Some(cause) = unknown_cause(result, ready) {
             let message = format!("the state of the partitions is unknown: {cause}");
             add("HealthUnknown", UNKNOWN_GRACE, vec![String::new()], message);
         }
+
         // Missing answers must not restart the grace periods of the problems that were known.
         if result.is_err() {
             next.first_seen.extend(self.first_seen.clone());

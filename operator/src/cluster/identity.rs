@@ -83,6 +83,7 @@ fn recover(
             return (ClusterId::New(id.clone()), None);
         }
     }
+
     if holders.len() > 1 {
         let conflict = format!(
             "the volumes belong to different clusters: {}",
@@ -90,9 +91,13 @@ fn recover(
         );
         return (ClusterId::Unknown, Some(conflict));
     }
+
+    // The annotations on the claims decide, if they all agree.
     let claims = || {
-        let all = snapshot.claims.iter();
-        all.filter(|(_, claim)| claim.id.is_some() && !claim.is_terminating && !claim.is_blank())
+        snapshot
+            .claims
+            .iter()
+            .filter(|(_, claim)| claim.id.is_some() && !claim.is_terminating && !claim.is_blank())
     };
     let annotated = BTreeSet::from_iter(claims().map(|(_, claim)| claim.cluster_id.as_deref()));
     match Vec::from_iter(annotated)[..] {
@@ -102,6 +107,8 @@ fn recover(
         }
         _ => {}
     }
+
+    // Otherwise, wait until the content of every volume is known.
     let contents = BTreeMap::from_iter(snapshot.volume_contents());
     for (name, claim) in claims() {
         match contents.get(name) {
@@ -117,6 +124,7 @@ fn recover(
             Some(_) => {}
         }
     }
+
     let found = holders.keys().next().map(|id| (*id).to_owned());
     (
         ClusterId::Inspected(found.unwrap_or_else(|| generate(cluster))),
@@ -125,9 +133,12 @@ fn recover(
 }
 
 fn is_surplus(cluster: &KafkaCluster, claim: &ObservedClaim) -> bool {
-    let position = claim.id.map(|id| id % super::pools::IDS_PER_POOL);
-    let mut pools = cluster.spec.effective_pools().into_iter();
-    !pools.any(|pool| pool.name == claim.pool && position < Some(pool.replicas))
+    let position = claim.id.map(|id| id % super::node_pools::IDS_PER_NODE_POOL);
+    !cluster
+        .spec
+        .effective_node_pools()
+        .into_iter()
+        .any(|pool| pool.name == claim.pool && position < Some(pool.replicas))
 }
 
 /// Derives an ID from the resource's random UID, so that a repeated attempt chooses the same one.

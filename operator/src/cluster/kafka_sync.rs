@@ -54,8 +54,10 @@ impl ClusterReconciler {
         if self.state.is_level_finalized(&key, snapshot) {
             return true;
         }
-        let error = features::finalize(&self.clients, endpoint).await.err();
-        let error = error.map(|error| error.to_string());
+        let error = features::finalize(&self.clients, endpoint)
+            .await
+            .err()
+            .map(|error| error.to_string());
         if self
             .state
             .record_finalization(&key, snapshot, error.clone())

@@ -92,6 +92,7 @@ impl KeystoreInputs<'_> {
                 truststore(self.internal_ca),
             ),
         ];
+
         for listener in &self.plan.cluster.spec.listeners {
             if listener.tls {
                 let keystore = self.listener_keystore(listener).map(|(keystore, trusted)| {
@@ -110,6 +111,8 @@ impl KeystoreInputs<'_> {
                 files.push((names::oauth_truststore(&listener.name), trusted));
             }
         }
+
+        // A file that cannot be built keeps its current content.
         for (name, content) in files {
             let content = content
                 .map(String::into_bytes)

@@ -1,7 +1,7 @@
 //! The KafkaCluster controller. `reconcile.rs` reconciles one cluster.
 //!
-//! The modules that make decisions (`pools.rs`, `roll.rs`, `scale_down/decide.rs`, `status.rs`,
-//! `tiered_status.rs`, `health.rs`, `identity.rs`, `addresses.rs`, `keystores.rs` and
+//! The modules that make decisions (`node_pools.rs`, `roll.rs`, `scale_down/decide.rs`,
+//! `status.rs`, `tiered_status.rs`, `health.rs`, `identity.rs`, `addresses.rs`, `keystores.rs` and
 //! `crate::objects`) do no I/O.
 
 mod addresses;
@@ -19,9 +19,9 @@ mod health;
 mod identity;
 mod kafka_sync;
 mod keystores;
+mod node_pools;
 mod observe;
 mod pod_annotations;
-mod pools;
 mod racks;
 mod readiness;
 mod reconcile;

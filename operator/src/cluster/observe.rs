@@ -43,7 +43,8 @@ impl ClusterReconciler {
     /// Unlike a periodic reconcile, this sends no request to the API server. It never returns.
     pub async fn poll_health(&self, triggers: &TriggerQueue) {
         let slots = Pool::new(MAX_CONCURRENT_POLLS, ShareRule::DEFAULT);
-        let (mut polls, mut pending) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut polls = FuturesUnordered::new();
+        let mut pending = BTreeSet::new();
         let mut next_round = Instant::now() + HEALTH_POLL_INTERVAL;
         loop {
             tokio::select! {
@@ -70,7 +71,8 @@ impl ClusterReconciler {
         triggers: &TriggerQueue,
     ) -> ObjectKey {
         let _slot = slots.reserve(&Holder::tenant(&*key.namespace), 1).await;
-        let (snapshot, history) = (self.observed.snapshot(&key), HealthHistory::default());
+        let snapshot = self.observed.snapshot(&key);
+        let history = HealthHistory::default();
         let check = millrace_process::contain_panic(self.check_health(&history, &snapshot));
         let health = self.clients.new_account(&key.namespace).scope(check).await;
         let known = self.state.remote_storage(&key);
@@ -91,8 +93,10 @@ impl ClusterReconciler {
         if ready.is_empty() {
             return HealthHistory::default();
         }
-        let result = self.fetch_health(snapshot).await;
-        let result = result.map_err(|error| format!("/cluster-health failed: {error}"));
+        let result = self
+            .fetch_health(snapshot)
+            .await
+            .map_err(|error| format!("/cluster-health failed: {error}"));
         before.after(&result, &ready, Instant::now())
     }
 
@@ -143,11 +147,16 @@ impl ClusterReconciler {
         snapshot: &ClusterSnapshot,
     ) -> Option<(i32, String)> {
         let prefix = format!("{}: ", phase.trim_end());
-        let pods = snapshot.pods.values();
-        let starting = pods.filter(|pod| pod.id != id && pod.is_running && !pod.is_ready);
+        let starting = snapshot
+            .pods
+            .values()
+            .filter(|pod| pod.id != id && pod.is_running && !pod.is_ready);
         let phases = starting.map(async |pod| Some((pod.id, self.fetch_startup_phase(pod).await?)));
-        let mut phases = join_all(Vec::from_iter(phases)).await.into_iter().flatten();
-        phases.find(|(_, other)| other.starts_with(&prefix))
+        join_all(Vec::from_iter(phases))
+            .await
+            .into_iter()
+            .flatten()
+            .find(|(_, other)| other.starts_with(&prefix))
     }
 
     /// Returns a cause that a pod's status does not show. Kubernetes reports a rejected pod, a

@@ -25,8 +25,12 @@ pub async fn fetch_assignments(
     if has_type(ListenerType::NodePort) || has_type(ListenerType::LoadBalancer) {
         let services: Api<Service> = Api::namespaced(client.clone(), &plan.namespace());
         let own = ListParams::default().labels(&format!("{CLUSTER_LABEL}={}", plan.name()));
-        let services = services.list(&own).await?.into_iter();
-        assignments.services = services.map(|it| (it.name_any(), it)).collect();
+        assignments.services = services
+            .list(&own)
+            .await?
+            .into_iter()
+            .map(|it| (it.name_any(), it))
+            .collect();
     }
     if has_type(ListenerType::NodePort) {
         let nodes: Api<Node> = Api::all(client.clone());

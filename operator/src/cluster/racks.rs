@@ -31,8 +31,10 @@ pub async fn annotate_pods(
         let Some(node) = &pod.node else {
             continue;
         };
-        let found = nodes.get(node).await;
-        let found = found.map_err(|error| Error::for_object("Node", node, error))?;
+        let found = nodes
+            .get(node)
+            .await
+            .map_err(|error| Error::for_object("Node", node, error))?;
         let rack = found.labels().get(topology_key).cloned();
         if rack.is_none() {
             tracing::warn!(

@@ -39,6 +39,7 @@ impl StatusInputs<'_> {
                 .find(|problem| (problem.reason == PARTITIONS_OFFLINE) == is_offline)
                 .cloned()
         };
+
         // Offline partitions need the user, unless a broker that may have them is still starting.
         let are_pods_ready = self.pod_states.unavailable.is_empty();
         let stalled = ConditionDetail::join([
@@ -50,6 +51,7 @@ impl StatusInputs<'_> {
             self.scale_down_detail(true),
             self.restore_detail(true),
         ]);
+
         let reconciling = ConditionDetail::join([
             lasting(true).filter(|_| !are_pods_ready),
             self.waiting_for
@@ -63,10 +65,13 @@ impl StatusInputs<'_> {
         ]);
         let reconciling =
             reconciling.or_else(|| self.unsettled_detail().filter(|_| stalled.is_none()));
+
         let obstacle = ConditionDetail::join([stalled.clone(), reconciling.clone()]);
         let is_ready = obstacle.is_none();
         let ready = obstacle.unwrap_or_else(|| self.ready_detail());
-        let (conditions, generation) = (&mut status.conditions, self.cluster.metadata.generation);
+
+        let conditions = &mut status.conditions;
+        let generation = self.cluster.metadata.generation;
         for (kind, is_true, detail) in [
             (READY, is_ready, Some(ready)),
             (STALLED, true, stalled),
@@ -148,8 +153,11 @@ impl StatusInputs<'_> {
             }
         };
         // A pod that has inspected its volume is meant to fail.
-        let pods = self.snapshot.pods.values();
-        let mut pods = pods.filter(|pod| !(is_inspecting && pod.volume.is_some()));
+        let mut pods = self
+            .snapshot
+            .pods
+            .values()
+            .filter(|pod| !(is_inspecting && pod.volume.is_some()));
         let problem = pods.find_map(|pod| Some((pod.id, pod.startup_problem.clone()?)));
         if self.cluster.spec.paused {
             detail.reason = "Paused";
@@ -182,7 +190,8 @@ impl StatusInputs<'_> {
 }
 
 fn roll_detail(roll: &RollStatus) -> ConditionDetail {
-    let (batch, pending) = (format_brokers(&roll.batch), format_brokers(&roll.pending));
+    let batch = format_brokers(&roll.batch);
+    let pending = format_brokers(&roll.pending);
     let message = match roll.phase {
         RollPhase::Blocked => {
             let cause = roll

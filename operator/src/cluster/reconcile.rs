@@ -16,7 +16,7 @@ use super::observe::Observations;
 use super::roll::{self, PodStates};
 use super::state_cache::{TopicInputs, UserInputs};
 use super::status::{self, StatusInputs};
-use super::{Error, claims, evictions, pod_annotations, pools, volumes};
+use super::{Error, claims, evictions, node_pools, pod_annotations, volumes};
 use crate::api::cluster::ScaleDownPhase;
 use crate::api::conditions::{self, READY};
 use crate::api::listener::ListenerStatus;
@@ -24,7 +24,7 @@ use crate::api::{KafkaCluster, validation};
 use crate::clients::ClusterEndpoint;
 use crate::controller::{Failure, Reconciler, is_stale_write};
 use crate::object_key::ObjectKey;
-use crate::objects::{ClusterPlan, Kind, PlannedPool, TlsMode};
+use crate::objects::{ClusterPlan, Kind, PlannedNodePool, TlsMode};
 use crate::observed::ClusterSnapshot;
 use crate::pki::Certificate;
 use crate::scheduler::Action;
@@ -49,33 +49,38 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         if cluster.metadata.deletion_timestamp.is_some() {
             return Ok(Action::await_change());
         }
+
         let key = ObjectKey::of(cluster);
         self.trigger_dependents(cluster, &key);
+
         let mut snapshot = self.observed.snapshot(&key);
         self.state.mark_deleted_pods(&key, &mut snapshot);
         claims::hide_copies(&key.name, &mut snapshot);
         if cluster.cluster_id().is_none() {
             claims::add_unwatched(&self.client, cluster, &mut snapshot).await?;
         }
+
         let (cluster_id, id_conflict) = identity::resolve(cluster, &snapshot);
         if !cluster.spec.paused {
             claims::record_contents(&self.client, cluster, &cluster_id, &snapshot).await?;
         }
         let has_foreign_volumes =
             claims::hide_foreign(&cluster_id, &mut snapshot) || id_conflict.is_some();
+
         let status = cluster.status.as_ref();
-        let pool_statuses = status.map_or(&[][..], |status| &status.pools);
+        let node_pool_statuses = status.map_or(&[][..], |status| &status.pools);
         let mut scale_down = cluster.scale_down().cloned();
         let removing = cluster
             .scale_down()
             .filter(|it| it.phase == ScaleDownPhase::Removing);
         let drained = removing.map_or(&[][..], |it| &it.brokers);
-        let pools = pools::plan(
-            cluster.spec.effective_pools(),
-            pool_statuses,
+        let pools = node_pools::plan(
+            cluster.spec.effective_node_pools(),
+            node_pool_statuses,
             drained,
             &snapshot,
         );
+
         let bucket_credentials = BucketCredentials::read(&self.client, cluster).await?;
         let tls_modes = snapshot.pods.values().map(|pod| pod.inter_broker_tls);
         let mut plan = ClusterPlan {
@@ -91,10 +96,13 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             eviction_blocker: None,
         };
         volumes::enforce_retention(&self.client, &plan, &snapshot).await?;
+
         let assignments =
             pod_annotations::fetch_assignments(&self.client, &plan, &snapshot).await?;
         let addresses = Addresses::resolve(&plan, &assignments);
         let pod_states = self.classify_pods(&plan, &snapshot, &addresses);
+
+        // Decide whether this reconcile may change the cluster.
         let generation = cluster.metadata.generation;
         let check = || self.validate(&plan);
         let validation_error = self.validation.validation_error(&key, generation, check);
@@ -106,12 +114,14 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             .into_iter()
             .chain(pools.rejections)
             .collect();
+
         let mut observations = self.observe(&plan, &pod_states, &snapshot).await;
         plan.eviction_blocker = self
             .eviction_blocker(&plan, &pod_states, &snapshot, &observations)
             .await;
         observations.are_evictions_allowed = plan.eviction_blocker.is_none();
         self.state.record_observations(&key, observations.clone());
+
         let mut config_error = None;
         let progress = if is_read_only {
             // A recreated pod cannot start without its addresses.
@@ -131,6 +141,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
                 ConfigSync::Failed(error) => config_error = Some(error),
                 ConfigSync::Rejected(rejection) => rejections.push(rejection),
             }
+
             let state = ClusterState {
                 plan: &plan,
                 snapshot: &snapshot,
@@ -142,6 +153,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             scale_down = self.scale_down(&state).await?;
             progress
         };
+
         let status_inputs = StatusInputs {
             cluster,
             cluster_id: cluster_id.decided(),
@@ -165,6 +177,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         self.reporter
             .report(cluster, status::stored(cluster).as_ref(), &status)
             .await?;
+
         let is_synced = is_read_only || self.sync_with_brokers(&plan, &pod_states, &snapshot).await;
         let is_draining =
             !is_read_only && scale_down.is_some_and(|it| it.phase != ScaleDownPhase::Blocked);
@@ -172,6 +185,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let is_catching_up = plan.eviction_blocker.is_some() && pod_states.unavailable.is_empty();
         let is_unhealthy = observations.health.problem().is_some() || config_error.is_some();
         let is_changing = progress.is_in_progress() || !is_synced || is_draining;
+
         Ok(Action::requeue(
             if is_changing || is_catching_up || is_unhealthy {
                 PROGRESS_INTERVAL
@@ -245,7 +259,7 @@ impl ClusterReconciler {
         let brokers = plan
             .pools
             .iter()
-            .flat_map(PlannedPool::ids)
+            .flat_map(PlannedNodePool::ids)
             .filter(|_| !is_known_safe);
         let brokers = Vec::from_iter(brokers);
         let fetch_impact = |brokers| self.fetch_restart_impact(brokers, snapshot);
@@ -298,10 +312,12 @@ impl ClusterReconciler {
             .iter()
             .map(|(id, revision)| (*id, revision.as_str()));
         let mut pod_states = roll::classify_pods(&desired.collect(), snapshot.pods.values());
+
         let missing_rack = self
             .state
             .brokers_missing_rack(&ObjectKey::of(plan.cluster), snapshot);
         pod_states.outdated.extend(missing_rack.unwrap_or_default());
+
         // A dynamic setting does not change the revision, but it can keep a broker from starting.
         for pod in snapshot
             .pods
@@ -315,6 +331,7 @@ impl ClusterReconciler {
                 pod_states.outdated_stopped.insert(pod.id);
             }
         }
+
         if plan.cluster.spec.paused {
             pod_states.outdated.clear();
             pod_states.outdated_stopped.clear();

@@ -44,7 +44,9 @@ impl ClusterReconciler {
         snapshot: &ClusterSnapshot,
     ) -> Result<(), Error> {
         let key = ObjectKey::of(cluster);
-        let (pods, namespace) = (ApiResource::erase::<Pod>(&()), &key.namespace);
+        let pods = ApiResource::erase::<Pod>(&());
+        let namespace = &key.namespace;
+
         for (name, pod) in snapshot
             .pods
             .iter()
@@ -57,6 +59,7 @@ impl ClusterReconciler {
             let propagation = PropagationPolicy::Background;
             delete(&self.client, &pods, namespace, name, same_pod, propagation).await?;
             self.state.record_pod_deletion(&key, pod);
+
             tracing::info!(
                 cluster = %key,
                 broker = pod.id,

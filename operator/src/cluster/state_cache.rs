@@ -262,7 +262,8 @@ mod tests {
 
     #[test]
     fn broker_without_rack_restarts_at_most_once() {
-        let (cluster, memory) = (cluster_key(), StateCache::default());
+        let cluster = cluster_key();
+        let memory = StateCache::default();
         let pod = |id: i32, uid: &str| ObservedPod {
             id,
             uid: uid.to_owned(),
@@ -294,7 +295,8 @@ mod tests {
 
     #[test]
     fn level_is_checked_again_only_after_a_failure_or_a_restart() {
-        let (cluster, memory) = (cluster_key(), StateCache::default());
+        let cluster = cluster_key();
+        let memory = StateCache::default();
         let mut snapshot = ClusterSnapshot::default();
         let rejected = || Some("rejected".to_owned());
         assert!(memory.record_finalization(&cluster, &snapshot, rejected()));
@@ -310,7 +312,8 @@ mod tests {
 
     #[test]
     fn deleted_pod_is_terminating_even_if_the_watch_lags() {
-        let (cluster, memory) = (cluster_key(), StateCache::default());
+        let cluster = cluster_key();
+        let memory = StateCache::default();
         let pod = |uid: &str| ObservedPod {
             uid: uid.to_owned(),
             is_ready: true,

@@ -6,14 +6,14 @@ use super::roll::{PodStates, RollAction};
 use super::{tiered_status, volumes};
 use crate::api::KafkaCluster;
 use crate::api::cluster::{
-    BrokerStatus, KafkaClusterStatus, PoolStatus, RollPhase, RollStatus, ScaleDownStatus,
+    BrokerStatus, KafkaClusterStatus, NodePoolStatus, RollPhase, RollStatus, ScaleDownStatus,
 };
 use crate::api::conditions::{self, Condition, READY};
 use crate::api::listener::ListenerStatus;
 use crate::api::security::AuthorityStatus;
 use crate::dependent::Outcome;
 use crate::events::EventInfo;
-use crate::objects::{PlannedPool, names};
+use crate::objects::{PlannedNodePool, names};
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use crate::report::HasConditions;
 use jiff::Timestamp;
@@ -31,7 +31,7 @@ pub struct StatusInputs<'a> {
     pub observations: &'a Observations,
     /// The retriable error with which applying the dynamic settings has failed.
     pub config_error: Option<&'a str>,
-    pub pools: &'a [PlannedPool],
+    pub pools: &'a [PlannedNodePool],
     pub listeners: Vec<ListenerStatus>,
     /// `None` if the Secrets were not read.
     pub authorities: Option<Vec<AuthorityStatus>>,
@@ -150,18 +150,20 @@ impl StatusInputs<'_> {
             RollAction::Restart(batch) => batch.clone(),
             _ => BTreeSet::new(),
         };
-        let pending = outdated.union(outdated_stopped);
-        let pending: Vec<i32> = pending
+        let pending: Vec<i32> = outdated
+            .union(outdated_stopped)
             .filter(|id| !restarts.contains(id))
             .copied()
             .collect();
+
         let is_over = pending.is_empty() && restarts.is_empty();
         if is_over && (before.is_none() || unavailable.is_empty()) {
             return None;
         }
-        let batch = unavailable.union(&restarts).copied().collect::<Vec<_>>();
-        let batch: Vec<i32> = batch
-            .into_iter()
+
+        let batch: Vec<i32> = unavailable
+            .union(&restarts)
+            .copied()
             .filter(|id| !pending.contains(id))
             .collect();
         let (phase, blocked_by) = match self.roll_action {
@@ -183,10 +185,13 @@ impl StatusInputs<'_> {
         })
     }
 
-    fn pool(&self, pool: &PlannedPool) -> PoolStatus {
-        let pods = self.snapshot.pods.values();
-        let ready = pods.filter(|pod| pod.is_ready && pod.pool == pool.spec.name);
-        PoolStatus {
+    fn pool(&self, pool: &PlannedNodePool) -> NodePoolStatus {
+        let ready = self
+            .snapshot
+            .pods
+            .values()
+            .filter(|pod| pod.is_ready && pod.pool == pool.spec.name);
+        NodePoolStatus {
             name: pool.spec.name.clone(),
             first_id: pool.first_id,
             roles: pool.spec.roles.clone(),
@@ -238,12 +243,15 @@ mod tests {
             "metadata": { "name": "events", "namespace": "kafka", "generation": 4 }, "spec": {},
         });
         let cluster: KafkaCluster = serde_json::from_value(cluster).expect("a cluster");
-        let pools = cluster.spec.effective_pools().into_iter();
-        let pools = pools.map(|spec| PlannedPool {
-            replicas: spec.replicas,
-            first_id: 0,
-            spec,
-        });
+        let pools = cluster
+            .spec
+            .effective_node_pools()
+            .into_iter()
+            .map(|spec| PlannedNodePool {
+                replicas: spec.replicas,
+                first_id: 0,
+                spec,
+            });
         let mut snapshot = ClusterSnapshot::default();
         for (id, is_ready) in pods {
             let pod = ObservedPod {
@@ -279,8 +287,9 @@ mod tests {
             scale_down: None,
         };
         let status = inputs.status(Timestamp::UNIX_EPOCH);
-        let conditions = status.conditions.iter();
-        let mut lines: Vec<String> = conditions
+        let mut lines: Vec<String> = status
+            .conditions
+            .iter()
             .map(|condition| {
                 format!(
                     "{}={} {}: {}",

@@ -69,8 +69,9 @@ impl StatusInputs<'_> {
         }
         // A dedicated controller that is not the active one has no need to use the bucket.
         let is_broker = |id: &i32| {
-            let mut pools = self.pools.iter();
-            pools.any(|pool| pool.spec.is_broker() && pool.ids().contains(id))
+            self.pools
+                .iter()
+                .any(|pool| pool.spec.is_broker() && pool.ids().contains(id))
         };
         let pods = self.snapshot.pods.values().filter(|pod| pod.is_ready);
         let ready = BTreeSet::from_iter(pods.map(|pod| pod.id).filter(is_broker));
@@ -94,6 +95,7 @@ impl StatusInputs<'_> {
         let wanted = wanted.as_ref().map(|source| &source.cluster_id);
         let mut conditions = self.cluster.status.iter().flat_map(|old| &old.conditions);
         let before = conditions.find(|old| old.type_ == RESTORED);
+
         let Some(report) = self.remote_storage() else {
             // Without this, the cluster could become Ready once `restoreFrom` has been removed.
             if let Some(old) = before.filter(|old| old.reason == RESTORING && wanted.is_none()) {
@@ -107,6 +109,7 @@ impl StatusInputs<'_> {
                 )),
             });
         };
+
         let failed =
             |reason, message: String| Some((Some(false), ConditionDetail::new(reason, message)));
         // Only ready brokers report, and none becomes ready before `restoreFrom` has been applied.
@@ -114,7 +117,9 @@ impl StatusInputs<'_> {
             let cluster = "already had topics";
             return failed(NOT_RESTORED, describe_other_volumes(cluster, wanted?));
         };
-        let (source, remaining) = (&restore.source, report.restoring_partitions);
+
+        let source = &restore.source;
+        let remaining = report.restoring_partitions;
         // Such a cluster lacks topics or ACLs, whatever the spec or an earlier status says.
         if !restore.is_complete {
             let message = format!(
@@ -123,10 +128,12 @@ impl StatusInputs<'_> {
             );
             return failed(RESTORING, message);
         }
+
         if let Some(wanted) = wanted.filter(|wanted| !source.contains(*wanted)) {
             let cluster = format!("was restored from {source}");
             return failed(OTHER_SOURCE, describe_other_volumes(&cluster, wanted));
         }
+
         // The summary names the new cluster's directory, so it differs after another restore.
         let summary = format!("restored from {source}: {}", restore.summary);
         // After the cluster's restore, the remaining partitions are those of single topics.
@@ -143,6 +150,7 @@ impl StatusInputs<'_> {
             }
             return failed(RESTORING, message);
         }
+
         wanted.map(|_| (Some(true), ConditionDetail::new(RESTORED, summary)))
     }
 }

@@ -1,4 +1,4 @@
-//! Makes a pool's volume claims follow its `storage`, as far as Kubernetes allows.
+//! Makes a node pool's volume claims follow its `storage`, as far as Kubernetes allows.
 //!
 //! - A bound claim is expanded. It never shrinks or changes its class, which the status notes.
 //! - A StatefulSet's claim template is immutable, so the operator deletes the StatefulSet without
@@ -9,7 +9,7 @@
 use super::{Error, claims};
 use crate::api::cluster::{Storage, VolumesStatus};
 use crate::apply::delete;
-use crate::objects::{ClusterPlan, Kind, PlannedPool};
+use crate::objects::{ClusterPlan, Kind, PlannedNodePool};
 use crate::observed::{ClusterSnapshot, ObservedClaim};
 use crate::quantity::bytes;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -28,8 +28,10 @@ pub async fn enforce_retention(
 ) -> Result<(), Error> {
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &plan.namespace());
     for (name, set) in &snapshot.sets {
-        let mut pools = plan.pools.iter();
-        let may_delete = pools.any(|pool| pool.spec.name == set.pool && plan.deletes_volumes(pool));
+        let may_delete = plan
+            .pools
+            .iter()
+            .any(|pool| pool.spec.name == set.pool && plan.deletes_volumes(pool));
         if set.deletes_claims && !may_delete && set.object.owner == plan.cluster.metadata.uid {
             let policy =
                 json!({ "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain" } });
@@ -40,11 +42,11 @@ pub async fn enforce_retention(
     Ok(())
 }
 
-/// Requests the pool's size for its smaller volumes. Returns whether it wrote anything.
+/// Requests the node pool's size for its smaller volumes. Returns whether it wrote anything.
 pub async fn expand(
     client: &Client,
     namespace: &str,
-    pool: &PlannedPool,
+    pool: &PlannedNodePool,
     snapshot: &ClusterSnapshot,
 ) -> Result<bool, Error> {
     let size = &pool.spec.storage.size;
@@ -66,8 +68,8 @@ pub async fn expand(
     Ok(has_written)
 }
 
-/// Resets the pool's volume size to that in its StatefulSet, after an expansion was rejected.
-pub fn keep_current_size(pool: &mut PlannedPool, snapshot: &ClusterSnapshot) {
+/// Resets the node pool's volume size to that in its StatefulSet, after an expansion was rejected.
+pub fn keep_current_size(pool: &mut PlannedNodePool, snapshot: &ClusterSnapshot) {
     let set = snapshot
         .sets
         .values()
@@ -77,19 +79,24 @@ pub fn keep_current_size(pool: &mut PlannedPool, snapshot: &ClusterSnapshot) {
     }
 }
 
-/// Deletes the pool's StatefulSet if its claim template is outdated, or else the outdated claims
-/// that have no volume. Returns true if the StatefulSet cannot be applied until it is gone.
+/// Deletes the node pool's StatefulSet if its claim template is outdated, or else the outdated
+/// claims that have no volume. Returns true if the StatefulSet cannot be applied until it is gone.
 pub async fn replace_outdated(
     client: &Client,
     plan: &ClusterPlan<'_>,
-    pool: &PlannedPool,
+    pool: &PlannedNodePool,
     snapshot: &ClusterSnapshot,
 ) -> Result<bool, Error> {
-    let (namespace, storage) = (&plan.namespace(), &pool.spec.storage);
-    let mut sets = snapshot.sets.iter();
-    let Some((name, set)) = sets.find(|(_, set)| set.pool == pool.spec.name) else {
+    let namespace = &plan.namespace();
+    let storage = &pool.spec.storage;
+    let Some((name, set)) = snapshot
+        .sets
+        .iter()
+        .find(|(_, set)| set.pool == pool.spec.name)
+    else {
         return Ok(false);
     };
+
     let remove = async |resource, name: &str, uid: &str, resource_version, propagation| {
         let preconditions = Preconditions {
             uid: Some(uid.to_owned()),
@@ -105,6 +112,8 @@ pub async fn replace_outdated(
         )
         .await
     };
+
+    // A claim template is immutable, so delete the StatefulSet and leave its pods running.
     let template = &set.claim_template;
     if size_of(&template.size) != bytes(&storage.size)
         || template.class != storage.storage_class
@@ -122,6 +131,7 @@ pub async fn replace_outdated(
         .await?;
         return Ok(true);
     }
+
     for (name, claim) in claims_of(pool, snapshot) {
         if claim.is_blank() && is_outdated(claim, storage) {
             // The resource version rules out that the claim has been bound in the meantime.
@@ -162,8 +172,8 @@ fn is_outdated(claim: &ObservedClaim, storage: &Storage) -> bool {
         || (claim.specified_class != *class && claim.class != *class)
 }
 
-/// Summarizes the pool's volumes, against which the API server validates edits of `storage`.
-pub fn status(pool: &PlannedPool, snapshot: &ClusterSnapshot) -> Option<VolumesStatus> {
+/// Summarizes the node pool's volumes, against which the API server validates edits of `storage`.
+pub fn status(pool: &PlannedNodePool, snapshot: &ClusterSnapshot) -> Option<VolumesStatus> {
     let claims = Vec::from_iter(bound_claims(pool, snapshot).map(|(_, claim)| claim));
     let sizes = claims
         .iter()
@@ -176,15 +186,16 @@ pub fn status(pool: &PlannedPool, snapshot: &ClusterSnapshot) -> Option<VolumesS
     })
 }
 
-/// Describes the first of the pool's volumes that differs from the spec.
-pub fn difference(pool: &PlannedPool, snapshot: &ClusterSnapshot) -> Option<String> {
+/// Describes the first of the node pool's volumes that differs from the spec.
+pub fn difference(pool: &PlannedNodePool, snapshot: &ClusterSnapshot) -> Option<String> {
     let Storage {
         size,
         storage_class,
         ..
     } = &pool.spec.storage;
     bound_claims(pool, snapshot).find_map(|(name, claim)| {
-        let (actual, desired) = (&claim.capacity.as_ref()?.0, &size.0);
+        let actual = &claim.capacity.as_ref()?.0;
+        let desired = &size.0;
         if storage_class.is_some() && claim.class != *storage_class {
             let class = claim.class.as_deref().unwrap_or_default();
             Some(format!(
@@ -207,17 +218,16 @@ pub fn difference(pool: &PlannedPool, snapshot: &ClusterSnapshot) -> Option<Stri
 }
 
 fn claims_of<'a>(
-    pool: &PlannedPool,
+    pool: &PlannedNodePool,
     snapshot: &'a ClusterSnapshot,
 ) -> impl Iterator<Item = (&'a String, &'a ObservedClaim)> {
-    let all = snapshot.claims.iter();
-    all.filter(|(_, claim)| {
+    snapshot.claims.iter().filter(|(_, claim)| {
         claim.pool == pool.spec.name && claim.is_labeled && !claim.is_terminating
     })
 }
 
 fn bound_claims<'a>(
-    pool: &PlannedPool,
+    pool: &PlannedNodePool,
     snapshot: &'a ClusterSnapshot,
 ) -> impl Iterator<Item = (&'a String, &'a ObservedClaim)> {
     claims_of(pool, snapshot).filter(|(_, claim)| claim.capacity.is_some())

@@ -98,7 +98,8 @@ impl ConnectReconciler {
         connect: &KafkaConnect,
         status: &mut KafkaConnectStatus,
     ) -> Result<Outcome, Error> {
-        let (context, spec) = (&self.context, &connect.spec);
+        let context = &self.context;
+        let spec = &connect.spec;
         let workload = &workload_of(connect).with_user_ids(context.user_ids);
         let access = context
             .kafka_access(
@@ -114,6 +115,7 @@ impl ConnectReconciler {
             Ok(access) => access,
             Err(outcome) => return Ok(outcome),
         };
+
         let password = rest::ensure_password(context, workload).await?;
         // The connectors write this Secret, but it must be adopted even if none of them is left.
         let secrets = workload.secrets(context.client());
@@ -124,6 +126,7 @@ impl ConnectReconciler {
             "{password} {}",
             context.access_version(workload, &access).await?
         );
+
         let (manifests, revision) = objects::build(
             &context.images,
             &context.operator_namespace,
@@ -134,6 +137,7 @@ impl ConnectReconciler {
         );
         context.sync(workload, &objects::KINDS, &manifests).await?;
         status.url = Some(rest::service_url(workload));
+
         let pods = context.pods(workload).await?;
         let ready = Vec::from_iter(
             pods.iter()
@@ -147,6 +151,7 @@ impl ConnectReconciler {
         if outcome != Outcome::Ready {
             return Ok(outcome);
         }
+
         for &address in &ready {
             match memory::transient(ConnectApi::new(address, &password).plugins()).await {
                 Ok(plugins) => status.connector_plugins = plugins,
@@ -158,6 +163,7 @@ impl ConnectReconciler {
                 }
             }
         }
+
         // The list is only informative, so a worker's error keeps the previous one.
         if let Some(&address) = ready.first()
             && let Ok(names) = ConnectApi::new(address, &password).connectors().await

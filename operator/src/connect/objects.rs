@@ -151,6 +151,7 @@ fn worker_settings(workload: &Workload, spec: &KafkaConnectSpec) -> BTreeMap<Str
         .entry("group.id".to_owned())
         .or_insert_with(|| workload.qualified_name())
         .clone();
+
     let mut default = |name: String, value: &str| {
         settings.entry(name).or_insert_with(|| value.to_owned());
     };
@@ -173,6 +174,7 @@ fn worker_settings(workload: &Workload, spec: &KafkaConnectSpec) -> BTreeMap<Str
     }
     // A replaced pod never returns under its old address, so waiting for it gains nothing.
     default("scheduled.rebalance.max.delay.ms".to_owned(), "0");
+
     let providers = settings
         .remove("config.providers")
         .into_iter()
@@ -201,6 +203,7 @@ fn jvm_pod(images: &Images, workload: &Workload, spec: &KafkaConnectSpec) -> Val
         .resources
         .as_ref()
         .map_or_else(|| default_resources("1Gi"), |it| json!(it));
+
     let plugin_mount = json!({ "name": "plugins", "mountPath": PLUGIN_DIRECTORY });
     let mut mounts = vec![
         plugin_mount.clone(),
@@ -217,6 +220,7 @@ fn jvm_pod(images: &Images, workload: &Workload, spec: &KafkaConnectSpec) -> Val
             },
         }),
     ];
+
     let mut downloads = vec![PLUGIN_DIRECTORY.to_owned()];
     for plugin in &spec.plugins {
         if let Some(reference) = &plugin.image {
@@ -237,6 +241,7 @@ fn jvm_pod(images: &Images, workload: &Workload, spec: &KafkaConnectSpec) -> Val
             ]);
         }
     }
+
     let installer = json!({
         "name": "plugins",
         "image": image,
@@ -246,6 +251,7 @@ fn jvm_pod(images: &Images, workload: &Workload, spec: &KafkaConnectSpec) -> Val
         "securityContext": restricted_security_context(),
         "volumeMounts": [plugin_mount, { "name": "tmp", "mountPath": "/tmp" }],
     });
+
     json!({ "spec": {
         "initContainers": Vec::from_iter((downloads.len() > 1).then_some(installer)),
         "containers": [{
@@ -270,10 +276,8 @@ fn download_url(plugin: &Plugin, repository: &str) -> String {
     let [group, artifact, version, rest @ ..] = &parts[..] else {
         return plugin.url.clone().unwrap_or_default();
     };
-    let (extension, classifier) = (
-        rest.first().unwrap_or(&"jar"),
-        rest.get(1).map(|it| format!("-{it}")),
-    );
+    let extension = rest.first().unwrap_or(&"jar");
+    let classifier = rest.get(1).map(|it| format!("-{it}"));
     let directory = format!(
         "{}/{}/{artifact}/{version}",
         repository.trim_end_matches('/'),

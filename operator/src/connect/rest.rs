@@ -25,7 +25,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
 pub type Settings = BTreeMap<String, String>;
 
 pub fn service_url(workload: &Workload) -> String {
-    let (name, namespace) = (workload.name(), &workload.key.namespace);
+    let name = workload.name();
+    let namespace = &workload.key.namespace;
     format!("http://{name}.{namespace}.svc:{REST_PORT}")
 }
 

@@ -35,11 +35,10 @@ pub async fn converge(
     spec: &KafkaConnectorSpec,
     status: &mut KafkaConnectorStatus,
 ) -> Step<Outcome> {
-    let (name, state, now) = (
-        &deployment.name,
-        desired_state(spec, status),
-        Timestamp::now(),
-    );
+    let name = &deployment.name;
+    let state = desired_state(spec, status);
+    let now = Timestamp::now();
+
     let mut reports = Vec::new();
     for (pod, api) in &deployment.endpoints {
         reports.extend(api.status(name).await?.map(|report| (pod, api, report)));
@@ -56,6 +55,7 @@ pub async fn converge(
             .map(|task| task_status(deployment, pod, task))
     });
     status.tasks = tasks.take(MAX_LIST_ENTRIES).collect();
+
     for (_, api, report) in &reports {
         // A failed connector keeps that state when it is resumed.
         let is_failed = report.connector.state == FAILED && state != ConnectorState::Stopped;
@@ -63,6 +63,7 @@ pub async fn converge(
             api.set_state(name, state).await?;
         }
     }
+
     let outcome = assess(reports.iter().map(|(.., report)| report), state);
     if is_reset_pending(spec, status) {
         if let (Outcome::Ready, Outcome::Ready, Some((_, api, _))) =
@@ -77,6 +78,7 @@ pub async fn converge(
             "the connector is stopped while its offsets are reset",
         ));
     }
+
     let last = status.auto_restart.as_ref();
     match &outcome {
         Outcome::Rejected { message, .. } if spec.auto_restart && is_restart_due(last, now) => {

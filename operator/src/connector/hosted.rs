@@ -50,13 +50,15 @@ pub async fn deploy(
     state: ConnectorState,
     status: &mut KafkaConnectorStatus,
 ) -> Step<Deployment> {
-    let (spec, name) = (&connector.spec, connector.name_any());
+    let spec = &connector.spec;
+    let name = connector.name_any();
     let Some(workers) = find_workers(context, connector).await? else {
         status.state = None;
         status.tasks.clear();
         let message = "the KafkaConnect in spec.connectRef does not exist";
         return Err(Outcome::waiting("NoConnect", message).into());
     };
+
     let secrets = settings::read_secrets(context, workload, spec).await?;
     let mut config = settings::plain(spec, &name);
     config
@@ -70,6 +72,8 @@ pub async fn deploy(
                 .or_insert(reference);
         }
     }
+
+    // The settings hold only references to secret values, which the workers read from files.
     let mut files = SecretData::new();
     for SecretSetting {
         name: setting,
@@ -83,6 +87,7 @@ pub async fn deploy(
         files.insert(format!("{key}.version"), version.into());
         files.insert(key, value);
     }
+
     share_secrets(context, &workers, &name, files).await?;
     let outcome = match submit(&workers.api, &name, &spec.class, &config, state, status).await {
         Ok(outcome) => outcome,
@@ -97,6 +102,7 @@ pub async fn deploy(
         }
         Err(error) => return Err(error.into()),
     };
+
     Ok(Deployment {
         name,
         endpoints: vec![(String::new(), workers.api)],
@@ -164,12 +170,14 @@ async fn find_workers(
     else {
         return Ok(None);
     };
+
     let workload = workload_of(&connect);
     let pods = context.pods(&workload).await?;
     let secret = workload
         .secrets(context.client())
         .read(&rest::password_secret(&workload))
         .await?;
+
     let endpoint = pods
         .iter()
         .find_map(|pod| pod.address)
@@ -194,10 +202,8 @@ async fn client_setting_names(context: &WorkloadContext, workers: &Workers) -> S
     let Workers {
         connect, workload, ..
     } = workers;
-    let (cluster, user) = (
-        connect.spec.cluster_ref.key(connect),
-        connect.spec.user_ref.as_ref(),
-    );
+    let cluster = connect.spec.cluster_ref.key(connect);
+    let user = connect.spec.user_ref.as_ref();
     let text = match context.kafka_access(workload, &cluster, user).await?? {
         KafkaAccess::Anonymous(text) => text,
         KafkaAccess::Secret(name) => {
@@ -228,6 +234,7 @@ async fn share_secrets(
     current
         .data
         .retain(|key, _| key.starts_with(&format!("{connector}.")));
+
     let manager = format!("{}/{connector}", names::MANAGER);
     // The keys of a restored Secret have no manager. They can be removed only after an apply.
     let is_restored =
@@ -237,6 +244,7 @@ async fn share_secrets(
     } else if current.data == files {
         return Ok(());
     }
+
     let data = BTreeMap::from_iter(
         files
             .into_iter()
@@ -253,11 +261,13 @@ async fn share_secrets(
         },
         "data": data,
     });
-    let (client, namespace) = (context.client(), &workload.key.namespace);
+    let client = context.client();
+    let namespace = &workload.key.namespace;
     let parameters = PatchParams::apply(&manager).force();
     let written = Api::<Secret>::namespaced(client.clone(), namespace)
         .patch(&name, &parameters, &Patch::Apply(secret))
         .await?;
+
     let patch = Patch::Merge(json!({
         "metadata": { "annotations": { SECRETS_ANNOTATION: written.resource_version() } },
     }));

@@ -51,7 +51,8 @@ mod tests {
 
     /// Polls once a second for an hour, and returns the number of writes and the final lag.
     fn poll(is_ready: bool, report: impl Fn(i64) -> Option<i64>) -> (usize, Option<i64>) {
-        let (mut status, mut writes) = (None, 0);
+        let mut status = None;
+        let mut writes = 0;
         for second in 0..3600 {
             let now = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(second);
             let next = next_status(status.as_ref(), report(second), is_ready, now);

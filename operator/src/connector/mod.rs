@@ -146,7 +146,8 @@ impl ConnectorReconciler {
         connector: &KafkaConnector,
         status: &mut KafkaConnectorStatus,
     ) -> Step<Outcome> {
-        let (context, spec) = (&*self.context, &connector.spec);
+        let context = &*self.context;
+        let spec = &connector.spec;
         let workload = &workload_of(connector).with_user_ids(context.user_ids);
         // The lag is unknown if any of the following steps fails.
         let last_lag = status.lag.take();

@@ -26,6 +26,7 @@ pub async fn deploy(
         .await??;
     let secrets = settings::read_secrets(context, workload, spec).await?;
     let password = rest::ensure_password(context, workload).await?;
+
     // A sink may store its offsets under this name, in a database that namespaces share.
     let name = workload.qualified_name();
     let mut config = settings::plain(spec, &name);
@@ -36,6 +37,7 @@ pub async fn deploy(
         )
     });
     config.extend(references);
+
     let versions = Vec::from_iter(secrets.iter().map(|it| &it.version));
     // The state is not an input, because the REST API changes it without a restart.
     let inputs = json!([
@@ -51,6 +53,7 @@ pub async fn deploy(
     let replicas = spec.replicas.unwrap_or(1);
     let (deployment, revision) =
         workload.rolling_deployment(objects::COMPONENT, replicas, pod, &inputs.to_string());
+
     let mut data = access.config_entries();
     data.insert(WORKER_FILE, worker_settings(&name));
     data.insert(
@@ -69,6 +72,7 @@ pub async fn deploy(
         deployment,
     ];
     context.sync(workload, &objects::KINDS, &manifests).await?;
+
     let pods = context.pods(workload).await?;
     let outcome = context.rollout(workload, &pods, &revision, replicas).await;
     let endpoints = pods

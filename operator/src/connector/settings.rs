@@ -45,10 +45,12 @@ pub async fn read_secrets<'a>(
                 format!("spec.configFrom[{name}]: Secret {} {problem}", source.name),
             )
         };
+
         let mut secret = store
             .get(&source.name)
             .await?
             .ok_or_else(|| unusable("does not exist"))?;
+
         let labels = secret.metadata.labels.unwrap_or_default();
         let has = |label: &str, value: &str| labels.get(label).is_some_and(|it| it == value);
         // Otherwise a connector could send a CA's key anywhere.
@@ -60,6 +62,7 @@ pub async fn read_secrets<'a>(
             )
             .into());
         }
+
         let value = secret
             .data
             .remove(&source.key)

@@ -1,7 +1,7 @@
 //! The operator's own record of the topics, users and jobs that belong to other namespaces.
 //!
-//! An object's status *claims* a topic ID, a user name or a job name, but a tenant may be able to
-//! write that status. The *ledger* maps each claim to the owner that received it. There is one for
+//! An object's status has *owned IDs*: topic IDs, a user name or a job name. A tenant may be able
+//! to write that status, so the *ledger* maps each owned ID to its real owner. There is one for
 //! each cluster and kind, in the cluster's namespace. It is a Secret, because a job's pods may
 //! create ConfigMaps. Like the brokers' volumes, it outlives the KafkaCluster. Objects in the
 //! cluster's own namespace need no entry.
@@ -17,11 +17,11 @@
 //!
 //! A user's entry also has the size of its ACLs, which stay even if its KafkaUser is gone.
 //!
-//! A missing ledger, as after an upgrade, is filled from the objects that have a grant and are
+//! A missing ledger, as after a restore, is filled from the objects that have a grant and are
 //! older than this process. It is stored at the first reconcile of any tenant's object, so a tenant
 //! cannot forge a status and wait for a restart.
 //!
-//! **Invariants:** a claim of another namespace counts only if the ledger has it. A change counts
+//! **Invariants:** another namespace owns an ID only if the ledger has it. A change counts
 //! only once it is stored. Only the leader writes a ledger, so its cached copy is current.
 
 use super::ledger_entries::{self, ChargedEntries, Entries, join_value, split_value};
@@ -66,47 +66,49 @@ const ACL_CAPACITY_BYTES: usize = 16 << 20;
 /// The Secrets that are read at once. Their memory is charged only when they have arrived.
 const LOAD_SLOTS: usize = 4;
 /// A deleted cluster's ledger stays cached for one to two of these intervals. If the cluster is
-/// restored meanwhile, it keeps the claims that are newer than its backup.
+/// restored meanwhile, it keeps the entries that are newer than its backup.
 const EVICTION_INTERVAL: Duration = Duration::from_mins(10);
 
-/// A kind whose claims are recorded.
+/// A kind whose ownership is recorded in a ledger.
 pub trait Recorded: Dependent {
-    /// Whether an entry is still needed when no object claims it.
-    const KEEPS_UNCLAIMED: bool = false;
-    /// Whether a claim belongs to one object, and not to its whole namespace.
+    /// Whether an entry is still needed when no object's status lists its ID.
+    const KEEPS_ABANDONED: bool = false;
+    /// Whether an ID belongs to one object, and not to its whole namespace.
     const IS_BOUND_TO_OBJECT: bool = false;
-    /// Whether a claim holds for only one cluster ID. The entries of other IDs are kept, because a
+    /// Whether an entry holds for only one cluster ID. The entries of other IDs are kept, because a
     /// cluster's original volumes may be restored.
     const IS_BOUND_TO_CLUSTER_ID: bool = false;
 
-    /// Returns everything that the status claims.
-    fn claims(&self) -> Vec<String>;
+    /// Returns the IDs that the object owns according to its status.
+    fn owned_ids(&self) -> Vec<String>;
 
     fn is_granted(&self, cluster: &KafkaCluster) -> bool;
 }
 
 /// The content of a ledger at one time.
 #[derive(Clone, Debug, Default)]
-pub struct Claims {
+pub struct Owners {
     pub entries: Arc<ChargedEntries>,
     /// The start of the keys that apply to the cluster.
     pub key_prefix: String,
 }
 
-impl Claims {
-    /// Returns whether `claim` counts if the object's status has it.
-    pub fn confirms(&self, object: &impl Recorded, claim: &str) -> bool {
-        let key = format!("{}{claim}", self.key_prefix);
+impl Owners {
+    /// Returns whether `owned_id` counts if the object's status has it.
+    pub fn confirms(&self, object: &impl Recorded, owned_id: &str) -> bool {
+        let key = format!("{}{owned_id}", self.key_prefix);
         object.is_local() || is_owned_by(&self.entries, &key, object)
     }
 
-    /// Returns the namespace that has `claim`.
-    pub fn namespace_of(&self, claim: &str) -> Option<String> {
-        let owner = self.entries.get(&format!("{}{claim}", self.key_prefix))?;
+    /// Returns the namespace that has `owned_id`.
+    pub fn namespace_of(&self, owned_id: &str) -> Option<String> {
+        let owner = self
+            .entries
+            .get(&format!("{}{owned_id}", self.key_prefix))?;
         Some(namespace_of(owner).to_owned())
     }
 
-    /// Returns each claim with its namespace.
+    /// Returns each owned ID with its namespace.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.entries.iter().filter_map(|(key, owner)| {
             Some((key.strip_prefix(&self.key_prefix)?, namespace_of(owner)))
@@ -212,7 +214,7 @@ async fn evict_deleted(cached: Arc<LedgerCache>, clusters: Store<GuardedCluster>
 }
 
 /// The ledgers of one kind, for all clusters.
-pub struct ClaimLedger<K: Recorded> {
+pub struct OwnershipLedger<K: Recorded> {
     client: Client,
     objects: Store<DeserializeGuard<K>>,
     started_at: Time,
@@ -221,19 +223,19 @@ pub struct ClaimLedger<K: Recorded> {
     load_slots: Pool,
 }
 
-impl<K: Recorded> ClaimLedger<K> {
+impl<K: Recorded> OwnershipLedger<K> {
     pub fn new(
         runtime: &ControllerRuntime,
         clusters: Store<GuardedCluster>,
         objects: Store<DeserializeGuard<K>>,
-    ) -> ClaimLedger<K> {
+    ) -> OwnershipLedger<K> {
         let cached = Arc::<LedgerCache>::default();
         let eviction = evict_deleted(cached.clone(), clusters);
         let stop = runtime.stop.clone();
         runtime
             .tasks
             .spawn(stop.run_until_cancelled_owned(eviction));
-        ClaimLedger {
+        OwnershipLedger {
             client: runtime.scope.client.clone(),
             objects,
             started_at: whole_seconds(Timestamp::now()),
@@ -243,24 +245,24 @@ impl<K: Recorded> ClaimLedger<K> {
         }
     }
 
-    pub async fn read(&self, cluster: &KafkaCluster) -> Result<Claims, kube::Error> {
+    pub async fn read(&self, cluster: &KafkaCluster) -> Result<Owners, kube::Error> {
         let Some(key_prefix) = key_prefix::<K>(cluster) else {
-            return Ok(Claims::default());
+            return Ok(Owners::default());
         };
-        Ok(Claims {
+        Ok(Owners {
             entries: self.open(cluster).await?.committed.clone(),
             key_prefix,
         })
     }
 
-    /// Returns the claims for a reconcile of `object`. There are none without a cluster.
+    /// Returns the owners for a reconcile of `object`. There are none without a cluster.
     pub async fn read_for(
         &self,
         cluster: Option<&KafkaCluster>,
         object: &K,
-    ) -> Result<Claims, kube::Error> {
+    ) -> Result<Owners, kube::Error> {
         let Some((cluster, key_prefix)) = cluster.zip(cluster.and_then(key_prefix::<K>)) else {
-            return Ok(Claims::default());
+            return Ok(Owners::default());
         };
         let mut ledger = self.open(cluster).await?;
         // A terminating namespace rejects the Secret, which must not block any deletion.
@@ -268,28 +270,29 @@ impl<K: Recorded> ClaimLedger<K> {
             && !object.is_local()
             && let Err(error) = self.store(cluster, &mut ledger).await
         {
-            tracing::debug!(%error, "cannot store the claims; will retry");
+            tracing::debug!(%error, "cannot store the ownership ledger; will retry");
         }
-        Ok(Claims {
+        Ok(Owners {
             entries: ledger.committed.clone(),
             key_prefix,
         })
     }
 
-    /// Gives `claim` to the object. Returns the outcome to report if that is not possible.
+    /// Gives `owned_id` to the object. Returns the outcome to report if that is not possible.
     pub async fn record(
         &self,
         cluster: &KafkaCluster,
         object: &K,
-        claim: &str,
+        owned_id: &str,
     ) -> Result<Option<Outcome>, kube::Error> {
         if object.is_local() {
-            return self.remove(cluster, claim).await.map(|()| None);
+            return self.remove(cluster, owned_id).await.map(|()| None);
         }
         let Some(prefix) = key_prefix::<K>(cluster) else {
             return Ok(Some(Outcome::cluster_not_ready(&object.cluster_key())));
         };
-        let (key, owner) = (format!("{prefix}{claim}"), owner_of(object));
+        let key = format!("{prefix}{owned_id}");
+        let owner = owner_of(object);
         let namespace = namespace_of(&owner);
         let mut ledger = self.open(cluster).await?;
         if !is_owned_by(&ledger.staged, &key, object) {
@@ -301,7 +304,8 @@ impl<K: Recorded> ClaimLedger<K> {
             if previous.is_none_or(|previous| namespace_of(&previous) != namespace)
                 && !self.make_room(cluster, &mut entries, namespace, &key)
             {
-                let (kind, key) = (K::kind(&()), object.cluster_key());
+                let kind = K::kind(&());
+                let key = object.cluster_key();
                 let message = format!("this namespace has too many {kind}s in KafkaCluster {key}");
                 return Ok(Some(Outcome::rejected("TooManyClaims", message)));
             }
@@ -318,7 +322,7 @@ impl<K: Recorded> ClaimLedger<K> {
         &self,
         cluster: &KafkaCluster,
         object: &K,
-        claim: &str,
+        owned_id: &str,
         existing_bytes: usize,
         wanted_bytes: usize,
     ) -> Result<bool, kube::Error> {
@@ -326,10 +330,11 @@ impl<K: Recorded> ClaimLedger<K> {
             return Ok(true);
         }
         let prefix = key_prefix::<K>(cluster).unwrap_or_default();
-        let (key, owner) = (format!("{prefix}{claim}"), owner_of(object));
+        let key = format!("{prefix}{owned_id}");
+        let owner = owner_of(object);
         let mut ledger = self.open(cluster).await?;
         if !is_owned_by(&ledger.staged, &key, object) {
-            return Err(preconditions::conflict("the claim to", claim));
+            return Err(preconditions::conflict("the claim to", owned_id));
         }
         let recorded_bytes = split_value(&ledger.staged[&key]).1;
         let fits = wanted_bytes <= existing_bytes.max(recorded_bytes)
@@ -345,33 +350,33 @@ impl<K: Recorded> ClaimLedger<K> {
             .map(|()| fits)
     }
 
-    pub async fn remove(&self, cluster: &KafkaCluster, claim: &str) -> Result<(), kube::Error> {
-        match self.stage_removal(cluster, claim, None).await? {
+    pub async fn remove(&self, cluster: &KafkaCluster, owned_id: &str) -> Result<(), kube::Error> {
+        match self.stage_removal(cluster, owned_id, None).await? {
             Some((ledger, key)) => self.commit(cluster, ledger, Some(&key)).await,
             None => Ok(()),
         }
     }
 
-    /// Removes `claim`, unless another object has it by now.
+    /// Removes `owned_id`, unless another object has it by now.
     pub async fn release(
         &self,
         cluster: &KafkaCluster,
         object: &K,
-        claim: &str,
+        owned_id: &str,
     ) -> Result<(), kube::Error> {
-        match self.stage_removal(cluster, claim, Some(object)).await? {
+        match self.stage_removal(cluster, owned_id, Some(object)).await? {
             Some((ledger, key)) => self.commit(cluster, ledger, Some(&key)).await,
             None => Ok(()),
         }
     }
 
-    /// Removes one of a series of claims without waiting for a write. `flush` ends the series.
+    /// Removes one of a series of entries without waiting for a write. `flush` ends the series.
     pub async fn remove_later(
         &self,
         cluster: &KafkaCluster,
-        claim: &str,
+        owned_id: &str,
     ) -> Result<(), kube::Error> {
-        let Some((mut ledger, _)) = self.stage_removal(cluster, claim, None).await? else {
+        let Some((mut ledger, _)) = self.stage_removal(cluster, owned_id, None).await? else {
             return Ok(());
         };
         // A series that times out must not start from its beginning again.
@@ -386,18 +391,18 @@ impl<K: Recorded> ClaimLedger<K> {
         self.commit(cluster, self.open(cluster).await?, None).await
     }
 
-    /// Returns the ledger without `claim`, and the claim's key. Returns `None` if the key is not
-    /// known yet, or if `owner` is given and does not have the claim.
+    /// Returns the ledger without `owned_id`, and the entry's key. Returns `None` if the key is not
+    /// known yet, or if `owner` is given and does not own the ID.
     async fn stage_removal(
         &self,
         cluster: &KafkaCluster,
-        claim: &str,
+        owned_id: &str,
         owner: Option<&K>,
     ) -> Result<Option<(OwnedMutexGuard<CachedLedger>, String)>, kube::Error> {
         let Some(prefix) = key_prefix::<K>(cluster) else {
             return Ok(None);
         };
-        let key = format!("{prefix}{claim}");
+        let key = format!("{prefix}{owned_id}");
         let mut ledger = self.open(cluster).await?;
         if owner.is_some_and(|owner| !is_owned_by(&ledger.staged, &key, owner)) {
             return Ok(None);
@@ -431,12 +436,12 @@ impl<K: Recorded> ClaimLedger<K> {
             return true;
         }
         let prefix = key_prefix::<K>(cluster).unwrap_or_default();
-        let claimed = self.claimed(cluster, |_| true);
+        let in_statuses = self.status_entries(cluster, |_| true);
         entries.retain(|key, owner| {
             namespace_of(owner) != namespace
                 || key == new_key
-                || claimed.contains_key(key)
-                || (K::KEEPS_UNCLAIMED && key.starts_with(&prefix))
+                || in_statuses.contains_key(key)
+                || (K::KEEPS_ABANDONED && key.starts_with(&prefix))
         });
         !exceeds_share(entries, namespace)
     }
@@ -476,9 +481,10 @@ impl<K: Recorded> ClaimLedger<K> {
         if ledger.cluster_uid == cluster.uid() {
             return Ok(ledger);
         }
+
         let mut is_stored = false;
         if let Some(stored) = self.load(cluster).await? {
-            // A Secret from a backup lacks the claims that were recorded after that backup.
+            // A Secret from a backup lacks the entries that were recorded after that backup.
             let merge = |cached: &Entries| {
                 let mut merged = stored.clone();
                 merged.extend(cached.clone());
@@ -493,26 +499,33 @@ impl<K: Recorded> ClaimLedger<K> {
             is_stored = **committed == stored;
             ledger.committed = committed;
         } else if ledger.cluster_uid.is_none() {
-            let claimed = self.claimed(cluster, |object| {
+            let in_statuses = self.status_entries(cluster, |object| {
                 let created_at = object.creation_timestamp();
                 created_at.is_some_and(|time| time < self.started_at) && object.is_granted(cluster)
             });
-            ledger.committed = self.charge(cluster, claimed)?;
+            ledger.committed = self.charge(cluster, in_statuses)?;
             ledger.staged = ledger.committed.clone();
         }
-        (ledger.cluster_uid, ledger.is_stored) = (cluster.uid(), is_stored);
+
+        ledger.cluster_uid = cluster.uid();
+        ledger.is_stored = is_stored;
         Ok(ledger)
     }
 
-    /// Returns the claims in the statuses of the selected objects of other namespaces.
-    fn claimed(&self, cluster: &KafkaCluster, is_selected: impl Fn(&K) -> bool) -> Entries {
-        let (objects, key, mut entries) =
-            (self.objects.state(), ObjectKey::of(cluster), Entries::new());
+    /// Returns the owned IDs in the statuses of the selected objects of other namespaces.
+    fn status_entries(&self, cluster: &KafkaCluster, is_selected: impl Fn(&K) -> bool) -> Entries {
+        let objects = self.objects.state();
+        let key = ObjectKey::of(cluster);
+        let mut entries = Entries::new();
         let prefix = key_prefix::<K>(cluster).unwrap_or_default();
         for object in objects.iter().filter_map(|object| object.0.as_ref().ok()) {
             if !object.is_local() && object.cluster_key() == key && is_selected(object) {
-                let claims = object.claims().into_iter();
-                entries.extend(claims.map(|claim| (format!("{prefix}{claim}"), owner_of(object))));
+                entries.extend(
+                    object
+                        .owned_ids()
+                        .into_iter()
+                        .map(|owned_id| (format!("{prefix}{owned_id}"), owner_of(object))),
+                );
             }
         }
         entries
@@ -528,7 +541,7 @@ impl<K: Recorded> ClaimLedger<K> {
         };
         let max_entries = text.iter().filter(|byte| **byte == b':').count();
         let _parsed = ledger_entries::reserve(&self.memory, cluster, max_entries, text.len())?;
-        // Tenants see this message, and the parser's own could quote the claims of others.
+        // Tenants see this message, and the parser's own could quote the entries of others.
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             kube::Error::SerdeError(serde_json::Error::custom(format!(
                 "{DATA_KEY} in Secret {}/{name} is not a JSON object of strings (line {}, column \
@@ -554,7 +567,7 @@ impl<K: Recorded> ClaimLedger<K> {
             "metadata": { "name": name },
             "data": { DATA_KEY: ByteString(text.into_bytes()) },
         });
-        // If the response is lost, the cached claims are written again.
+        // If the response is lost, the cached entries are written again.
         ledger.is_stored = false;
         let parameters = PatchParams::apply(names::MANAGER).force();
         api.patch_metadata(&name, &parameters, &Patch::Apply(secret))
@@ -578,7 +591,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn namespace_with_too_many_claims_leaves_room_for_others() {
+    fn namespace_with_too_many_entries_leaves_room_for_others() {
         let entries = |count| {
             let own = (0..count).map(|id| (format!("{id:022}"), "shop".to_owned()));
             Entries::from_iter(own.chain([("a".into(), "bank".into())]))

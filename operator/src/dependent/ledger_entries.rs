@@ -18,7 +18,7 @@ const ENTRY_MEMORY_BYTES: usize = 128;
 /// The owner for each key. A space and the size of a user's ACLs may follow the owner.
 pub type Entries = BTreeMap<String, String>;
 
-pub fn new_pool() -> Pool {
+pub fn new_memory_pool() -> Pool {
     Pool::new(POOL_BYTES, ShareRule::DEFAULT)
 }
 

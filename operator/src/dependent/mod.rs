@@ -1,11 +1,11 @@
 //! What the controllers of the resources that depend on a KafkaCluster share.
 
-pub mod claim;
 pub mod finalizer;
 pub mod ledger;
 pub mod ledger_entries;
 pub mod name_index;
 mod outcome;
+pub mod owner;
 pub mod release;
 pub mod teardown;
 

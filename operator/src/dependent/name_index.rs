@@ -4,7 +4,7 @@
 //! **Invariant:** the index matches the store whenever a reconcile runs, because the controller
 //! calls [`NameIndex::update`] for each change before it polls any reconcile.
 
-use super::claim::Claimant;
+use super::owner::Contender;
 use crate::object_key::ObjectKey;
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-pub struct NameIndex<K: Claimant> {
+pub struct NameIndex<K: Contender> {
     store: Store<DeserializeGuard<K>>,
     entries: Mutex<IndexEntries<K>>,
 }
@@ -23,7 +23,7 @@ struct IndexEntries<K> {
     objects: BTreeMap<(String, ObjectKey), Arc<DeserializeGuard<K>>>,
 }
 
-impl<K: Claimant> NameIndex<K> {
+impl<K: Contender> NameIndex<K> {
     pub fn new(store: Store<DeserializeGuard<K>>) -> NameIndex<K> {
         let entries = Mutex::new(IndexEntries {
             names: HashMap::new(),

@@ -1,6 +1,6 @@
 //! The outcome of a reconcile, and the conditions and the requeue interval that follow from it.
 
-use super::claim::TAKEN;
+use super::owner::TAKEN;
 use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
 use crate::object_key::ObjectKey;
 use crate::scheduler::Action;

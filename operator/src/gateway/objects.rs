@@ -73,7 +73,8 @@ pub fn registry_user(plan: &GatewayPlan<'_>) -> Option<Manifest> {
             },
         ]});
     }
-    let (workload, fields) = (&plan.workload, json!({ "spec": spec }));
+    let workload = &plan.workload;
+    let fields = json!({ "spec": spec });
     Some(workload.manifest(Kind::KafkaUser, workload.name(), fields))
 }
 
@@ -143,7 +144,8 @@ fn disruption_budget(plan: &GatewayPlan<'_>) -> Manifest {
 }
 
 fn pod_monitor(plan: &GatewayPlan<'_>) -> Option<Manifest> {
-    let (workload, monitoring) = (&plan.workload, &plan.cluster.spec.monitoring);
+    let workload = &plan.workload;
+    let monitoring = &plan.cluster.spec.monitoring;
     // The operator finds its objects by its own labels, so those take precedence.
     let mut labels = monitoring.labels.clone();
     labels.extend(workload.labels());
@@ -155,9 +157,11 @@ fn pod_monitor(plan: &GatewayPlan<'_>) -> Option<Manifest> {
 }
 
 fn pod(plan: &GatewayPlan<'_>, default_image: &str) -> Value {
-    let (workload, spec) = (&plan.workload, plan.spec);
-    let ports = client_ports(plan).chain([("metrics", METRICS_PORT)]);
-    let ports = ports.map(|(name, port)| json!({ "name": name, "containerPort": port }));
+    let workload = &plan.workload;
+    let spec = plan.spec;
+    let ports = client_ports(plan)
+        .chain([("metrics", METRICS_PORT)])
+        .map(|(name, port)| json!({ "name": name, "containerPort": port }));
     let probe = |path: &str, period_seconds: u32| {
         json!({
             "httpGet": { "path": path, "port": "metrics" },
@@ -165,6 +169,7 @@ fn pod(plan: &GatewayPlan<'_>, default_image: &str) -> Value {
             "timeoutSeconds": 5,
         })
     };
+
     let container = json!({
         "name": "main",
         "image": spec.image.as_deref().unwrap_or(default_image),
@@ -185,6 +190,7 @@ fn pod(plan: &GatewayPlan<'_>, default_image: &str) -> Value {
             { "name": "files", "mountPath": FILES_DIRECTORY, "readOnly": true },
         ],
     });
+
     let other_nodes = json!({ "weight": 100, "podAffinityTerm": {
         "labelSelector": { "matchLabels": workload.labels() },
         "topologyKey": "kubernetes.io/hostname",

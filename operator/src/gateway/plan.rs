@@ -83,7 +83,7 @@ impl<'a> GatewayPlan<'a> {
         self.registry.as_ref()?.spec.authentication_type()
     }
 
-    /// A pool named `gateway` has a ConfigMap with the plain name.
+    /// A node pool named `gateway` has a ConfigMap with the plain name.
     pub fn config_map(&self) -> String {
         format!("{}-config", self.workload.name())
     }

@@ -121,7 +121,8 @@ impl GatewayReconciler {
         spec: &Gateway,
         status: &mut GatewayStatus,
     ) -> Result<Outcome, Interruption> {
-        let (context, workload) = (&self.context, &plan::workload_of(cluster));
+        let context = &self.context;
+        let workload = &plan::workload_of(cluster);
         let pods = context.pods(workload).await?;
         status.ready_replicas = pods.iter().filter(|pod| pod.address.is_some()).count() as i32;
         context.check(cluster, workload, &CLUSTERS, &self.validation)?;

@@ -61,9 +61,12 @@ pub fn source_names(plan: &GatewayPlan<'_>) -> Vec<String> {
 
 /// Returns the Secret and the key of each CA that the OIDC provider's certificate may come from.
 fn provider_certificates<'a>(plan: &GatewayPlan<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let method = plan.caller.spec.authentication.as_ref();
-    let method = method.filter(|_| plan.spec.oidc.is_some()).into_iter();
-    method
+    plan.caller
+        .spec
+        .authentication
+        .as_ref()
+        .filter(|_| plan.spec.oidc.is_some())
+        .into_iter()
         .flat_map(|it| &it.tls_trusted_certificates)
         .map(|it| {
             let key = it.certificate.as_deref().unwrap_or(pki::TRUSTED_KEY);
@@ -74,8 +77,11 @@ fn provider_certificates<'a>(plan: &GatewayPlan<'a>) -> impl Iterator<Item = (&'
 impl SecretInputs<'_> {
     pub fn build(&self) -> Result<GatewaySecret, Outcome> {
         let plan = self.plan;
-        let session_secret = self.current.get(SESSION_SECRET).filter(|it| !it.is_empty());
-        let session_secret = session_secret.map_or_else(|| random_password().into(), Vec::clone);
+        let session_secret = self
+            .current
+            .get(SESSION_SECRET)
+            .filter(|it| !it.is_empty())
+            .map_or_else(|| random_password().into(), Vec::clone);
         let mut files = vec![
             (SESSION_SECRET, session_secret),
             (CALLER_TRUSTSTORE, plan.caller.certificates.concat().into()),
@@ -83,6 +89,7 @@ impl SecretInputs<'_> {
         if let Some(listener) = &plan.registry {
             files.push((REGISTRY_TRUSTSTORE, listener.certificates.concat().into()));
         }
+
         files.extend(self.registry_credentials()?);
         if let Some(source) = plan
             .spec
@@ -93,12 +100,14 @@ impl SecretInputs<'_> {
             let source = &source.secret_key_ref;
             files.push((OIDC_SECRET, self.value(&source.name, &source.key)?));
         }
+
         let mut trusted = Vec::new();
         if plan.uses_tls() {
             let identity;
             (identity, trusted) = self.server_identity()?;
             files.push((KEYSTORE, identity.to_pem().into()));
         }
+
         let mut https_trusted = Certificate::to_pem(&trusted).into_bytes();
         for (name, key) in provider_certificates(plan) {
             https_trusted.extend(self.value(name, key)?);
@@ -106,9 +115,12 @@ impl SecretInputs<'_> {
         }
         files.push((HTTPS_TRUSTSTORE, https_trusted));
         files.push((CONNECT_FILE, self.connect_settings.clone().into()));
-        let data = files.into_iter();
+
         Ok(GatewaySecret {
-            data: data.map(|(name, value)| (name.to_owned(), value)).collect(),
+            data: files
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value))
+                .collect(),
             trusted,
         })
     }
@@ -131,7 +143,8 @@ impl SecretInputs<'_> {
 
     /// Also returns the CAs that clients must trust.
     fn server_identity(&self) -> Result<(Identity, Vec<Certificate>), Outcome> {
-        let (plan, key) = (self.plan, &self.plan.workload.key);
+        let plan = self.plan;
+        let key = &self.plan.workload.key;
         let name = plan.cluster.authority_secret(AuthorityRole::Cluster);
         // The cluster's controller creates this Secret, or reports that it is missing.
         let authority = self.sources.get(&name).ok_or_else(|| {
@@ -148,8 +161,10 @@ impl SecretInputs<'_> {
             hosts,
             usage: Usage::Server,
         };
-        let current = self.current.get(KEYSTORE);
-        let current = current.and_then(|pem| Identity::from_pem(pem, pem));
+        let current = self
+            .current
+            .get(KEYSTORE)
+            .and_then(|pem| Identity::from_pem(pem, pem));
         let issue = || -> Result<_, pki::Error> {
             let identity = Authority::from_secret(authority)?.renew(current, &request, self.now)?;
             Ok((identity, Authority::trusted(authority)?))
@@ -158,10 +173,13 @@ impl SecretInputs<'_> {
     }
 
     fn value(&self, name: &str, key: &str) -> Result<Vec<u8>, Outcome> {
-        let data = self.sources.get(name);
-        let data = data.ok_or_else(|| unusable(name, "it does not exist"))?;
-        let value = data.get(key).cloned();
-        value.ok_or_else(|| unusable(name, format!("it has no {key}")))
+        let data = self
+            .sources
+            .get(name)
+            .ok_or_else(|| unusable(name, "it does not exist"))?;
+        data.get(key)
+            .cloned()
+            .ok_or_else(|| unusable(name, format!("it has no {key}")))
     }
 }
 

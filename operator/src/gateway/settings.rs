@@ -15,8 +15,12 @@ type Settings = BTreeMap<String, String>;
 /// In increasing precedence: defaults, `spec.gateway.config`, and the settings of the operator.
 pub fn build(plan: &GatewayPlan<'_>) -> Settings {
     let mut all = prefixed("", [("log.format", "json".to_owned())]);
-    let own = plan.spec.config.iter();
-    all.extend(own.map(|(name, value)| (name.clone(), value.to_string())));
+    all.extend(
+        plan.spec
+            .config
+            .iter()
+            .map(|(name, value)| (name.clone(), value.to_string())),
+    );
     all.extend(server(plan));
     all.extend(prefixed(
         "client.",
@@ -121,10 +125,11 @@ fn oidc(plan: &GatewayPlan<'_>) -> Settings {
         ("scope", oidc.scope.clone()),
         ("redirect.url", oidc.redirect_url.clone()),
     ];
-    let settings = settings.into_iter();
     prefixed(
         "oidc.",
-        settings.filter_map(|(name, value)| Some((name, value?))),
+        settings
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?))),
     )
 }
 
@@ -134,8 +139,8 @@ fn content(file: &str) -> String {
 }
 
 fn prefixed(prefix: &str, settings: impl IntoIterator<Item = (&'static str, String)>) -> Settings {
-    let settings = settings.into_iter();
     settings
+        .into_iter()
         .map(|(name, value)| (format!("{prefix}{name}"), value))
         .collect()
 }

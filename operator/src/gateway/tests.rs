@@ -136,8 +136,8 @@ fn passwords_travel_over_https_unless_it_is_turned_off() {
 fn only_the_registry_gets_the_credentials_of_the_gateway() {
     let config = json!({ "log.format": "text", "peers": "ignored" });
     let gateway = json!({ "oidc": { "clientId": "console" }, "config": config });
-    let config_map = object(&cluster(&["mtls", "oauth"], gateway), Kind::ConfigMap);
-    let config_map = config_map.expect("a ConfigMap");
+    let config_map =
+        object(&cluster(&["mtls", "oauth"], gateway), Kind::ConfigMap).expect("a ConfigMap");
     let settings = config_map["data"]["gateway.properties"].as_str();
     expect![[r#"
         bootstrap.servers=oauth:1
@@ -300,7 +300,8 @@ fn client_gets_registry_settings_only_if_it_can_log_in() {
         cluster.status = parse(json!({ "gateway": status }));
         cluster.registry_settings(login)
     };
-    let (login, user_info) = (Some(("app", "b")), "schema.registry.basic.auth.user.info");
+    let login = Some(("app", "b"));
+    let user_info = "schema.registry.basic.auth.user.info";
     let scram = settings("scram", login);
     assert_eq!(scram[user_info], "app:b");
     assert_eq!(scram["schema.registry.ssl.truststore.certificates"], "CA");

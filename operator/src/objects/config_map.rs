@@ -1,7 +1,8 @@
-//! A pool's ConfigMap: the inputs for formatting the log directories, and the settings for tools.
+//! A node pool's ConfigMap: the inputs for formatting the log directories, and the settings for
+//! tools.
 
 use super::{
-    ClusterPlan, Kind, Manifest, PlannedPool, initial_controllers, names, security, settings,
+    ClusterPlan, Kind, Manifest, PlannedNodePool, initial_controllers, names, security, settings,
 };
 use serde_json::{Map, Value, json};
 
@@ -9,7 +10,7 @@ pub const SETTINGS_FILE: &str = "server.properties";
 const ADMIN_CLIENT_FILE: &str = "admin.properties";
 pub const INITIAL_CONTROLLERS_KEY: &str = "initial-controllers";
 
-pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
+pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
     let mut data = Map::from_iter([
         (
             SETTINGS_FILE.to_owned(),
@@ -28,9 +29,9 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
         let file = settings::render(&settings::format_settings(plan, pool, id));
         data.insert(format_file_name(&id.to_string()), Value::from(file));
     }
-    let name = names::pool(&plan.name(), &pool.spec.name);
+    let name = names::node_pool(&plan.name(), &pool.spec.name);
     let fields = json!({
-        "metadata": { "labels": { (names::POOL_LABEL): pool.spec.name } },
+        "metadata": { "labels": { (names::NODE_POOL_LABEL): pool.spec.name } },
         "data": data,
     });
     plan.manifest(Kind::ConfigMap, name, fields)

@@ -23,7 +23,7 @@ pub fn list(plan: &ClusterPlan<'_>) -> String {
     let controllers = first.into_iter().flat_map(|pool| {
         let ids = pool.ids().enumerate().take(MAX_INITIAL_CONTROLLERS);
         ids.map(|(_, id)| {
-            let set = names::pool(&plan.name(), &pool.spec.name);
+            let set = names::node_pool(&plan.name(), &pool.spec.name);
             let host = plan.pod_host(&format!("{set}-{id}"));
             let directory = directory_id(&plan.cluster_id, id);
             format!("{id}@{host}:{}:{directory}", names::PEER_PORT)

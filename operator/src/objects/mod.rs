@@ -41,7 +41,7 @@ pub use stateful_set::{CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS
 pub use tiered_storage::CredentialVariables;
 
 use crate::api::KafkaCluster;
-use crate::api::cluster::{Pool, VolumeDeletionPolicy};
+use crate::api::cluster::{NodePool, VolumeDeletionPolicy};
 use crate::api::listener::Listener;
 use crate::settings::UserIds;
 use kube::{Resource as _, ResourceExt as _};
@@ -61,7 +61,7 @@ pub struct ClusterPlan<'a> {
     pub user_ids: UserIds,
     /// Whether the PodMonitor CRD is installed.
     pub has_pod_monitors: bool,
-    pub pools: Vec<PlannedPool>,
+    pub pools: Vec<PlannedNodePool>,
     pub inter_broker_tls: TlsMode,
     pub bucket_credentials: CredentialVariables,
     /// Why no broker may be evicted at the moment.
@@ -69,17 +69,17 @@ pub struct ClusterPlan<'a> {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct PlannedPool {
-    pub spec: Pool,
-    /// The ID of the pool's first broker. The other brokers have consecutive IDs.
+pub struct PlannedNodePool {
+    pub spec: NodePool,
+    /// The ID of the node pool's first broker. The other brokers have consecutive IDs.
     pub first_id: i32,
     /// The number of brokers to run, which exceeds `spec.replicas` until the surplus is drained.
     pub replicas: i32,
 }
 
-impl PlannedPool {
-    /// Returns whether the pool is no longer in the spec. Its objects are then left as they are
-    /// until it is drained, because its template and storage are unknown.
+impl PlannedNodePool {
+    /// Returns whether the node pool is no longer in the spec. Its objects are then left as they
+    /// are until it is drained, because its template and storage are unknown.
     pub fn is_removed(&self) -> bool {
         self.spec.replicas == 0
     }
@@ -116,11 +116,11 @@ impl ClusterPlan<'_> {
         all
     }
 
-    fn specified_pools(&self) -> impl Iterator<Item = &PlannedPool> {
+    fn specified_pools(&self) -> impl Iterator<Item = &PlannedNodePool> {
         self.pools.iter().filter(|pool| !pool.is_removed())
     }
 
-    /// Returns the desired revision of each node, except in removed pools.
+    /// Returns the desired revision of each node, except in removed node pools.
     pub fn revisions(&self) -> BTreeMap<i32, String> {
         let pools = self.specified_pools().flat_map(|pool| {
             let revision = revision::compute(self, pool, &pod::template(self, pool));
@@ -141,13 +141,13 @@ impl ClusterPlan<'_> {
         settings::dynamic_settings(self)
     }
 
-    pub fn settings_file(&self, pool: &PlannedPool) -> String {
+    pub fn settings_file(&self, pool: &PlannedNodePool) -> String {
         settings::file(self, pool)
     }
 
-    /// Returns whether Kubernetes may delete the pool's volumes together with the cluster. The
+    /// Returns whether Kubernetes may delete the node pool's volumes together with the cluster. The
     /// policy covers only this cluster's data.
-    pub fn deletes_volumes(&self, pool: &PlannedPool) -> bool {
+    pub fn deletes_volumes(&self, pool: &PlannedNodePool) -> bool {
         pool.spec.storage.deletion_policy == VolumeDeletionPolicy::Delete
             && self.decided_id().is_some()
             && !self.has_foreign_volumes
@@ -169,15 +169,18 @@ impl ClusterPlan<'_> {
             .iter()
             .filter(|pool| pool.spec.is_broker())
             .flat_map(|pool| {
-                let set = names::pool(&self.name(), &pool.spec.name);
+                let set = names::node_pool(&self.name(), &pool.spec.name);
                 pool.ids().map(move |id| (id, format!("{set}-{id}")))
             })
     }
 
     /// Returns the listeners for which the operator assigns each broker's address.
     pub fn assigned_listeners(&self) -> impl Iterator<Item = &Listener> {
-        let listeners = self.cluster.spec.listeners.iter();
-        listeners.filter(|listener| listener.has_assigned_addresses())
+        self.cluster
+            .spec
+            .listeners
+            .iter()
+            .filter(|listener| listener.has_assigned_addresses())
     }
 
     /// Returns a pod's DNS name within the Kubernetes cluster.

@@ -8,7 +8,7 @@ pub const MANAGED_BY_LABEL: &str = "app.kubernetes.io/managed-by";
 pub const COMPONENT_LABEL: &str = "app.kubernetes.io/component";
 pub const BROKER_COMPONENT: &str = "broker";
 pub const USER_COMPONENT: &str = "user";
-pub const POOL_LABEL: &str = "millrace.dev/pool";
+pub const NODE_POOL_LABEL: &str = "millrace.dev/pool";
 
 /// The listener for inter-broker traffic, named as in Kafka's sample configurations.
 pub const PEER_LISTENER: &str = "CONTROLLER";
@@ -56,8 +56,8 @@ pub fn broker_service(cluster: &str, listener: &str, id: i32) -> String {
     format!("{cluster}-{listener}-{id}")
 }
 
-/// Returns the name of a pool's StatefulSet and ConfigMap.
-pub fn pool(cluster: &str, pool: &str) -> String {
+/// Returns the name of a node pool's StatefulSet and ConfigMap.
+pub fn node_pool(cluster: &str, pool: &str) -> String {
     format!("{cluster}-{pool}")
 }
 
@@ -113,10 +113,10 @@ pub fn selector(cluster: &str) -> BTreeMap<String, String> {
     .into()
 }
 
-/// Returns the labels that select one pool's pods. They must never change, because a StatefulSet's
-/// selector is immutable.
-pub fn pool_selector(cluster: &str, pool: &str) -> BTreeMap<String, String> {
-    [(CLUSTER_LABEL, cluster), (POOL_LABEL, pool)]
+/// Returns the labels that select one node pool's pods. They must never change, because a
+/// StatefulSet's selector is immutable.
+pub fn node_pool_selector(cluster: &str, pool: &str) -> BTreeMap<String, String> {
+    [(CLUSTER_LABEL, cluster), (NODE_POOL_LABEL, pool)]
         .map(to_owned_pair)
         .into()
 }

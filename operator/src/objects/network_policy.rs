@@ -14,11 +14,16 @@ pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
     let name = plan.name();
     let selector = names::selector(&name);
     let port = |port: i32| json!({ "protocol": "TCP", "port": port });
-    let listeners = spec.listeners.iter();
-    let (open, restricted): (Vec<_>, Vec<_>) =
-        listeners.partition(|listener| listener.network_policy_peers.is_empty());
-    let open = open.iter().map(|listener| listener.port);
-    let open: Vec<Value> = open.chain([names::ADMIN_PORT.into()]).map(port).collect();
+    let (open, restricted): (Vec<_>, Vec<_>) = spec
+        .listeners
+        .iter()
+        .partition(|listener| listener.network_policy_peers.is_empty());
+    let open: Vec<Value> = open
+        .iter()
+        .map(|listener| listener.port)
+        .chain([names::ADMIN_PORT.into()])
+        .map(port)
+        .collect();
     let brokers = json!({ "podSelector": { "matchLabels": selector } });
     // Any pod could take this label. The port's certificates are what protects it.
     let operator = json!({

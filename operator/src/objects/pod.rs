@@ -3,7 +3,7 @@
 
 use super::config_map::{INITIAL_CONTROLLERS_KEY, SETTINGS_FILE, format_file_name};
 use super::{
-    ClusterPlan, PlannedPool, TLS_MODE_ANNOTATION, merge, names, security, services, settings,
+    ClusterPlan, PlannedNodePool, TLS_MODE_ANNOTATION, merge, names, security, services, settings,
     tiered_storage,
 };
 use crate::api::listener::Listener;
@@ -42,7 +42,7 @@ const ADDRESSES_VOLUME: &str = "addresses";
 /// The default time for a broker to transfer its leaderships and close its log directories.
 const DEFAULT_GRACE_PERIOD_SECONDS: i64 = 60;
 
-pub fn template(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
+pub fn template(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
     let spec = &plan.cluster.spec;
     let template = pool.spec.template.as_ref().or(spec.template.as_ref());
     let empty = Template::default();
@@ -58,12 +58,13 @@ pub fn template(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
 }
 
 /// Returns the pod metadata. The operator's labels take precedence over the user's.
-fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTemplate>) -> Value {
-    let custom = custom.and_then(|custom| custom.metadata.clone());
-    let custom = custom.unwrap_or_default();
+fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, custom: Option<&PodTemplate>) -> Value {
+    let custom = custom
+        .and_then(|custom| custom.metadata.clone())
+        .unwrap_or_default();
     let mut labels = custom.labels;
     labels.extend(names::labels(&plan.name()));
-    labels.insert(names::POOL_LABEL.to_owned(), pool.spec.name.clone());
+    labels.insert(names::NODE_POOL_LABEL.to_owned(), pool.spec.name.clone());
     labels.extend(client_listeners(plan, pool).filter_map(services::listener_label));
     let mut annotations = custom.annotations;
     // Lets `kubectl logs` and `kubectl exec` pick the broker container without `-c` or a notice.
@@ -77,7 +78,7 @@ fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTempl
     json!({ "labels": labels, "annotations": annotations })
 }
 
-fn pod_spec(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTemplate>) -> Value {
+fn pod_spec(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, custom: Option<&PodTemplate>) -> Value {
     let name = plan.name();
     let grace = custom.and_then(|custom| custom.termination_grace_period_seconds);
     let base = json!({
@@ -110,7 +111,7 @@ pub fn pod_security_context(user_ids: UserIds) -> Value {
 
 fn client_listeners<'a>(
     plan: &'a ClusterPlan<'_>,
-    pool: &'a PlannedPool,
+    pool: &'a PlannedNodePool,
 ) -> impl Iterator<Item = &'a Listener> {
     plan.cluster
         .spec
@@ -119,7 +120,7 @@ fn client_listeners<'a>(
         .filter(|_| pool.spec.is_broker())
 }
 
-fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
+fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<Value> {
     let name = plan.name();
     let secret = |volume: &str, secret: String| json!({ "name": volume, "secret": { "secretName": secret, "defaultMode": 0o440 } });
     let settings_field = format!("metadata.annotations['{SETTINGS_ANNOTATION}']");
@@ -129,7 +130,10 @@ fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
     });
     let mut volumes = vec![
         json!({ "name": "settings", "downwardAPI": { "items": [settings_file] } }),
-        json!({ "name": "config", "configMap": { "name": names::pool(&name, &pool.spec.name) } }),
+        json!({
+            "name": "config",
+            "configMap": { "name": names::node_pool(&name, &pool.spec.name) },
+        }),
         secret("peers", names::peers_secret(&name)),
         secret("broker-certs", names::certificates_secret(&name)),
     ];
@@ -140,7 +144,11 @@ fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
     volumes
 }
 
-fn placement(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTemplate>) -> Value {
+fn placement(
+    plan: &ClusterPlan<'_>,
+    pool: &PlannedNodePool,
+    custom: Option<&PodTemplate>,
+) -> Value {
     let mut placement = json!({
         "affinity": custom.and_then(|custom| custom.affinity.as_ref()).map_or_else(|| default_anti_affinity(plan), |affinity| json!(affinity)),
     });
@@ -185,12 +193,16 @@ fn default_anti_affinity(plan: &ClusterPlan<'_>) -> Value {
 
 /// Returns the default spread across racks. It is a soft constraint, because a broker must be
 /// scheduled where its volume is, even if racks have been added since.
-fn default_rack_spread(plan: &ClusterPlan<'_>, pool: &PlannedPool, topology_key: &str) -> Value {
+fn default_rack_spread(
+    plan: &ClusterPlan<'_>,
+    pool: &PlannedNodePool,
+    topology_key: &str,
+) -> Value {
     // Brokers and dedicated controllers must each be in every rack.
     let peers = if pool.spec.is_broker() && pool.spec.is_controller() {
         names::selector(&plan.name())
     } else {
-        names::pool_selector(&plan.name(), &pool.spec.name)
+        names::node_pool_selector(&plan.name(), &pool.spec.name)
     };
     json!({
         "maxSkew": 1,
@@ -201,7 +213,7 @@ fn default_rack_spread(plan: &ClusterPlan<'_>, pool: &PlannedPool, topology_key:
     })
 }
 
-fn init_containers(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
+fn init_containers(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<Value> {
     let format = format_container(plan, pool);
     if plan.decided_id().is_some() {
         return vec![format];
@@ -214,8 +226,8 @@ fn init_containers(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
 
 /// Returns the init container that formats the volume. The image has no shell, so it runs
 /// `kafka-storage.sh` directly, which skips directories that are already formatted.
-fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
-    let config_map_name = names::pool(&plan.name(), &pool.spec.name);
+fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
+    let config_map_name = names::node_pool(&plan.name(), &pool.spec.name);
     let file = format!("{CONFIG_DIR}/{}", format_file_name("$(BROKER_ID)"));
     let args = [
         "format",
@@ -249,13 +261,14 @@ fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
     })
 }
 
-fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
+fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
     let spec = &plan.cluster.spec;
     let mut args = vec![
         "server".to_owned(),
         format!("{SETTINGS_DIR}/{SETTINGS_FILE}"),
     ];
     args.extend(settings::overrides(plan, pool));
+
     let mut ports: Vec<Value> = client_listeners(plan, pool)
         .map(|listener| json!({ "name": listener.name, "containerPort": listener.port, "protocol": "TCP" }))
         .collect();
@@ -266,12 +279,14 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
             json!({ "name": "operator", "containerPort": names::OPERATOR_PORT, "protocol": "TCP" }),
         );
     }
+
     let mut env = vec![broker_id_env(), env_from_field("POD_NAME", "metadata.name")];
     if spec.rack.is_some() {
         let annotation = format!("metadata.annotations['{RACK_ANNOTATION}']");
         env.push(env_from_field("RACK", &annotation));
     }
     env.extend(tiered_storage::env(plan));
+
     let mut mounts = vec![
         json!({ "name": DATA_VOLUME, "mountPath": settings::DATA_DIR }),
         json!({ "name": "config", "mountPath": CONFIG_DIR, "readOnly": true }),
@@ -279,6 +294,7 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         json!({ "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true }),
         json!({ "name": "broker-certs", "mountPath": security::CERTIFICATES_DIR, "readOnly": true }),
     ];
+
     let assigned = client_listeners(plan, pool).filter(|it| it.has_assigned_addresses());
     for name in assigned.map(|listener| &listener.name) {
         let variable = address_variable(name);
@@ -293,6 +309,7 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
             "readOnly": true,
         }));
     }
+
     json!({
         "name": BROKER_CONTAINER,
         "image": plan.image(),
@@ -329,9 +346,12 @@ pub fn address_variable(listener: &str) -> String {
 
 /// Returns the resources of both containers. A ResourceQuota requires them on the init container
 /// too, and they do not add up, because the containers never run at the same time.
-fn resources(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
-    let resources = pool.spec.resources.as_ref();
-    let resources = resources.or(plan.cluster.spec.resources.as_ref());
+fn resources(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
+    let resources = pool
+        .spec
+        .resources
+        .as_ref()
+        .or(plan.cluster.spec.resources.as_ref());
     resources.map_or_else(default_resources, |resources| json!(resources))
 }
 

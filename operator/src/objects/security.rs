@@ -1,6 +1,6 @@
 //! The broker settings for listeners, TLS, authentication and authorization.
 
-use super::{ClusterPlan, PlannedPool, TlsMode, names};
+use super::{ClusterPlan, PlannedNodePool, TlsMode, names};
 use crate::api::listener::{AuthenticationType, Listener, ListenerAuthentication};
 use crate::pki::ORGANIZATION;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub struct BrokerListener {
 
 /// Returns the user's listeners, followed by the two internal ones. A dedicated controller has only
 /// the last.
-pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<BrokerListener> {
+pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<BrokerListener> {
     let internal = |name: &str, port, uses_tls| BrokerListener {
         name: name.to_owned(),
         port,
@@ -55,7 +55,7 @@ pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<BrokerListen
     all
 }
 
-pub fn settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> BTreeMap<String, String> {
+pub fn settings(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> BTreeMap<String, String> {
     let listeners = listeners(plan, pool);
     let join = |render: fn(&BrokerListener) -> String| {
         Vec::from_iter(listeners.iter().map(render)).join(",")
@@ -155,6 +155,7 @@ fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
         settings.extend(truststore(names::CLIENTS_TRUSTSTORE));
         return settings;
     };
+
     let seconds = method.max_seconds_without_reauthentication;
     let mut settings = vec![
         ("sasl.enabled.mechanisms", Some(mechanism.to_owned())),
@@ -163,6 +164,7 @@ fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
             seconds.map(|it| (i64::from(it) * 1000).to_string()),
         ),
     ];
+
     if method.kind == AuthenticationType::OAuth {
         let trusted = path(&names::oauth_truststore(listener));
         let login = format!("{OAUTH_LOGIN_MODULE} required ssl.truststore.location=\"{trusted}\";");
@@ -190,8 +192,9 @@ fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
             ),
         ]);
     }
-    let settings = settings.into_iter();
+
     settings
+        .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
         .collect()
 }
@@ -215,8 +218,8 @@ fn path(file: &str) -> String {
 }
 
 fn to_properties(prefix: &str, settings: Settings) -> BTreeMap<String, String> {
-    let settings = settings.into_iter();
     settings
+        .into_iter()
         .map(|(name, value)| (format!("{prefix}{name}"), value))
         .collect()
 }

@@ -90,10 +90,12 @@ fn service_fields(
 ) -> Value {
     let configuration = &listener.configuration;
     let options = options.cloned().unwrap_or_default();
+
     let mut metadata = configuration.service_metadata.clone().unwrap_or_default();
     metadata.annotations.extend(options.metadata.annotations);
     metadata.labels.extend(options.metadata.labels);
     metadata.labels.extend(names::labels(&plan.name()));
+
     let mut port = port(&listener.name, listener.port);
     if let Some(node_port) = options.node_port {
         port["nodePort"] = json!(node_port);
@@ -109,6 +111,7 @@ fn service_fields(
         "selector": selector,
         "ports": [port],
     });
+
     let ranges = Some(&configuration.load_balancer_source_ranges).filter(|it| !it.is_empty());
     for (name, value) in [
         (
@@ -127,8 +130,10 @@ fn service_fields(
 }
 
 fn internal_ports(plan: &ClusterPlan<'_>) -> Vec<Value> {
-    let listeners = plan.cluster.spec.listeners.iter();
-    listeners
+    plan.cluster
+        .spec
+        .listeners
+        .iter()
         .filter(|listener| listener.kind == ListenerType::Internal)
         .map(|listener| port(&listener.name, listener.port))
         .chain([port("operator", i32::from(names::OPERATOR_PORT))])

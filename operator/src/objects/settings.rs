@@ -1,7 +1,7 @@
 //! Generates the brokers' settings file. In increasing precedence, it contains defaults for the
 //! cluster's size, the user's settings, and the settings that the operator manages.
 
-use super::{ClusterPlan, PlannedPool, names, pod, security, tiered_storage};
+use super::{ClusterPlan, PlannedNodePool, names, pod, security, tiered_storage};
 use millrace_settings::{Scope, Setting, Support, table};
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ const DEFAULT_REPLICATION_FACTOR: usize = 3;
 
 type Properties = BTreeMap<String, String>;
 
-/// Returns the settings file of a pool's brokers.
-pub fn file(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> String {
+/// Returns the settings file of a node pool's brokers.
+pub fn file(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> String {
     let mut all = restart_settings(plan, pool);
     all.extend(dynamic_settings(plan));
     render(&all)
 }
 
-/// Returns the settings whose change restarts a pool's brokers.
-pub fn restart_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Properties {
+/// Returns the settings whose change restarts a node pool's brokers.
+pub fn restart_settings(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Properties {
     let mut all = static_settings(plan);
     all.extend(managed_settings(plan, pool));
     all
@@ -65,7 +65,7 @@ pub fn dynamic_settings(plan: &ClusterPlan<'_>) -> Properties {
 
 /// Returns the settings that `kafka-storage.sh format` reads. They include `node.id`, because that
 /// tool takes the broker's identity only from a file.
-pub fn format_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool, id: i32) -> Properties {
+pub fn format_settings(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, id: i32) -> Properties {
     let required = [
         "controller.quorum.bootstrap.servers",
         "log.dirs",
@@ -79,17 +79,20 @@ pub fn format_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool, id: i32) -> P
 
 /// Returns the `--override` arguments for the settings that depend on the pod's name, ordinal or
 /// rack.
-pub fn overrides(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<String> {
+pub fn overrides(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<String> {
     let host = plan.pod_host("$(POD_NAME)");
-    let advertised = security::listeners(plan, pool).into_iter().map(|listener| {
-        let name = listener.name;
-        if plan.assigned_listeners().any(|it| it.port == listener.port) {
-            format!("{name}://$({})", pod::address_variable(&name))
-        } else {
-            format!("{name}://{host}:{}", listener.port)
-        }
-    });
-    let advertised = advertised.collect::<Vec<_>>().join(",");
+    let advertised = security::listeners(plan, pool)
+        .into_iter()
+        .map(|listener| {
+            let name = listener.name;
+            if plan.assigned_listeners().any(|it| it.port == listener.port) {
+                format!("{name}://$({})", pod::address_variable(&name))
+            } else {
+                format!("{name}://{host}:{}", listener.port)
+            }
+        })
+        .collect::<Vec<_>>()
+        .join(",");
     let mut all = vec![
         "node.id=$(BROKER_ID)".to_owned(),
         format!("advertised.listeners={advertised}"),
@@ -118,7 +121,7 @@ fn replication_defaults(brokers: usize) -> Properties {
         .into()
 }
 
-fn managed_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Properties {
+fn managed_settings(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Properties {
     let service = names::headless_service(&plan.name());
     let peers = format!("{service}.{}.svc:{}", plan.namespace(), names::PEER_PORT);
     let roles = match (pool.spec.is_broker(), pool.spec.is_controller()) {

@@ -1,8 +1,8 @@
-//! A pool's StatefulSet. Its pods start in parallel, and only the operator restarts them for
+//! A node pool's StatefulSet. Its pods start in parallel, and only the operator restarts them for
 //! updates (`OnDelete`).
 
 use super::pod::{self, DATA_VOLUME};
-use super::{ClusterPlan, Kind, Manifest, PlannedPool, merge, names, revision};
+use super::{ClusterPlan, Kind, Manifest, PlannedNodePool, merge, names, revision};
 use crate::observed::CLUSTER_LABEL;
 use serde_json::{Value, json};
 
@@ -14,8 +14,8 @@ pub const CLUSTER_ID_ANNOTATION: &str = "millrace.dev/cluster-id";
 /// The claim annotation that repeats `storage.storageClass`, if the spec sets it.
 pub const STORAGE_CLASS_ANNOTATION: &str = "millrace.dev/storage-class";
 
-pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
-    let name = names::pool(&plan.name(), &pool.spec.name);
+pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
+    let name = names::node_pool(&plan.name(), &pool.spec.name);
     let template = pod::template(plan, pool);
     let revision = revision::compute(plan, pool, &template);
     let revision_patch =
@@ -26,7 +26,7 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
         "Retain"
     };
     let fields = json!({
-        "metadata": { "labels": { (names::POOL_LABEL): pool.spec.name } },
+        "metadata": { "labels": { (names::NODE_POOL_LABEL): pool.spec.name } },
         "spec": {
             "replicas": pool.replicas,
             "serviceName": names::headless_service(&plan.name()),
@@ -34,7 +34,7 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
             "updateStrategy": { "type": "OnDelete" },
             "ordinals": { "start": pool.first_id },
             "revisionHistoryLimit": 1,
-            "selector": { "matchLabels": names::pool_selector(&plan.name(), &pool.spec.name) },
+            "selector": { "matchLabels": names::node_pool_selector(&plan.name(), &pool.spec.name) },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": when_deleted, "whenScaled": "Retain" },
             "template": merge::merge_json(template, revision_patch),
             "volumeClaimTemplates": [claim(plan, pool)],
@@ -43,7 +43,7 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
     plan.manifest(Kind::StatefulSet, name, fields)
 }
 
-fn claim(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
+fn claim(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
     let storage = &pool.spec.storage;
     let mut spec = json!({
         "accessModes": ["ReadWriteOnce"],
@@ -51,7 +51,7 @@ fn claim(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
     });
     let mut metadata = json!({
         "name": DATA_VOLUME,
-        "labels": { (CLUSTER_LABEL): plan.name(), (names::POOL_LABEL): pool.spec.name },
+        "labels": { (CLUSTER_LABEL): plan.name(), (names::NODE_POOL_LABEL): pool.spec.name },
     });
     if let Some(id) = plan.decided_id() {
         metadata["annotations"][CLUSTER_ID_ANNOTATION] = json!(id);

@@ -1,6 +1,6 @@
 //! Builds clusters, plans and CAs for unit tests.
 
-use super::{ClusterPlan, PlannedPool, TlsMode};
+use super::{ClusterPlan, PlannedNodePool, TlsMode};
 use crate::api::{KafkaCluster, KafkaClusterSpec};
 use crate::pki::{GeneratedAuthority, RotationPolicy};
 use crate::secrets::SecretData;
@@ -24,15 +24,19 @@ pub fn cluster(spec: Value) -> KafkaCluster {
 }
 
 pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
-    let pools = cluster.spec.effective_pools().into_iter();
-    let pools = pools.zip((0..).step_by(1000)).map(|(spec, first_id)| {
-        let replicas = spec.replicas;
-        PlannedPool {
-            spec,
-            first_id,
-            replicas,
-        }
-    });
+    let pools = cluster
+        .spec
+        .effective_node_pools()
+        .into_iter()
+        .zip((0..).step_by(1000))
+        .map(|(spec, first_id)| {
+            let replicas = spec.replicas;
+            PlannedNodePool {
+                spec,
+                first_id,
+                replicas,
+            }
+        });
     ClusterPlan {
         pools: pools.collect(),
         cluster,

@@ -68,8 +68,8 @@ impl<T: PartialEq> ClusterIndex<T> {
                         }
                     }
                 }
-                let deleted = deleted.into_iter();
                 deleted
+                    .into_iter()
                     .filter_map(|(cluster, name)| self.remove(cluster, &name))
                     .collect()
             }
@@ -90,13 +90,16 @@ impl<T: PartialEq> ClusterIndex<T> {
         }
         objects.insert(name.clone(), summary);
         // An edit of the label moves an object from one cluster to another.
-        let previous = self.clusters.iter().find(|(other, objects)| {
-            other.namespace == cluster.namespace
-                && **other != cluster
-                && objects.contains_key(&name)
-        });
-        let previous = previous.map(|(other, _)| other.clone());
-        let previous = previous.and_then(|other| self.remove(other, &name));
+        let previous = self
+            .clusters
+            .iter()
+            .find(|(other, objects)| {
+                other.namespace == cluster.namespace
+                    && **other != cluster
+                    && objects.contains_key(&name)
+            })
+            .map(|(other, _)| other.clone())
+            .and_then(|other| self.remove(other, &name));
         previous.into_iter().chain([cluster]).collect()
     }
 
@@ -151,8 +154,9 @@ mod tests {
             .collect();
         assert_eq!(reported, changed);
         let all = index.clusters.iter().flat_map(|(cluster, objects)| {
-            let names = objects.keys();
-            names.map(|name| (cluster.name.as_str(), name.as_str()))
+            objects
+                .keys()
+                .map(|name| (cluster.name.as_str(), name.as_str()))
         });
         assert_eq!(all.collect::<Vec<_>>(), remaining);
     }

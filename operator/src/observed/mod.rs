@@ -112,8 +112,11 @@ impl ObjectCache {
             .iter()
             .map(|(name, set)| ((Kind::StatefulSet, name.clone()), set.object.clone()));
         let others = inner.objects.iter().flat_map(|(kind, index)| {
-            let objects = index.get(cluster).into_iter().flatten();
-            objects.map(|(name, object)| ((*kind, name.clone()), object.clone()))
+            index
+                .get(cluster)
+                .into_iter()
+                .flatten()
+                .map(|(name, object)| ((*kind, name.clone()), object.clone()))
         });
         ClusterSnapshot {
             objects: others.chain(set_objects).collect(),

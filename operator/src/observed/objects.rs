@@ -1,7 +1,7 @@
 //! Summaries of the objects that the operator creates, with just enough detail to detect changes.
 
 use super::CLUSTER_LABEL;
-use crate::objects::names::POOL_LABEL;
+use crate::objects::names::NODE_POOL_LABEL;
 use crate::objects::{CLUSTER_ID_ANNOTATION, Kind, SETTINGS_ANNOTATION, STORAGE_CLASS_ANNOTATION};
 use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -159,14 +159,15 @@ pub struct ObservedStatefulSet {
 impl From<StatefulSet> for ObservedStatefulSet {
     fn from(set: StatefulSet) -> ObservedStatefulSet {
         let template = set.spec.volume_claim_templates.first().cloned();
-        // The selector is immutable. An edited label would look like a pool that must be drained.
+        // The selector is immutable. An edited label would look like a node pool that must be
+        // drained.
         let mut selector = set.spec.selector.match_labels.unwrap_or_default();
         let annotations = set.spec.template.metadata.annotations.as_ref();
         let retention = &set.spec.persistent_volume_claim_retention_policy;
         let ordinals = set.spec.ordinals.as_ref();
         ObservedStatefulSet {
             object: ObservedObject::new(Kind::StatefulSet, &set.metadata),
-            pool: selector.remove(POOL_LABEL).unwrap_or_default(),
+            pool: selector.remove(NODE_POOL_LABEL).unwrap_or_default(),
             first_id: ordinals
                 .and_then(|ordinals| ordinals.start)
                 .unwrap_or_default(),
@@ -201,7 +202,7 @@ pub struct ObservedClaim {
     pub specified_class: Option<String>,
     /// Whether the claim names a volume or a snapshot, or selects volumes by their labels.
     pub has_source: bool,
-    /// Whether the claim has the labels of a pool.
+    /// Whether the claim has the labels of a node pool.
     pub is_labeled: bool,
     pub created_at: Option<Time>,
     pub resource_version: Option<String>,
@@ -209,7 +210,8 @@ pub struct ObservedClaim {
 }
 
 impl ObservedClaim {
-    /// Returns true if the claim is from the pool's template, and still waits for an empty volume.
+    /// Returns true if the claim is from the node pool's template, and still waits for an empty
+    /// volume.
     pub fn is_blank(&self) -> bool {
         self.is_labeled && self.capacity.is_none() && !self.has_source
     }
@@ -228,7 +230,7 @@ impl From<Claim> for ObservedClaim {
         ];
         ObservedClaim {
             uid: claim.uid().unwrap_or_default(),
-            pool: label(&claim, POOL_LABEL),
+            pool: label(&claim, NODE_POOL_LABEL),
             id: name.rsplit_once('-').and_then(|(_, id)| id.parse().ok()),
             cluster_id: cluster_id.cloned(),
             size: spec.resources.requests.get("storage").cloned(),
@@ -236,7 +238,7 @@ impl From<Claim> for ObservedClaim {
             class: spec.storage_class_name.clone(),
             specified_class: claim.annotations().get(STORAGE_CLASS_ANNOTATION).cloned(),
             has_source: sources.iter().any(Option::is_some),
-            is_labeled: [CLUSTER_LABEL, POOL_LABEL]
+            is_labeled: [CLUSTER_LABEL, NODE_POOL_LABEL]
                 .iter()
                 .all(|name| claim.labels().contains_key(*name)),
             created_at: claim.creation_timestamp(),

@@ -101,9 +101,12 @@ impl From<Pod> for ObservedPod {
     fn from(pod: Pod) -> ObservedPod {
         let name = pod.name_any();
         let ordinal = name.rsplit_once('-').and_then(|(_, id)| id.parse().ok());
+
         let has_condition = |kind: &str| {
-            let mut conditions = pod.status.conditions.iter();
-            conditions.any(|condition| condition.type_ == kind && condition.status == "True")
+            pod.status
+                .conditions
+                .iter()
+                .any(|condition| condition.type_ == kind && condition.status == "True")
         };
         let is_terminating = pod.metadata.deletion_timestamp.is_some();
         let broker = broker(&pod.status);
@@ -112,6 +115,7 @@ impl From<Pod> for ObservedPod {
             Some((listener.to_owned(), address.clone()))
         });
         let tls_mode = pod.annotations().get(TLS_MODE_ANNOTATION);
+
         ObservedPod {
             addresses: addresses.collect(),
             settings: pod
@@ -124,7 +128,7 @@ impl From<Pod> for ObservedPod {
             inter_broker_tls: tls_mode
                 .and_then(|name| TlsMode::from_name(name))
                 .unwrap_or_default(),
-            pool: label(&pod, names::POOL_LABEL),
+            pool: label(&pod, names::NODE_POOL_LABEL),
             id: ordinal.unwrap_or(-1),
             revision: pod
                 .annotations()
@@ -151,8 +155,12 @@ impl From<Pod> for ObservedPod {
 /// Interprets the exit codes and the output of `kafka-storage.sh` in the init containers.
 fn volume_content(pod: &Pod) -> Option<VolumeContent> {
     let exit_of = |name: &str| {
-        let mut containers = pod.status.init_container_statuses.iter();
-        last_exit(containers.find(|container| container.name == name)?)
+        last_exit(
+            pod.status
+                .init_container_statuses
+                .iter()
+                .find(|container| container.name == name)?,
+        )
     };
     let Some(format) = exit_of(FORMAT_CONTAINER) else {
         let output = exit_of(INSPECT_CONTAINER)?.message.as_deref()?;
@@ -185,8 +193,10 @@ fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
 }
 
 fn broker(status: &PodStatus) -> Option<&ContainerStatus> {
-    let mut containers = status.container_statuses.iter();
-    containers.find(|container| container.name == BROKER_CONTAINER)
+    status
+        .container_statuses
+        .iter()
+        .find(|container| container.name == BROKER_CONTAINER)
 }
 
 fn is_running(broker: &ContainerStatus) -> bool {

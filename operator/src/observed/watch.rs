@@ -67,6 +67,7 @@ impl WatchSpawner<'_> {
         let config = watcher::Config::default().labels(CLUSTER_LABEL);
         let watched = api.resource_url().to_owned();
         let events = watcher(api, config).default_backoff();
+
         let watch_loop = async move {
             let mut events = pin!(events);
             while let Some(event) = events.next().await {
@@ -87,6 +88,7 @@ impl WatchSpawner<'_> {
                 }
             }
         };
+
         let stop = self.runtime.stop.clone();
         self.runtime.tasks.spawn(async move {
             tokio::select! {

@@ -113,8 +113,9 @@ impl Authority {
         if !certificate.x509().is_ca() {
             return Err(Error::NotAuthority);
         }
-        let key = data.get(PRIVATE_KEY_KEY);
-        let key = key.ok_or_else(|| Error::MissingKey(PRIVATE_KEY_KEY.to_owned()))?;
+        let key = data
+            .get(PRIVATE_KEY_KEY)
+            .ok_or_else(|| Error::MissingKey(PRIVATE_KEY_KEY.to_owned()))?;
         intermediates.retain(|certificate| !certificate.is_self_issued());
         intermediates.extend(Certificate::from_secret(data, CROSS_KEY).unwrap_or_default());
         Ok(Authority {
@@ -171,10 +172,8 @@ impl Authority {
         let mut params = new_params(request, now, not_after.min(expiry))?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        let (server, client) = (
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        );
+        let server = ExtendedKeyUsagePurpose::ServerAuth;
+        let client = ExtendedKeyUsagePurpose::ClientAuth;
         params.extended_key_usages = match request.usage {
             Usage::Server => vec![server],
             Usage::Client => vec![client],

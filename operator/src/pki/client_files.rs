@@ -35,14 +35,15 @@ fn with_store(
     current: &SecretData,
     build: impl FnOnce(&str) -> Result<Vec<u8>, Error>,
 ) -> Result<SecretData, Error> {
-    let entries = pem
+    let mut entries: SecretData = pem
         .iter()
-        .map(|(key, text)| ((*key).to_owned(), text.clone().into()));
-    let mut entries: SecretData = entries.collect();
+        .map(|(key, text)| ((*key).to_owned(), text.clone().into()))
+        .collect();
     let is_unchanged = entries
         .iter()
         .all(|(key, value)| current.get(key) == Some(value));
-    let (store_key, password_key) = (format!("{name}.p12"), format!("{name}.password"));
+    let store_key = format!("{name}.p12");
+    let password_key = format!("{name}.password");
     let password = current
         .get(&password_key)
         .and_then(|it| str::from_utf8(it).ok());

@@ -35,8 +35,8 @@ impl Signer {
     /// Loads the private key of `certificate`.
     pub fn load(pem: &[u8], certificate: &Certificate) -> Result<Signer, Error> {
         let der = PrivateKeyDer::from_pem_slice(pem).map_err(|_| Error::UnsupportedKey)?;
-        let key = rustls::crypto::ring::sign::any_supported_type(&der);
-        let key = key.map_err(|_| Error::UnsupportedKey)?;
+        let key = rustls::crypto::ring::sign::any_supported_type(&der)
+            .map_err(|_| Error::UnsupportedKey)?;
         let x509 = certificate.x509();
         if key.public_key().as_deref() != Some(x509.public_key().raw) {
             return Err(Error::KeyMismatch);

@@ -74,13 +74,19 @@ impl StreamReconciler {
         let deployments = api
             .list_metadata(&ListParams::default().labels(&managed))
             .await?;
+
         Ok(deployments.iter().find_map(|deployment| {
-            let mut owners = deployment.owner_references().iter();
-            if owners.any(|owner| owner.uid != workload.owner.reference.uid) {
+            if deployment
+                .owner_references()
+                .iter()
+                .any(|owner| owner.uid != workload.owner.reference.uid)
+            {
                 return None;
             }
             let (run, settings) = recorded_run(deployment)?;
-            let (key, storage) = (ObjectKey::of(deployment), location(&settings.checkpoints));
+            let key = ObjectKey::of(deployment);
+            let storage = location(&settings.checkpoints);
+
             let is_local = key.namespace == workload.key.namespace;
             let shares_objects =
                 is_local && key.name == format!("{}-{JOB_MANAGER}", workload.name());
@@ -91,6 +97,7 @@ impl StreamReconciler {
             let shares_transactions = has_job_name
                 && settings.cluster == stream.cluster_key().to_string()
                 && (is_local || self.check_grant_to(&key.namespace, stream).is_ok());
+
             match (shares_objects, shares_state, shares_transactions) {
                 (false, false, false) => None,
                 (true, true, true) => Some(Ok(Run {

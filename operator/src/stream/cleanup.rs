@@ -30,12 +30,14 @@ impl StreamReconciler {
         let Some((run, settings)) = deployed else {
             return Ok(None);
         };
+
         // A terminating namespace accepts no cleanup pod, so the checkpoint stays. A restored job
         // must be able to commit that checkpoint's transactions.
         if teardown::is_terminating(self.context.client(), &workload.key.namespace).await? {
             tracing::info!(stream = %workload.key, "kept the state of a deleted namespace's job");
             return Ok(None);
         }
+
         let mut remaining = self.with_same_job_name(stream).await?;
         remaining.retain(|other| {
             other.metadata.deletion_timestamp.is_none() && self.may_inherit(other, stream)
@@ -49,8 +51,11 @@ impl StreamReconciler {
         let keeps_transactions = remaining.iter().any(|other| {
             other.cluster_key() == stream.cluster_key() && (successor.is_some() || has_run(other))
         });
-        // So does a job that is restored together with its cluster.
-        let (context, key) = (&self.context, stream.cluster_key());
+
+        // The transactions also stay open if the cluster is deleted, because a job that is restored
+        // together with its cluster commits them.
+        let context = &self.context;
+        let key = stream.cluster_key();
         let cluster =
             teardown::surviving_cluster(context.client(), &context.clusters, &key).await?;
         if cluster.is_some()
@@ -59,8 +64,10 @@ impl StreamReconciler {
         {
             return Ok(Some(outcome));
         }
+
         if let Some(successor) = successor {
-            let (directory, successor) = (settings.state_directory(), ObjectKey::of(successor));
+            let directory = settings.state_directory();
+            let successor = ObjectKey::of(successor);
             let note = format!("kept {directory} for KafkaStream {successor}");
             tracing::info!(stream = %workload.key, "{note}");
             let event = EventInfo {
@@ -72,9 +79,12 @@ impl StreamReconciler {
             events.publish(&stream.object_ref(&()), &event).await;
             return Ok(None);
         }
+
         if own().any(|pod| pod.has_succeeded) {
             return Ok(None);
         }
+
+        // Delete the job's state in a cleanup pod.
         let mut manifests = vec![objects::service_account(workload, settings)];
         manifests.extend(objects::of_task(workload, settings, CLEANUP));
         let deleted_at = stream.metadata.deletion_timestamp.as_ref().map(|at| at.0);
@@ -96,6 +106,8 @@ impl StreamReconciler {
             Err(error @ Error::Api(_)) => return Err(error),
             Err(error) => error.to_string(),
         };
+
+        // A failed cleanup does not block the deletion of the resource.
         let note = format!("cannot delete {}: {problem}", settings.state_directory());
         tracing::info!(stream = %workload.key, "{note}");
         self.warn(stream, "StateNotDeleted", &note).await;
@@ -108,7 +120,7 @@ impl StreamReconciler {
     fn may_inherit(&self, other: &KafkaStream, deleted: &KafkaStream) -> bool {
         let grant = self.check_grant_to(&other.namespace().unwrap_or_default(), deleted);
         other.namespace() == deleted.namespace()
-            // On one cluster, only `deleted` has the claim, so another run is forged. A run on
+            // On one cluster, only `deleted` owns the job, so another run is forged. A run on
             // another cluster cannot be checked, and protects the state but no transaction.
             || (other.cluster_key() != deleted.cluster_key()
                 && has_run(other)

@@ -54,12 +54,14 @@ pub fn advance(run: Option<&Run>, spec: &SpecState, job: &JobState, now: Timesta
         kafka_cluster_id: resumed.and_then(|run| run.kafka_cluster_id.clone()),
         has_checkpoint: resumed.is_some_and(|run| run.has_checkpoint),
     };
+
     let Some(run) = run else {
         return match (spec, job) {
             (SpecState::Validated(settings), JobState::NoPods) => Some(start(settings)),
             _ => None,
         };
     };
+
     let must_stop = matches!(
         spec,
         SpecState::Validated(_) | SpecState::Suspended | SpecState::Deleted
@@ -69,6 +71,7 @@ pub fn advance(run: Option<&Run>, spec: &SpecState, job: &JobState, now: Timesta
         JobState::Starting(_) | JobState::Restarting(_) => RECOVERY_TIMEOUT,
         JobState::NoPods | JobState::Failed(_) | JobState::Finished => SignedDuration::ZERO,
     };
+
     let stage = match (run.stage, spec, job) {
         (Stage::Active, _, JobState::Finished) => Stage::Finished,
         (Stage::Active, ..) if must_stop => Stage::Stopping,

@@ -164,8 +164,8 @@ impl JobManager {
     async fn last_checkpoint(&self) -> Result<Option<Checkpoint>, Error> {
         let all: Value = self.0.get(&format!("/jobs/{JOB_ID}/checkpoints")).await?;
         let latest = &all["latest"]["completed"];
-        let time = latest["latest_ack_timestamp"].as_i64();
-        let time = time
+        let time = latest["latest_ack_timestamp"]
+            .as_i64()
             .and_then(timestamp)
             .filter(|time| time.duration_since(Timestamp::now()) < MAX_CLOCK_SKEW);
         Ok(time.map(|time| Checkpoint {

@@ -162,6 +162,7 @@ pub fn of_run(
 ) -> Vec<Manifest> {
     let workload = &workload.with_template(&settings.template);
     let name = workload.name();
+
     let rule =
         |verbs: &[&str]| json!({ "apiGroups": [""], "resources": ["configmaps"], "verbs": verbs });
     let own_maps = merge_json(
@@ -176,6 +177,7 @@ pub fn of_run(
             { "kind": "ServiceAccount", "name": name, "namespace": workload.key.namespace },
         ],
     });
+
     let deployment = |role: &str, replicas: i32, container: Value| {
         let fields = json!({ "replicas": replicas, "strategy": { "type": "Recreate" } });
         let pod = merge_json(
@@ -189,6 +191,7 @@ pub fn of_run(
         "ports": [{ "name": "rest", "containerPort": REST_PORT }],
         "readinessProbe": { "tcpSocket": { "port": "rest" }, "periodSeconds": 2 },
     });
+
     vec![
         workload.manifest(Kind::Role, name.clone(), role),
         workload.manifest(Kind::RoleBinding, name.clone(), binding),

@@ -7,8 +7,8 @@ use super::reconcile::StreamReconciler;
 use crate::api::stream::Checkpoints;
 use crate::api::{KafkaCluster, KafkaStream, grant};
 use crate::cluster::Error;
-use crate::dependent::claim::TAKEN;
 use crate::dependent::ledger::Recorded;
+use crate::dependent::owner::TAKEN;
 use crate::dependent::{self, Dependent as _, Outcome};
 use crate::object_key::ObjectKey;
 use crate::workload::Workload;
@@ -19,7 +19,7 @@ use kube::core::DeserializeGuard;
 impl Recorded for KafkaStream {
     const IS_BOUND_TO_OBJECT: bool = true;
 
-    fn claims(&self) -> Vec<String> {
+    fn owned_ids(&self) -> Vec<String> {
         Vec::from_iter(has_run(self).then(|| self.job_name()))
     }
 
@@ -37,16 +37,17 @@ impl StreamReconciler {
         stream: &KafkaStream,
         workload: &Workload,
     ) -> Result<Option<Outcome>, Error> {
-        let (key, name) = (stream.cluster_key(), stream.job_name());
+        let key = stream.cluster_key();
+        let name = stream.job_name();
         let cluster = dependent::find_cluster(&self.context.clusters, &key);
         let Ok(cluster) = dependent::parsed(cluster.as_deref(), &key) else {
             return Ok(None);
         };
-        let claims = self.ledger.read_for(Some(cluster), stream).await?;
+        let owners = self.ledger.read_for(Some(cluster), stream).await?;
         if !has_run(stream) {
             return Ok(None);
         }
-        if !claims.confirms(stream, &name) {
+        if !owners.confirms(stream, &name) {
             if let Err(denial) = self.check_grant(stream) {
                 return Ok(Some(denial));
             }
@@ -60,9 +61,9 @@ impl StreamReconciler {
         Ok(self.ledger.record(cluster, stream, &name).await?)
     }
 
-    /// Removes the claim of a resource that has lost its finalizer. It names the resource's UID, so
-    /// no later resource could use it.
-    pub(super) async fn release_claim(&self, stream: &KafkaStream) {
+    /// Removes the ledger entry of a resource that has lost its finalizer. It names the resource's
+    /// UID, so no later resource could use it.
+    pub(super) async fn release_ownership(&self, stream: &KafkaStream) {
         let cluster = dependent::find_cluster(&self.context.clusters, &stream.cluster_key());
         let Some(Ok(cluster)) = cluster.as_ref().map(|cluster| &cluster.0) else {
             return;
@@ -72,7 +73,7 @@ impl StreamReconciler {
             .release(cluster, stream, &stream.job_name())
             .await
         {
-            tracing::debug!(%error, "cannot store the removal of a claim");
+            tracing::debug!(%error, "cannot store the removal of a ledger entry");
         }
     }
 
@@ -82,8 +83,10 @@ impl StreamReconciler {
         stream: &KafkaStream,
     ) -> Result<Vec<KafkaStream>, Error> {
         let api: Api<DeserializeGuard<KafkaStream>> = self.context.runtime.scope.api();
-        let all = api.list(&ListParams::default()).await?.into_iter();
-        Ok(all
+        Ok(api
+            .list(&ListParams::default())
+            .await?
+            .into_iter()
             .filter_map(|other| other.0.ok())
             .filter(|other| other.uid() != stream.uid() && other.job_name() == stream.job_name())
             .collect())
@@ -105,7 +108,7 @@ impl StreamReconciler {
         let others = self.with_same_job_name(stream).await?;
         let cluster = dependent::find_cluster(&self.context.clusters, &stream.cluster_key());
         let cluster = cluster.as_ref().and_then(|cluster| cluster.0.as_ref().ok());
-        let claims = self.ledger.read_for(cluster, stream).await?;
+        let owners = self.ledger.read_for(cluster, stream).await?;
         let order = |stream: &KafkaStream| (stream.creation_timestamp(), stream.uid());
         let owner = others.iter().find(|other| {
             // A resource of another namespace and cluster must not be able to block the job.
@@ -113,11 +116,12 @@ impl StreamReconciler {
                 || (other.namespace() == stream.namespace() && shares_storage(other, stream));
             let is_first = order(other) < order(stream) && self.check_grant(other).is_ok();
             let is_trusted = other.namespace() == stream.namespace()
-                || claims.confirms(*other, &other.job_name());
+                || owners.confirms(*other, &other.job_name());
             is_same_job && ((has_run(other) && is_trusted) || is_first)
         });
         Ok(owner.map(|owner| {
-            let (name, key) = (stream.job_name(), ObjectKey::of(owner));
+            let name = stream.job_name();
+            let key = ObjectKey::of(owner);
             if let Some(difference) = handover_obstacle(owner, stream) {
                 let message = format!(
                     "the job {name} belongs to KafkaStream {key}, which has {difference}, so the \
@@ -161,7 +165,8 @@ fn handover_obstacle(owner: &KafkaStream, successor: &KafkaStream) -> Option<&'s
 /// `allowedNamespaces` admits any job name, including that of a job outside Kubernetes, but gives
 /// no right to transactional IDs. It therefore covers only names that start with the namespace.
 pub fn owns_transactional_ids(stream: &KafkaStream, cluster: &KafkaCluster) -> bool {
-    let (namespace, name) = (stream.namespace().unwrap_or_default(), stream.job_name());
+    let namespace = stream.namespace().unwrap_or_default();
+    let name = stream.job_name();
     stream.is_local()
         || grant::access(&cluster.spec.grants, &namespace, &name).is_ok()
         || (stream.is_granted(cluster) && name.starts_with(&format!("{namespace}.")))

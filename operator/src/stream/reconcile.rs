@@ -9,7 +9,7 @@ use crate::api::validation::STREAMS;
 use crate::api::{KafkaStream, KafkaStreamStatus, grant};
 use crate::cluster::Error;
 use crate::controller::{Failure, Reconciler};
-use crate::dependent::ledger::ClaimLedger;
+use crate::dependent::ledger::OwnershipLedger;
 use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::events::EventInfo;
 use crate::http::Endpoint;
@@ -61,7 +61,7 @@ impl HasConditions for KafkaStreamStatus {
 
 pub struct StreamReconciler {
     pub(super) context: Arc<WorkloadContext>,
-    pub(super) ledger: ClaimLedger<KafkaStream>,
+    pub(super) ledger: OwnershipLedger<KafkaStream>,
     validation: ValidationCache,
 }
 
@@ -96,7 +96,7 @@ impl Reconciler<KafkaStream> for StreamReconciler {
             Some(outcome) => outcome,
             None => {
                 finalizer::set_present::<KafkaStream>(client, stream, false).await?;
-                self.release_claim(stream).await;
+                self.release_ownership(stream).await;
                 return Ok(Action::await_change());
             }
         };
@@ -127,7 +127,7 @@ impl StreamReconciler {
         streams: Store<DeserializeGuard<KafkaStream>>,
     ) -> StreamReconciler {
         StreamReconciler {
-            ledger: ClaimLedger::new(&context.runtime, context.clusters.clone(), streams),
+            ledger: OwnershipLedger::new(&context.runtime, context.clusters.clone(), streams),
             context,
             validation: ValidationCache::default(),
         }
@@ -142,12 +142,14 @@ impl StreamReconciler {
         let now = Timestamp::now();
         let workload = &Workload::new(stream, "stream", &stream.spec.template)
             .with_user_ids(self.context.user_ids);
+
         // A resource without a run has no job to stop and no state to delete.
         if stream.metadata.deletion_timestamp.is_some()
             && (status.run.is_none() || self.is_orphaning(stream, workload).await?)
         {
             return Ok(None);
         }
+
         if let Some(obstacle) = self.confirm_run(stream, workload).await? {
             if stream.metadata.deletion_timestamp.is_none() {
                 return Ok(Some(obstacle));
@@ -161,9 +163,11 @@ impl StreamReconciler {
             self.warn(stream, "CleanupSkipped", &note).await;
             return Ok(None);
         }
+
         if let Some(outcome) = self.bind_to_cluster(stream, status).await {
             return Ok(Some(outcome));
         }
+
         let run = status.run.clone();
         let settings = run
             .as_ref()
@@ -178,8 +182,11 @@ impl StreamReconciler {
             }
         };
         let deployed = run.as_ref().zip(settings.as_ref());
+
         let pods = self.context.pods(workload).await?;
         let (spec, pending) = self.spec_state(stream, workload, deployed, &pods).await?;
+
+        // Adopt or report a job that an earlier resource has left running.
         if run.is_none()
             && let Some(found) = self.find_orphaned_run(stream, workload).await?
         {
@@ -193,6 +200,7 @@ impl StreamReconciler {
                 }
             }));
         }
+
         let mut job = match deployed {
             Some(deployed) => {
                 self.observe(stream, workload, deployed, &pods, status)
@@ -201,6 +209,7 @@ impl StreamReconciler {
             None if flink_pods(&pods).is_empty() => JobState::NoPods,
             None => JobState::Starting(None),
         };
+
         if let Some((run, _)) = deployed
             && matches!(run.stage, Stage::Stopped | Stage::Finished)
             && job == JobState::NoPods
@@ -212,11 +221,13 @@ impl StreamReconciler {
                     .await?;
             }
         }
+
         if let Some(run) = &mut status.run {
             let progress = status.progress.as_ref();
             run.has_checkpoint |= decide::shows_checkpoint(run.stage, &job)
                 || progress.is_some_and(|progress| progress.last_checkpoint.is_some());
         }
+
         if let Some(next) = decide::advance(status.run.as_ref(), &spec, &job, now) {
             if next.stage == Stage::Stopped && job != JobState::Finished {
                 let cause = match &job {
@@ -241,11 +252,13 @@ impl StreamReconciler {
             status.run = Some(next);
             return Ok(Some(outcome));
         }
+
         let outcome;
         (status.phase, outcome) = decide::describe(run.as_ref(), &spec, &job, now);
         if spec == SpecState::Deleted && job == JobState::NoPods {
             return self.clean_up(stream, workload, deployed, &pods).await;
         }
+
         let manifests = self.manifests(workload, deployed, pending.as_ref());
         match self
             .context
@@ -309,6 +322,7 @@ impl StreamReconciler {
                 None,
             ));
         }
+
         let user = stream.spec.user_ref.as_ref();
         let access = self
             .context
@@ -323,6 +337,7 @@ impl StreamReconciler {
             Ok(access) => JobSettings::new(stream, access, &self.context.images.streams_image),
             Err(outcome) => return Ok((SpecState::Blocked(outcome), None)),
         };
+
         let is_deployed = deployed.is_some_and(|(run, settings)| match run.stage {
             // Another run would repeat the job's output, so only the spec may ask for one.
             Stage::Finished => settings.matches_spec(&stream.spec),
@@ -334,6 +349,8 @@ impl StreamReconciler {
         if let Some(conflict) = self.find_conflict(stream).await? {
             return Ok((SpecState::Blocked(conflict), None));
         }
+
+        // New settings must pass a validation pod before they are deployed.
         let revision = desired.revision();
         let own = || {
             pods.iter().filter(|pod| {
@@ -401,6 +418,7 @@ impl StreamReconciler {
         {
             self.identity(workload).await?;
         }
+
         let problem = pods.iter().find_map(|pod| pod.describe_problem());
         let address = pods
             .iter()
@@ -413,6 +431,7 @@ impl StreamReconciler {
                 JobState::Starting(problem)
             });
         };
+
         let identity = self.identity(workload).await?;
         let tls = millrace_tls::client_config(&identity.client_settings(&identity.chain));
         let flink = JobManager(Endpoint {
@@ -428,6 +447,7 @@ impl StreamReconciler {
                 ))));
             }
         };
+
         if run.stage == Stage::Stopping {
             let trigger_id = short_hash(&run.number.to_string()).repeat(2);
             match flink
@@ -441,6 +461,7 @@ impl StreamReconciler {
                 }
             }
         }
+
         // Each write of the status triggers another reconcile, which must not write it again.
         let now = Timestamp::now();
         let progress = status.progress.as_ref();

@@ -106,7 +106,8 @@ fn next_run_starts_only_after_the_old_pods_are_gone() {
 
 #[test]
 fn stopped_job_does_not_resume_its_old_sql_while_the_spec_is_blocked() {
-    let (run, spec) = (run(Stage::Stopped), SpecState::Blocked(rejected()));
+    let run = run(Stage::Stopped);
+    let spec = SpecState::Blocked(rejected());
     assert_eq!(advance(Some(&run), &spec, &JobState::NoPods, START), None);
     assert_eq!(
         describe(Some(&run), &spec, &JobState::NoPods, START),
@@ -186,10 +187,8 @@ fn settings(fields: Value) -> (Workload, JobSettings) {
 
 #[test]
 fn withdrawing_the_permission_to_lose_state_needs_no_restart() {
-    let (strict, lenient) = (
-        settings(json!({})).1,
-        settings(json!({ "allowStateLoss": true })).1,
-    );
+    let strict = settings(json!({})).1;
+    let lenient = settings(json!({ "allowStateLoss": true })).1;
     assert!(lenient.satisfies(&strict));
     assert!(!strict.satisfies(&lenient));
     assert!(!lenient.satisfies(&settings(json!({ "parallelism": 2 })).1));

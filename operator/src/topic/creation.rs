@@ -65,7 +65,8 @@ impl CreationBatcher {
             received = &mut receiver => received,
             turn = self.turns.lock(cluster.clone()) => {
                 tokio::time::sleep(LINGER).await;
-                let (queue, endpoint) = (self.queue.clone(), cluster.clone());
+                let queue = self.queue.clone();
+                let endpoint = cluster.clone();
                 // The operation outlives this reconcile, so the others get their IDs in any case.
                 let send = async move |client: Client| {
                     send_batch(&client, &queue, &endpoint).await;

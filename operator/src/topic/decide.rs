@@ -101,7 +101,8 @@ impl AvailableBrokers<'_> {
         replicas: Option<i32>,
         rejections: &mut Vec<String>,
     ) -> Option<TopicAction> {
-        let (alive, expected) = (self.count(), self.expected);
+        let alive = self.count();
+        let expected = self.expected;
         let replicas = replicas.filter(|replicas| *replicas > alive)?;
         if replicas <= expected {
             return Some(TopicAction::Wait {
@@ -176,11 +177,11 @@ fn update(
     current.retain(|name, value| {
         desired.contains_key(name) || !THROTTLE_SETTINGS.contains(&name.as_str()) || value == "*"
     });
+
     // Adopting would delete the unlisted settings, on which existing records may depend.
-    let unlisted = current
+    let unlisted: Vec<String> = current
         .iter()
-        .filter(|(name, _)| !desired.contains_key(*name));
-    let unlisted: Vec<String> = unlisted
+        .filter(|(name, _)| !desired.contains_key(*name))
         .map(|(name, value)| format!("{name}: {value}"))
         .collect();
     if !is_managed && !unlisted.is_empty() {
@@ -190,6 +191,7 @@ fn update(
             unlisted.join(", ")
         ));
     }
+
     let count = i32::try_from(state.partitions.len()).unwrap_or(i32::MAX);
     let partitions = topic.spec.partitions.unwrap_or(count);
     if partitions < count {
@@ -198,6 +200,7 @@ fn update(
              set partitions: {count}, or create a new topic"
         ));
     }
+
     let changed_replicas = topic.spec.replicas.filter(|replicas| {
         let desired = usize::try_from(*replicas).unwrap_or_default();
         state.partitions.iter().any(|all| all.len() != desired)
@@ -209,6 +212,7 @@ fn update(
             return TopicAction::SkipAdoption;
         }
     }
+
     let changes = kafka_settings::changes(&current, &desired);
     if !changes.is_empty() {
         return TopicAction::Configure(changes);
@@ -219,13 +223,17 @@ fn update(
     if state.is_resizing {
         return TopicAction::wait_for_reassignment();
     }
+
     let Some(replicas) = changed_replicas else {
         return TopicAction::Idle;
     };
     let desired_replicas = usize::try_from(replicas).unwrap_or_default();
     // The remaining replicas must be in sync before any others are removed.
-    let mut out_of_sync = state.out_of_sync.iter();
-    if let Some(broker) = out_of_sync.find(|id| available.brokers.contains_key(id)) {
+    if let Some(broker) = state
+        .out_of_sync
+        .iter()
+        .find(|id| available.brokers.contains_key(id))
+    {
         return TopicAction::Wait {
             reason: "CatchingUp",
             message: format!(
@@ -233,6 +241,7 @@ fn update(
             ),
         };
     }
+
     if !placement::is_affordable(&state.partitions, available.brokers.len(), desired_replicas) {
         let advice = "too many replicas would change; use kafka-reassign-partitions.sh";
         return available

@@ -6,7 +6,7 @@ use crate::api::KafkaTopic;
 use crate::api::grant::Access;
 use crate::api::topic::TopicDeletionPolicy;
 use crate::clients::ClusterEndpoint;
-use crate::dependent::claim::{self, Claimant as _};
+use crate::dependent::owner::{self, Contender as _};
 use crate::dependent::{self, Dependent as _, Outcome, finalizer, teardown};
 use crate::object_key::ObjectKey;
 use crate::preconditions;
@@ -51,7 +51,7 @@ impl TopicReconciler {
         }
         let created = self.created.unrecorded_id(topic);
         if needs_finalizer(topic)
-            && let Some(id) = created.as_deref().or(topic.claim())
+            && let Some(id) = created.as_deref().or(topic.owned_id())
             && let Some(obstacle) = self.release(topic, id).await?
         {
             return self.report(topic, None, &obstacle).await;
@@ -62,30 +62,35 @@ impl TopicReconciler {
 
     /// Releases the topic with this ID. Returns the reason if that is not possible yet.
     async fn release(&self, topic: &KafkaTopic, id: &str) -> Result<Option<Outcome>, Error> {
-        let (client, key) = (&self.scope.client, topic.cluster_key());
+        let client = &self.scope.client;
+        let key = topic.cluster_key();
         let surviving = teardown::surviving_cluster(client, &self.clusters, &key).await?;
         let cluster = dependent::parsed(surviving.as_ref(), &key);
         let parsed = cluster.clone().ok();
-        let claims = self.ledger.read_for(parsed, topic).await?;
+
+        let owners = self.ledger.read_for(parsed, topic).await?;
         if parsed.is_some_and(|cluster| topic.access(cluster) != Some(Access::Adopt))
-            && !self.created.is_owned(topic, id, &claims)
+            && !self.created.is_owned(topic, id, &owners)
         {
             return Ok(None);
         }
-        if let Some(successor) = claim::successor(&self.scope, topic, parsed, &claims).await? {
-            // A successor with too many claims reports that itself.
+
+        if let Some(successor) = owner::successor(&self.scope, topic, parsed, &owners).await? {
+            // A successor whose namespace owns too many topics reports that itself.
             if let Some(cluster) = parsed
-                && self.created.is_owned(topic, id, &claims)
+                && self.created.is_owned(topic, id, &owners)
             {
                 self.ledger.record(cluster, &successor, id).await?;
             }
             self.hand_over(topic, id, &successor).await?;
             return Ok(None);
         }
+
         let is_denied = (cluster.as_ref()).is_ok_and(|cluster| topic.access(cluster).is_none());
         if surviving.is_none() || is_denied {
             return Ok(None);
         }
+
         let is_due = || self.deletions.is_due(ObjectKey::of(topic));
         // An object whose spec is refused can inherit a topic, but does not adopt it.
         if topic.spec.deletion_policy == TopicDeletionPolicy::Retain
@@ -97,6 +102,7 @@ impl TopicReconciler {
                 "keeping the topic, and waiting briefly for another KafkaTopic to take over";
             return Ok(awaits_successor.then(|| Outcome::waiting("Deleting", message)));
         }
+
         match cluster.and_then(dependent::endpoint) {
             Ok(_) if !is_due() => {
                 let message = "deleting the topic shortly, unless another KafkaTopic asks for it";
@@ -106,7 +112,7 @@ impl TopicReconciler {
                 let obstacle = self.delete(topic, id, &endpoint).await?;
                 if let Some(cluster) = parsed
                     && obstacle.is_none()
-                    && claims.confirms(topic, id)
+                    && owners.confirms(topic, id)
                 {
                     self.ledger.remove(cluster, id).await?;
                 }
@@ -122,14 +128,15 @@ impl TopicReconciler {
         id: &str,
         successor: &KafkaTopic,
     ) -> Result<(), Error> {
-        if successor.claim().is_none() {
+        if successor.owned_id().is_none() {
             let before = successor.status.as_ref();
             let mut status = before.cloned().unwrap_or_default();
             status.inherited_topic_id = Some(id.to_owned());
             status.recreated = topic.status.clone().and_then(|status| status.recreated);
             self.reporter.report(successor, before, &status).await?;
         }
-        let (topic, successor) = (ObjectKey::of(topic), ObjectKey::of(successor));
+        let topic = ObjectKey::of(topic);
+        let successor = ObjectKey::of(successor);
         tracing::info!(%topic, %successor, id, "handed over the topic");
         Ok(())
     }

@@ -57,6 +57,7 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
         return Ok(None);
     };
     topic.check()?;
+
     let resource = ConfigResource::topic(name);
     let settings =
         kafka_settings::describe_overrides(client, &resource, ConfigSource::DynamicTopic).await?;
@@ -64,8 +65,10 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
     let leaderless = topic
         .partitions
         .iter()
-        .filter(|partition| partition.leader.is_none());
-    let leaderless = leaderless.map(|partition| partition.id).collect();
+        .filter(|partition| partition.leader.is_none())
+        .map(|partition| partition.id)
+        .collect();
+
     // Skip the request if all replicas are in sync, since a reassignment usually implies that some
     // are not.
     let reassignments = if out_of_sync.is_empty() {
@@ -79,6 +82,7 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
         partition.replicas.retain(|id| !removing.contains(id));
         partition.replicas
     });
+
     Ok(Some(TopicState {
         id: uuid::to_text(topic.id),
         is_resizing: reassignments
@@ -92,20 +96,23 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
 }
 
 async fn reassignments(client: &Client, topic: &str) -> Result<BTreeMap<i32, Reassignment>, Error> {
-    let all = client.list_reassignments().await?.into_iter();
-    Ok(all
+    Ok(client
+        .list_reassignments()
+        .await?
+        .into_iter()
         .filter(|(tp, _)| *tp.topic == *topic)
         .map(|(tp, it)| (tp.partition, it))
         .collect())
 }
 
 fn out_of_sync(topic: &Topic) -> BTreeSet<i32> {
-    let partitions = topic.partitions.iter();
-    let out_of_sync = partitions.flat_map(|partition| {
+    let out_of_sync = topic.partitions.iter().flat_map(|partition| {
         // A hostile broker can make both lists long.
         let in_sync = BTreeSet::from_iter(&partition.in_sync);
-        let replicas = partition.replicas.iter();
-        replicas.filter(move |id| !in_sync.contains(id))
+        partition
+            .replicas
+            .iter()
+            .filter(move |id| !in_sync.contains(id))
     });
     out_of_sync.copied().collect()
 }
@@ -141,8 +148,11 @@ async fn execute_action(client: &Client, name: &str, action: TopicAction) -> Res
 }
 
 async fn delete_topic(client: &Client, id: uuid::Uuid) -> Result<(), Error> {
-    let deleted = client.delete_topics(&[TopicRef::Id(id)]).await?;
-    let deleted: Result<(), Error> = deleted.into_iter().collect();
+    let deleted: Result<(), Error> = client
+        .delete_topics(&[TopicRef::Id(id)])
+        .await?
+        .into_iter()
+        .collect();
     match deleted {
         Err(error) if error.code() == Some(ErrorCode::UnknownTopicId) => Ok(()),
         deleted => deleted,

@@ -4,21 +4,21 @@
 use crate::api::grant::{self, Access, Denial};
 use crate::api::{KafkaCluster, KafkaTopic};
 use crate::dependent::Dependent as _;
-use crate::dependent::claim::{self, Claimant};
-use crate::dependent::ledger::{Claims, Recorded};
+use crate::dependent::ledger::{Owners, Recorded};
+use crate::dependent::owner::{self, Contender};
 use crate::object_key::ObjectKey;
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
-impl Claimant for KafkaTopic {
+impl Contender for KafkaTopic {
     const NAME_FIELD: &'static str = "topicName";
 
     fn kafka_name(&self) -> &str {
         self.topic_name()
     }
 
-    fn claim(&self) -> Option<&str> {
+    fn owned_id(&self) -> Option<&str> {
         let inherited = self.status.as_ref()?.inherited_topic_id.as_deref();
         self.topic_id().or(inherited)
     }
@@ -27,15 +27,15 @@ impl Claimant for KafkaTopic {
         access(self, cluster).ok()
     }
 
-    fn competes(&self, cluster: &KafkaCluster, _: &Claims) -> bool {
+    fn competes(&self, cluster: &KafkaCluster, _: &Owners) -> bool {
         let conditions = self.status.iter().flat_map(|status| &status.conditions);
-        self.access(cluster).is_some() && !claim::is_adoption_denied(conditions)
+        self.access(cluster).is_some() && !owner::is_adoption_denied(conditions)
     }
 }
 
 impl Recorded for KafkaTopic {
-    fn claims(&self) -> Vec<String> {
-        let ids = self.claim().into_iter().chain(self.previous_topic_id());
+    fn owned_ids(&self) -> Vec<String> {
+        let ids = self.owned_id().into_iter().chain(self.previous_topic_id());
         ids.filter(|id| millrace_client::uuid::parse(id).is_ok())
             .map(str::to_owned)
             .collect()
@@ -67,7 +67,7 @@ struct Creator {
     uid: Option<String>,
     cluster: ObjectKey,
     topic_name: String,
-    claim: Option<String>,
+    owned_id: Option<String>,
 }
 
 impl Creator {
@@ -76,7 +76,7 @@ impl Creator {
             uid: topic.uid(),
             cluster: topic.cluster_key(),
             topic_name: topic.topic_name().to_owned(),
-            claim: topic.claim().map(str::to_owned),
+            owned_id: topic.owned_id().map(str::to_owned),
         }
     }
 }
@@ -94,9 +94,9 @@ impl CreatedTopics {
     }
 
     /// Returns whether the topic with this ID belongs to `topic`, even if its status is forged.
-    pub fn is_owned(&self, topic: &KafkaTopic, id: &str, claims: &Claims) -> bool {
-        let is_claimed = topic.claim() == Some(id) || topic.previous_topic_id() == Some(id);
-        (is_claimed && claims.confirms(topic, id))
+    pub fn is_owned(&self, topic: &KafkaTopic, id: &str, owners: &Owners) -> bool {
+        let is_in_status = topic.owned_id() == Some(id) || topic.previous_topic_id() == Some(id);
+        (is_in_status && owners.confirms(topic, id))
             || self.unrecorded_id(topic).as_deref() == Some(id)
     }
 
@@ -107,12 +107,13 @@ impl CreatedTopics {
         (*creator == Creator::of(topic)).then(|| id.clone())
     }
 
-    /// Drops the ID once the object's claim has changed. The ID would otherwise apply again after a
-    /// restore of the cluster's volumes has brought back the earlier claim.
+    /// Drops the ID once the object's owned ID has changed. It would otherwise apply again after a
+    /// restore of the cluster's volumes has brought back the earlier owned ID.
     pub fn forget_outdated(&self, topic: &KafkaTopic) {
-        let (mut created, key) = (self.0.lock(), ObjectKey::of(topic));
+        let mut created = self.0.lock();
+        let key = ObjectKey::of(topic);
         let entry = created.get(&key);
-        if entry.is_some_and(|(creator, _)| creator.claim.as_deref() != topic.claim()) {
+        if entry.is_some_and(|(creator, _)| creator.owned_id.as_deref() != topic.owned_id()) {
             created.remove(&key);
         }
     }

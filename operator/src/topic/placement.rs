@@ -69,8 +69,7 @@ fn replica_to_remove(
     brokers: &BrokerRacks,
     load: &BTreeMap<i32, usize>,
 ) -> Option<i32> {
-    let mut all = replicas.iter();
-    if let Some(down) = all.find(|id| !brokers.contains_key(id)) {
+    if let Some(down) = replicas.iter().find(|id| !brokers.contains_key(id)) {
         return Some(*down);
     }
     let rack = |id: &i32| brokers.get(id).cloned().flatten();

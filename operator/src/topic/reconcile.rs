@@ -10,9 +10,9 @@ use crate::api::{KafkaCluster, KafkaTopic, KafkaTopicStatus, validation};
 use crate::clients::{ClusterEndpoint, KafkaClients};
 use crate::cluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
-use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
-use crate::dependent::ledger::{ClaimLedger, Claims};
+use crate::dependent::ledger::{Owners, OwnershipLedger};
 use crate::dependent::name_index::NameIndex;
+use crate::dependent::owner::{self, ADOPTION_NOT_ALLOWED, Contender as _};
 use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::events::EventInfo;
 use crate::object_key::ObjectKey;
@@ -45,7 +45,7 @@ pub struct TopicReconciler {
     pub(super) reporter: StatusReporter,
     pub(super) clusters: Store<cluster::GuardedCluster>,
     topics: NameIndex<KafkaTopic>,
-    pub(super) ledger: ClaimLedger<KafkaTopic>,
+    pub(super) ledger: OwnershipLedger<KafkaTopic>,
     pub(super) clients: Arc<KafkaClients>,
     validation: ValidationCache,
     creations: CreationBatcher,
@@ -62,7 +62,7 @@ impl TopicReconciler {
         TopicReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
-            ledger: ClaimLedger::new(runtime, clusters.clone(), topics.clone()),
+            ledger: OwnershipLedger::new(runtime, clusters.clone(), topics.clone()),
             clusters,
             topics: NameIndex::new(topics),
             clients: runtime.clients.clone(),
@@ -82,6 +82,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
         let cluster = dependent::find_cluster(&self.clusters, &cluster_key);
         let cluster = cluster.as_deref();
         self.created.forget_outdated(topic);
+
         if topic.metadata.deletion_timestamp.is_some() {
             return self.finalize(topic).await;
         }
@@ -92,17 +93,19 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             // The write triggers the next reconcile. A status written by this one would conflict.
             return Ok(Action::await_change());
         }
+
         let parsed = cluster.and_then(|cluster| cluster.0.as_ref().ok());
-        let claims = self.ledger.read_for(parsed, topic).await?;
-        let resolved = self.resolve(topic, &cluster_key, cluster, &claims);
+        let owners = self.ledger.read_for(parsed, topic).await?;
+        let resolved = self.resolve(topic, &cluster_key, cluster, &owners);
         if let Err(outcome) = &resolved
             && let Some(cluster) = parsed
             && topic.access(cluster).is_none()
         {
             return self
-                .report_without_access(topic, cluster, &claims, outcome)
+                .report_without_access(topic, cluster, &owners, outcome)
                 .await;
         }
+
         let check = || validation::topic(topic);
         let generation = topic.metadata.generation;
         if let Some(message) =
@@ -113,6 +116,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             let outcome = Outcome::Rejected { reason, message };
             return self.report(topic, None, &outcome).await;
         }
+
         let (endpoint, access) = match resolved {
             Ok(resolved) => resolved,
             Err(outcome) => return self.report(topic, None, &outcome).await,
@@ -122,9 +126,10 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
         let is_managed = state
             .as_ref()
             .is_some_and(|state| self.created.is_managed(topic, &state.id));
+
         if let Some(state) = &state
             && access != Access::Adopt
-            && !self.created.is_owned(topic, &state.id, &claims)
+            && !self.created.is_owned(topic, &state.id, &owners)
         {
             let message = format!(
                 "topic {name} already exists; choose another name, or ask the owner of \
@@ -135,12 +140,14 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             let outcome = Outcome::Rejected { reason, message };
             return self.report_unadopted(topic, &state.id, &outcome).await;
         }
+
         let status = parsed.and_then(|cluster| cluster.status.as_ref());
         let available = AvailableBrokers {
             brokers: &brokers,
             expected: status.map_or(0, |status| status.replicas),
         };
         let mut decision = decide::decide(topic, state.as_ref(), is_managed, available);
+
         if let (TopicAction::Reassign(_), Some(state)) = (&decision.action, &state) {
             let prepared = kafka::prepare_reassignment(
                 &self.clients,
@@ -164,6 +171,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 None => decision.action = TopicAction::wait_for_reassignment(),
             }
         }
+
         let Decision { action, rejections } = decision;
         let outcome = match &action {
             TopicAction::Idle if rejections.is_empty() => state
@@ -214,6 +222,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 },
             },
         };
+
         // Removing a refused object must not delete a topic that existed before it.
         if let Some(state) = &state
             && !is_managed
@@ -271,7 +280,7 @@ impl TopicReconciler {
         topic: &KafkaTopic,
         cluster_key: &ObjectKey,
         cluster: Option<&cluster::GuardedCluster>,
-        claims: &Claims,
+        owners: &Owners,
     ) -> Result<(ClusterEndpoint, Access), Outcome> {
         let rejected = |reason, message| Err(Outcome::Rejected { reason, message });
         let cluster = dependent::parsed(cluster, cluster_key)?;
@@ -294,8 +303,8 @@ impl TopicReconciler {
                 return rejected("NotAllowed", message);
             }
         };
-        if let Some(other) = claim::rival(&self.topics, topic, cluster, claims) {
-            return Err(claim::taken("topic", topic, access, &other));
+        if let Some(other) = owner::rival(&self.topics, topic, cluster, owners) {
+            return Err(owner::taken("topic", topic, access, &other));
         }
         Ok((dependent::endpoint(cluster)?, access))
     }
@@ -340,21 +349,21 @@ impl TopicReconciler {
         Ok(outcome.requeue())
     }
 
-    /// An object that has lost its grant keeps its claim only until another object adopts the
+    /// An object that has lost its grant keeps ownership only until another object adopts the
     /// topic. It would otherwise take the topic back when the grant returns.
     async fn report_without_access(
         &self,
         topic: &KafkaTopic,
         cluster: &KafkaCluster,
-        claims: &Claims,
+        owners: &Owners,
         outcome: &Outcome,
     ) -> Result<Action, Error> {
         let mut status = status::build(topic, None, outcome, Timestamp::now());
         let mut action = outcome.requeue();
-        if claim::is_claimed_by_another(&self.topics, topic, cluster, claims) {
+        if owner::is_owned_by_another(&self.topics, topic, cluster, owners) {
             self.created.forget(&ObjectKey::of(topic));
             status::clear_topic(&mut status);
-        } else if topic.claim().or(topic.previous_topic_id()).is_some() {
+        } else if topic.owned_id().or(topic.previous_topic_id()).is_some() {
             // An adoption by another object triggers no reconcile, and the check needs no request.
             action = Action::requeue(dependent::POLL_INTERVAL);
         }

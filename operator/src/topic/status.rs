@@ -5,7 +5,7 @@ use crate::api::conditions::{self, Condition};
 use crate::api::topic::{TopicDeletionPolicy, TopicRecreation};
 use crate::api::{KafkaTopic, KafkaTopicStatus};
 use crate::dependent::Outcome;
-use crate::dependent::claim::Claimant as _;
+use crate::dependent::owner::Contender as _;
 use crate::report::HasConditions;
 use jiff::Timestamp;
 
@@ -28,7 +28,7 @@ pub fn build(
     status.observed_generation = generation;
     if let Some(state) = state {
         let replicas = state.partitions.iter().map(Vec::len).min();
-        claim_topic(&mut status, topic, &state.id, at);
+        record_ownership(&mut status, topic, &state.id, at);
         status.partitions = i32::try_from(state.partitions.len()).ok();
         status.replicas = replicas.and_then(|replicas| replicas.try_into().ok());
     }
@@ -52,7 +52,7 @@ pub fn build(
 fn with_current_name(topic: &KafkaTopic) -> KafkaTopicStatus {
     let mut status = topic.status.clone().unwrap_or_default();
     let previous_name = status.topic_name.replace(topic.topic_name().to_owned());
-    if previous_name.is_some_and(|name| name != topic.topic_name()) && topic.claim().is_none() {
+    if previous_name.is_some_and(|name| name != topic.topic_name()) && topic.owned_id().is_none() {
         status.recreated = None;
     }
     status
@@ -62,11 +62,11 @@ fn with_current_name(topic: &KafkaTopic) -> KafkaTopicStatus {
 /// change only when the topic has been described.
 pub fn created(topic: &KafkaTopic, id: &str, at: Timestamp) -> KafkaTopicStatus {
     let mut status = with_current_name(topic);
-    claim_topic(&mut status, topic, id, at);
+    record_ownership(&mut status, topic, id, at);
     status
 }
 
-fn claim_topic(status: &mut KafkaTopicStatus, topic: &KafkaTopic, id: &str, at: Timestamp) {
+fn record_ownership(status: &mut KafkaTopicStatus, topic: &KafkaTopic, id: &str, at: Timestamp) {
     if topic.previous_topic_id() == Some(id) {
         status.recreated = None;
     } else if let Some(recreation) = replacement(topic, id, at) {
@@ -78,7 +78,7 @@ fn claim_topic(status: &mut KafkaTopicStatus, topic: &KafkaTopic, id: &str, at: 
 }
 
 /// Builds the status of an object that does not adopt the existing topic with this ID. If that
-/// topic has replaced the object's own, the status records the loss and claims neither topic.
+/// topic has replaced the object's own, the status records the loss and names neither topic.
 pub fn unadopted(
     topic: &KafkaTopic,
     id: &str,
@@ -95,7 +95,7 @@ pub fn unadopted(
     status
 }
 
-/// Removes the fields that claim or describe a topic in Kafka.
+/// Removes the fields that identify or describe a topic in Kafka.
 pub fn clear_topic(status: &mut KafkaTopicStatus) {
     status.topic_id = None;
     status.inherited_topic_id = None;
@@ -104,9 +104,9 @@ pub fn clear_topic(status: &mut KafkaTopicStatus) {
     status.replicas = None;
 }
 
-/// Returns the recreation to record if the object claims a topic with another ID than `id`.
+/// Returns the recreation to record if the object owns a topic with another ID than `id`.
 fn replacement(topic: &KafkaTopic, id: &str, at: Timestamp) -> Option<TopicRecreation> {
-    let previous = topic.claim().filter(|claimed| *claimed != id)?;
+    let previous = topic.owned_id().filter(|owned| *owned != id)?;
     Some(TopicRecreation {
         previous_topic_id: previous.to_owned(),
         time: conditions::whole_seconds(at),

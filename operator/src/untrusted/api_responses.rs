@@ -51,12 +51,16 @@ pub fn sanitize_body(uri: &Uri, body: Body) -> axum::body::Body {
 
 fn sanitize(buffer: Vec<u8>, is_custom: bool) -> Vec<u8> {
     let json = buffer.as_slice();
-    let (mut output, mut copied, mut position) = (Vec::new(), 0, 0);
+    let mut output = Vec::new();
+    let mut copied = 0;
+    let mut position = 0;
     // The keys of the enclosing maps and lists, and the key of the next value.
     let mut parents: Vec<&[u8]> = Vec::new();
     let mut key: &[u8] = b"";
+
     while position < json.len() {
-        let (start, mut replacement) = (position, None);
+        let start = position;
+        let mut replacement = None;
         position += 1;
         match json[start] {
             b'"' => {
@@ -96,12 +100,14 @@ fn sanitize(buffer: Vec<u8>, is_custom: bool) -> Vec<u8> {
             }
             _ => {}
         }
+
         if let Some(replacement) = replacement {
             output.extend_from_slice(&json[copied..start]);
             output.extend_from_slice(replacement.as_bytes());
             copied = position;
         }
     }
+
     if copied == 0 {
         return buffer;
     }

@@ -23,7 +23,9 @@ pub fn parsed_bytes(json: &[u8]) -> usize {
 
 /// Measures the first map or list in `json`, or all of `json` if none is complete.
 pub fn measure(json: &[u8]) -> Extent {
-    let (mut extent, mut depth, mut position) = (Extent::default(), 0, 0);
+    let mut extent = Extent::default();
+    let mut depth = 0;
+    let mut position = 0;
     while position < json.len() {
         let byte = json[position];
         position += 1;

@@ -21,7 +21,7 @@ tokio::task_local! {
     static CURRENT: Account;
 }
 
-pub fn new_pool() -> Pool {
+pub fn new_memory_pool() -> Pool {
     Pool::new(POOL_BYTES, ShareRule::DEFAULT)
 }
 
@@ -110,7 +110,7 @@ mod tests {
 
     #[tokio::test]
     async fn accounts_of_one_namespace_have_one_share() {
-        let pool = new_pool();
+        let pool = new_memory_pool();
         let first = Account::new(&pool, "shop");
         assert!(first.charge(20 << 20).is_ok());
         let second = Account::new(&pool, "shop").scope(async {

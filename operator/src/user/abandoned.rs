@@ -1,4 +1,4 @@
-//! Revokes the users of a namespace that has lost its grant, even if no KafkaUser claims them.
+//! Revokes the users of a namespace that has lost its grant, even if no KafkaUser manages them.
 //!
 //! A tenant can remove its object's finalizer or status, or make the object unreadable. The ledger
 //! still has the user. A missing object alone is no evidence that the user is unwanted, so the user
@@ -51,7 +51,8 @@ impl UserReconciler {
         if next.is_none() {
             return Ok(());
         }
-        let (key, mut result) = (ObjectKey::of(watched), Ok(()));
+        let key = ObjectKey::of(watched);
+        let mut result = Ok(());
         while let Some(name) = next {
             let lock = self.lock_user(key.clone(), &name).await;
             // A stale spec could lack the grant for a user that has just been recorded.
@@ -84,8 +85,8 @@ impl UserReconciler {
         cluster: &KafkaCluster,
         after: Option<&str>,
     ) -> Result<Option<String>, kube::Error> {
-        let claims = self.ledger.read(cluster).await?;
-        let found = claims.iter().find(|(name, namespace)| {
+        let owners = self.ledger.read(cluster).await?;
+        let found = owners.iter().find(|(name, namespace)| {
             Some(*name) > after && is_ungranted(cluster, namespace, name)
         });
         Ok(found.map(|(name, _)| name.to_owned()))

@@ -5,8 +5,8 @@ use crate::api::grant::{self, Access, Denial};
 use crate::api::user::{AclRule, NamePattern, Operation, ResourceKind};
 use crate::api::{KafkaCluster, KafkaUser};
 use crate::dependent::Dependent as _;
-use crate::dependent::claim::{self, Claimant};
-use crate::dependent::ledger::{Claims, Recorded};
+use crate::dependent::ledger::{Owners, Recorded};
+use crate::dependent::owner::{self, Contender};
 use kube::ResourceExt as _;
 
 /// The name of every client that does not authenticate.
@@ -17,7 +17,8 @@ pub fn to_user(user: &KafkaUser, cluster: &KafkaCluster) -> Result<Access, Strin
     if user.is_local() {
         return Ok(Access::Adopt);
     }
-    let (key, namespace) = (user.cluster_key(), user.namespace().unwrap_or_default());
+    let key = user.cluster_key();
+    let namespace = user.namespace().unwrap_or_default();
     let name = user.user_name();
     let access = grant::access(&cluster.spec.grants, &namespace, name).map_err(|denial| match denial {
         Denial::NoGrant => format!(
@@ -76,21 +77,21 @@ pub fn is_rule_granted(rule: &AclRule, user: &KafkaUser, cluster: &KafkaCluster)
     grant::is_granted(&cluster.spec.grants, &namespace, common_prefix)
 }
 
-impl Claimant for KafkaUser {
+impl Contender for KafkaUser {
     const NAME_FIELD: &'static str = "userName";
 
     fn kafka_name(&self) -> &str {
         self.user_name()
     }
 
-    fn claim(&self) -> Option<&str> {
+    fn owned_id(&self) -> Option<&str> {
         self.is_managing().then(|| self.user_name())
     }
 
     /// The ledger names a tenant's object, so it needs no help from the status. That status lacks
-    /// the claim after an interrupted handover, or a restore of the cluster's original volumes.
-    fn has_claim(&self, claims: &Claims) -> bool {
-        (self.is_managing() || !self.is_local()) && claims.confirms(self, self.user_name())
+    /// the user after an interrupted handover, or a restore of the cluster's original volumes.
+    fn is_owner(&self, owners: &Owners) -> bool {
+        (self.is_managing() || !self.is_local()) && owners.confirms(self, self.user_name())
     }
 
     fn access(&self, cluster: &KafkaCluster) -> Option<Access> {
@@ -98,21 +99,21 @@ impl Claimant for KafkaUser {
     }
 
     /// An object that has lost its grant competes until it has revoked the user.
-    fn competes(&self, cluster: &KafkaCluster, claims: &Claims) -> bool {
+    fn competes(&self, cluster: &KafkaCluster, owners: &Owners) -> bool {
         let conditions = self.status.iter().flat_map(|status| &status.conditions);
-        self.has_claim(claims)
-            || (self.access(cluster).is_some() && !claim::is_adoption_denied(conditions))
+        self.is_owner(owners)
+            || (self.access(cluster).is_some() && !owner::is_adoption_denied(conditions))
     }
 }
 
 impl Recorded for KafkaUser {
     /// The user must still be revoked when its grant is withdrawn.
-    const KEEPS_UNCLAIMED: bool = true;
+    const KEEPS_ABANDONED: bool = true;
     const IS_BOUND_TO_OBJECT: bool = true;
     const IS_BOUND_TO_CLUSTER_ID: bool = true;
 
-    fn claims(&self) -> Vec<String> {
-        Vec::from_iter(self.claim().map(str::to_owned))
+    fn owned_ids(&self) -> Vec<String> {
+        Vec::from_iter(self.owned_id().map(str::to_owned))
     }
 
     fn is_granted(&self, cluster: &KafkaCluster) -> bool {

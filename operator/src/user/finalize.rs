@@ -6,8 +6,8 @@ use super::reconcile::{Interruption, UserReconciler, require_cluster_id};
 use super::secret::ROTATION_ANNOTATION;
 use crate::api::template::Metadata;
 use crate::api::{KafkaCluster, KafkaUser};
-use crate::dependent::claim::Claimant as _;
-use crate::dependent::{self, Dependent as _, Outcome, claim, finalizer, teardown};
+use crate::dependent::owner::Contender as _;
+use crate::dependent::{self, Dependent as _, Outcome, finalizer, owner, teardown};
 use crate::object_key::ObjectKey;
 use crate::objects::names;
 use crate::secrets::SecretStore;
@@ -19,7 +19,8 @@ impl UserReconciler {
         if user.is_local() && !user.is_managing() {
             return Ok(());
         }
-        let (client, key) = (&self.scope.client, user.cluster_key());
+        let client = &self.scope.client;
+        let key = user.cluster_key();
         let surviving = teardown::surviving_cluster(client, &self.clusters, &key).await?;
         let cluster = dependent::parsed(surviving.as_ref(), &key);
         // Only the ledger knows whether a tenant's status is genuine.
@@ -27,16 +28,15 @@ impl UserReconciler {
             require_cluster_id(user, cluster.clone()?)?;
         }
         let lock = self.lock_user(key, user.user_name()).await;
-        let claims = self.ledger.read_for(cluster.clone().ok(), user).await?;
-        let has_claim = user.has_claim(&claims) || (cluster.is_err() && user.is_managing());
-        if !has_claim {
+        let owners = self.ledger.read_for(cluster.clone().ok(), user).await?;
+        let is_owner = user.is_owner(&owners) || (cluster.is_err() && user.is_managing());
+        if !is_owner {
             return Ok(());
         }
-        match claim::successor(&self.scope, user, cluster.clone().ok(), &claims).await? {
+        match owner::successor(&self.scope, user, cluster.clone().ok(), &owners).await? {
             // Without a cluster, the successor is in the same namespace.
             Some(successor)
-                if successor.has_claim(&claims)
-                    || (cluster.is_err() && successor.is_managing()) =>
+                if successor.is_owner(&owners) || (cluster.is_err() && successor.is_managing()) =>
             {
                 Ok(())
             }
@@ -46,7 +46,7 @@ impl UserReconciler {
         }
     }
 
-    /// Revokes the user, and removes its claim.
+    /// Revokes the user, and removes its ledger entry.
     pub(super) async fn revoke(
         &self,
         name: &str,
@@ -86,6 +86,7 @@ impl UserReconciler {
             let message = format!("handing over the user to KafkaUser {key}");
             return Err(Outcome::waiting("HandingOver", message).into());
         }
+
         if successor.namespace() == user.namespace() {
             match self.copy_secret(user, successor).await {
                 // An unusable Secret must not block the deletion. The successor reports its own.
@@ -97,6 +98,7 @@ impl UserReconciler {
             self.change_credentials(user, cluster.clone()?, lock, kafka::credential_deletions())
                 .await?;
         }
+
         let name = user.user_name();
         if let Ok(cluster) = cluster
             && self
@@ -107,6 +109,7 @@ impl UserReconciler {
         {
             return self.revoke(name, cluster, lock).await;
         }
+
         let before = successor.status.as_ref();
         let mut status = before.cloned().unwrap_or_default();
         status.username = Some(user.principal());

@@ -60,9 +60,11 @@ pub async fn describe(client: Client, principals: [String; 2]) -> Result<UserSta
         state.rights.acls.extend(acls.unwrap_or_default());
         let filter = [(QUOTA_ENTITY.to_owned(), QuotaMatch::Name(principal.clone()))];
         for (_, quotas) in client.describe_quotas(&filter.into(), true).await? {
-            let quotas = quotas.into_iter();
-            (state.rights.quotas)
-                .extend(quotas.map(|(name, value)| ((principal.clone(), name), value)));
+            (state.rights.quotas).extend(
+                quotas
+                    .into_iter()
+                    .map(|(name, value)| ((principal.clone(), name), value)),
+            );
         }
     }
     let described = client.describe_scram_credentials(&principals[..1]).await?;

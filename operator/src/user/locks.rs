@@ -2,8 +2,8 @@
 //!
 //! A revocation removes the user's entry from the ledger, so nothing would revoke a password or an
 //! ACL that a reconcile creates afterwards. A reconcile that gets the lock later records the user
-//! again, and the next sweep finds it. A claim must also be read under the lock, because another
-//! object may have received it by the time that an earlier one revokes the user.
+//! again, and the next sweep finds it. The ledger must also be read under the lock, because another
+//! object may own the user by the time that an earlier object revokes it.
 
 use super::reconcile::{Interruption, UserReconciler};
 use crate::api::KafkaCluster;
@@ -31,7 +31,8 @@ impl UserReconciler {
     where
         Fut: Future<Output = Result<(), Error>> + 'static,
     {
-        let (endpoint, guard) = (dependent::endpoint(cluster)?, lock.0.clone());
+        let endpoint = dependent::endpoint(cluster)?;
+        let guard = lock.0.clone();
         Ok(self.clients.call_holding(&endpoint, guard, change).await?)
     }
 }

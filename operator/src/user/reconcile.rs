@@ -15,9 +15,9 @@ use crate::api::{KafkaCluster, KafkaUser, KafkaUserStatus, validation};
 use crate::clients::KafkaClients;
 use crate::cluster::GuardedCluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
-use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
-use crate::dependent::ledger::ClaimLedger;
+use crate::dependent::ledger::OwnershipLedger;
 use crate::dependent::name_index::NameIndex;
+use crate::dependent::owner::{self, ADOPTION_NOT_ALLOWED, Contender as _};
 use crate::dependent::{self, Dependent as _, Outcome, endpoint, finalizer};
 use crate::object_key::ObjectKey;
 use crate::objects::names;
@@ -98,7 +98,7 @@ pub struct UserReconciler {
     pub(super) clusters: Store<GuardedCluster>,
     pub(super) users: Store<DeserializeGuard<KafkaUser>>,
     names: NameIndex<KafkaUser>,
-    pub(super) ledger: ClaimLedger<KafkaUser>,
+    pub(super) ledger: OwnershipLedger<KafkaUser>,
     pub(super) clients: Arc<KafkaClients>,
     pub(super) locks: KeyedLocks<(ObjectKey, String)>,
     validation: ValidationCache,
@@ -171,7 +171,7 @@ impl UserReconciler {
         UserReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
-            ledger: ClaimLedger::new(runtime, clusters.clone(), users.clone()),
+            ledger: OwnershipLedger::new(runtime, clusters.clone(), users.clone()),
             clusters,
             locks: KeyedLocks::default(),
             names: NameIndex::new(users.clone()),
@@ -189,17 +189,19 @@ impl UserReconciler {
     ) -> Result<Outcome, Interruption> {
         let cluster = dependent::parsed(guarded, &user.cluster_key())?;
         require_cluster_id(user, cluster)?;
+
         let lock = self.lock_user(user.cluster_key(), user.user_name()).await;
-        let claims = self.ledger.read_for(Some(cluster), user).await?;
-        let has_claim = user.has_claim(&claims);
-        if !has_claim {
+        let owners = self.ledger.read_for(Some(cluster), user).await?;
+        let is_owner = user.is_owner(&owners);
+        if !is_owner {
             status.username = None;
         }
-        let rival = claim::rival(&self.names, user, cluster, &claims);
+
+        let rival = owner::rival(&self.names, user, cluster, &owners);
         let access = match check_access(user, cluster, rival.as_ref()) {
             Ok(access) => access,
             Err(outcome) => {
-                if has_claim && rival.is_none() && dependent::is_live(guarded) {
+                if is_owner && rival.is_none() && dependent::is_live(guarded) {
                     self.revoke(user.user_name(), cluster, &lock).await?;
                 }
                 (
@@ -210,20 +212,23 @@ impl UserReconciler {
                 return Ok(outcome);
             }
         };
-        let (key, generation) = (ObjectKey::of(user), user.metadata.generation);
+
+        let key = ObjectKey::of(user);
+        let generation = user.metadata.generation;
         if let Some(message) = self
             .validation
             .validation_error(&key, generation, || validation::user(user))
         {
             return Ok(Outcome::rejected("Invalid", message));
         }
+
         let endpoint = endpoint(cluster)?;
         let principals = user.principals();
         let state = self
             .clients
             .call(&endpoint, |client| kafka::describe(client, principals))
             .await?;
-        if !has_claim && access != Access::Adopt && state.exists() {
+        if !is_owner && access != Access::Adopt && state.exists() {
             let message = format!(
                 "user {} already exists; choose another name, or ask the owner of KafkaCluster {} \
                  to set adoptExisting: true in this namespace's entry in spec.grants",
@@ -232,13 +237,15 @@ impl UserReconciler {
             );
             return Ok(Outcome::rejected(ADOPTION_NOT_ALLOWED, message));
         }
+
         if let Some(refusal) = self.ledger.record(cluster, user, user.user_name()).await? {
             return Ok(refusal);
         }
         status.username = Some(user.principal());
-        if !has_claim || !user.is_managing() {
+        if !is_owner || !user.is_managing() {
             return Ok(Outcome::waiting("Creating", "creating the user"));
         }
+
         // Rights come first, so that a problem with a Secret never delays taking one away.
         let omitted_rules = self.sync_rights(user, cluster, &lock, &state).await?;
         let target = secret::target(user, cluster);
@@ -265,6 +272,7 @@ impl UserReconciler {
             .iter()
             .filter(|rule| state.has_authorizer && is_granted(rule));
         let mut changes = state.rights.changes_to(&Rights::desired(user, applied));
+
         // The ACLs to delete count too, because they stay if the brokers reject a new one.
         let existing_bytes = acl_bytes(&state.rights.acls);
         let wanted_bytes = existing_bytes + acl_bytes(&changes.create);
@@ -281,12 +289,16 @@ impl UserReconciler {
         if !fits {
             changes.keep_only_acl_withdrawals();
         }
+
         if changes != RightsChanges::default() {
-            let (created, deleted) = (changes.create.len(), changes.delete.len());
+            let created = changes.create.len();
+            let deleted = changes.delete.len();
             let change = |client| kafka::change_rights(client, changes);
             self.change_user(cluster, lock, change).await?;
             tracing::info!(user = %ObjectKey::of(user), created, deleted, "updated the ACLs and quotas");
         }
+
+        // Report the first reason why some rules were not applied.
         let key = user.cluster_key();
         if !fits {
             let message = format!(
@@ -388,8 +400,7 @@ impl UserReconciler {
         let source = self.credential_source(user, cluster).await?;
         let store = SecretStore::new(&self.scope.client, user, names::user_labels());
         let current = store.read_owned(&user.name_any()).await?;
-        let secret = secret::build(user, &source, target, &current, Timestamp::now());
-        let secret = secret
+        let secret = secret::build(user, &source, target, &current, Timestamp::now())
             .map_err(|error| unusable(&cluster.authority_secret(AuthorityRole::Clients), error))?;
         let mut metadata = user
             .spec
@@ -424,8 +435,8 @@ impl UserReconciler {
                 let data =
                     secrets::read(&self.scope.client, &user.cluster_key().namespace, &name).await?;
                 let authority =
-                    Authority::from_secret(&data.ok_or_else(|| unusable(&name, MISSING))?);
-                let authority = authority.map_err(|error| unusable(&name, error))?;
+                    Authority::from_secret(&data.ok_or_else(|| unusable(&name, MISSING))?)
+                        .map_err(|error| unusable(&name, error))?;
                 Ok(CredentialSource::Certificate(Box::new(authority)))
             }
             (UserAuthenticationType::TlsExternal | UserAuthenticationType::OAuth, _) => {
@@ -440,10 +451,10 @@ impl UserReconciler {
         source: &SecretKeyRef,
     ) -> Result<String, Interruption> {
         let SecretKeyRef { name, key } = source;
-        let secret = SecretStore::new(&self.scope.client, user, names::user_labels())
+        let mut secret = SecretStore::new(&self.scope.client, user, names::user_labels())
             .get(name)
-            .await?;
-        let mut secret = secret.ok_or_else(|| unusable(name, MISSING))?;
+            .await?
+            .ok_or_else(|| unusable(name, MISSING))?;
         // Otherwise a KafkaUser could copy a CA's key, or another user's password.
         let labels = secret.metadata.labels.unwrap_or_default();
         if labels
@@ -457,8 +468,8 @@ impl UserReconciler {
         let password = secret
             .data
             .remove(key)
-            .and_then(|bytes| String::from_utf8(bytes).ok());
-        let password = password.filter(|it| !it.is_empty());
+            .and_then(|bytes| String::from_utf8(bytes).ok())
+            .filter(|it| !it.is_empty());
         Ok(password.ok_or_else(|| unusable(name, format!("it has no text under {key}")))?)
     }
 
@@ -496,7 +507,7 @@ impl UserReconciler {
     }
 }
 
-/// A tenant's claim cannot be checked until the cluster has found its ID.
+/// A tenant's ownership cannot be checked until the cluster has found its ID.
 pub(super) fn require_cluster_id(user: &KafkaUser, cluster: &KafkaCluster) -> Result<(), Outcome> {
     if user.is_local() || cluster.cluster_id().is_some() {
         return Ok(());
@@ -512,7 +523,7 @@ fn check_access(
     let access = access::to_user(user, cluster)
         .map_err(|message| Outcome::rejected("NotAllowed", message))?;
     match rival {
-        Some(rival) => Err(claim::taken("user", user, access, rival)),
+        Some(rival) => Err(owner::taken("user", user, access, rival)),
         None => Ok(access),
     }
 }

@@ -51,7 +51,8 @@ impl UserSecret {
 
 /// Selects the user's listener, or returns why there is none.
 pub fn target<'a>(user: &KafkaUser, cluster: &'a KafkaCluster) -> Result<Target<'a>, Outcome> {
-    let (key, name) = (user.cluster_key(), user.spec.listener.as_ref());
+    let key = user.cluster_key();
+    let name = user.spec.listener.as_ref();
     let method = user.spec.authentication.kind.listener_type();
     let listener = cluster.spec.listeners.iter().find(|listener| {
         listener.authentication_type() == Some(method) && name.is_none_or(|it| *it == listener.name)
@@ -103,6 +104,7 @@ pub fn build(
         .filter(|it| *it >= desired);
     let kept =
         |key: &str| text(&current.data, key).filter(|it| recorded.is_some() && !it.is_empty());
+
     let mut rotation = desired.to_string();
     let mut data = SecretData::from([("username".to_owned(), user.principal().into())]);
     match source {
@@ -129,6 +131,7 @@ pub fn build(
         }
         CredentialSource::External => {}
     }
+
     if let Some(target) = target {
         if !target.trusted.is_empty() {
             data.extend(client_files::trust_entries(&target.trusted, &current.data)?);
@@ -156,11 +159,12 @@ fn client_settings(
     data: &SecretData,
 ) -> BTreeMap<String, String> {
     let settings = |entries: &[(&str, Option<&str>)]| -> BTreeMap<String, String> {
-        let entries = entries.iter();
         entries
+            .iter()
             .filter_map(|(key, value)| Some(((*key).to_owned(), (*value)?.to_owned())))
             .collect()
     };
+
     let mut common = settings(&[
         ("bootstrap.servers", Some(target.bootstrap_servers)),
         (
@@ -169,6 +173,7 @@ fn client_settings(
         ),
         ("sasl.mechanism", kind.listener_type().sasl_mechanism()),
     ]);
+
     let [trusted, chain, key, password] = [
         TRUSTED_KEY,
         USER_CERTIFICATE_KEY,
@@ -191,6 +196,7 @@ fn client_settings(
         ("ssl.certificate.pem", chain),
         ("ssl.key.pem", key),
     ]);
+
     let login = text(data, "username").zip(password);
     let registry = target.cluster.registry_settings(login);
     java.extend(common.clone());
@@ -198,6 +204,7 @@ fn client_settings(
     librdkafka.extend(common.clone());
     // librdkafka rejects settings that it does not know.
     common.extend(registry);
+
     common.insert("client.properties".to_owned(), render_properties(&java));
     let json = format!("{:#}\n", serde_json::json!(librdkafka));
     common.insert("librdkafka.json".to_owned(), json);

@@ -4,9 +4,9 @@ use super::rights::Rights;
 use super::secret::{self, CredentialSource, ROTATION_ANNOTATION};
 use crate::api::grant::Access;
 use crate::api::{KafkaCluster, KafkaUser};
-use crate::dependent::claim;
-use crate::dependent::ledger::Claims;
+use crate::dependent::ledger::Owners;
 use crate::dependent::ledger_entries::{self, ChargedEntries};
+use crate::dependent::owner;
 use crate::objects::test_util::{cluster, generated_ca};
 use crate::pki::{Authority, TRUSTED_KEY};
 use crate::secrets::StoredSecret;
@@ -81,21 +81,25 @@ fn rule_must_match_only_granted_names() {
 #[test]
 fn managing_object_keeps_its_user_and_one_without_a_grant_blocks_no_other() {
     let entries = [("id/shop.app".into(), "shop/shop".into())].into();
-    let entries = ChargedEntries::new(&ledger_entries::new_pool(), &shared_cluster(), entries);
-    let claims = Claims {
+    let entries = ChargedEntries::new(
+        &ledger_entries::new_memory_pool(),
+        &shared_cluster(),
+        entries,
+    );
+    let owners = Owners {
         entries: entries.expect("room for one entry"),
         key_prefix: "id/".to_owned(),
     };
-    let precedes = |a: &KafkaUser, b: &KafkaUser, claims: &Claims| {
-        claim::takes_precedence(a, b, &shared_cluster(), claims)
+    let precedes = |a: &KafkaUser, b: &KafkaUser, owners: &Owners| {
+        owner::takes_precedence(a, b, &shared_cluster(), owners)
     };
     // Without creation times, the UIDs decide the age.
     let [ungranted, older, mut newer] =
         ["bank", "kafka", "shop"].map(|it| user(it, "shop.app", json!({})));
-    assert!(precedes(&newer, &older, &claims) && !precedes(&older, &newer, &claims));
+    assert!(precedes(&newer, &older, &owners) && !precedes(&older, &newer, &owners));
     // A tenant's status counts for nothing without an entry in the ledger.
     newer.status.get_or_insert_default().username = Some("shop.app".to_owned());
-    let none = &Claims::default();
+    let none = &Owners::default();
     assert!(precedes(&older, &newer, none) && !precedes(&newer, &older, none));
     assert!(!precedes(&older, &older, none) && !precedes(&ungranted, &older, none));
 }

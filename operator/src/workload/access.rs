@@ -133,7 +133,8 @@ fn anonymous(cluster: &KafkaCluster) -> Result<KafkaAccess, Outcome> {
     }
     let settings = settings
         .into_iter()
-        .map(|(name, value)| (name.to_owned(), value));
-    let settings = settings.chain(cluster.registry_settings(None)).collect();
+        .map(|(name, value)| (name.to_owned(), value))
+        .chain(cluster.registry_settings(None))
+        .collect();
     Ok(KafkaAccess::Anonymous(render_properties(&settings)))
 }

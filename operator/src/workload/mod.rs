@@ -124,7 +124,8 @@ impl WorkloadContext {
         let (generation, conditions) = K::outcome_fields(&mut status);
         *generation = resource.meta().generation;
         outcome.set_conditions(conditions, &message, *generation, Timestamp::now());
-        let (reporter, before) = (&self.runtime.reporter, resource.status());
+        let reporter = &self.runtime.reporter;
+        let before = resource.status();
         Ok(reporter.report(resource, before, &status).await?)
     }
 

@@ -88,6 +88,7 @@ impl From<Pod> for WorkloadPod {
         };
         let is_terminating = pod.metadata.deletion_timestamp.is_some();
         let is_ready = !is_terminating && condition("Ready").is_some_and(|it| it.status == "True");
+
         let containers = [&status.init_container_statuses, &status.container_statuses];
         let problem = containers
             .into_iter()
@@ -95,6 +96,7 @@ impl From<Pod> for WorkloadPod {
             .flatten()
             .find_map(container_problem);
         let phase = status.phase.as_deref();
+
         WorkloadPod {
             name: pod.name_any(),
             uid: pod.uid().unwrap_or_default(),

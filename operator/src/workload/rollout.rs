@@ -53,8 +53,10 @@ impl WorkloadContext {
         }
         let api: Api<Deployment> = Api::namespaced(self.client().clone(), &workload.key.namespace);
         let selected = ListParams::default().labels(&workload.selector());
-        let deployments = api.list(&selected).await.ok()?.into_iter();
-        deployments
+        api.list(&selected)
+            .await
+            .ok()?
+            .into_iter()
             .filter_map(|deployment| deployment.status?.conditions)
             .flatten()
             .find(|condition| condition.type_ == "ReplicaFailure" && condition.status == "True")?

@@ -192,7 +192,8 @@ async fn deleted_namespace_keeps_its_topics_and_users_for_a_restore() {
     for path in [TOPIC, USER] {
         harness.wait_for_reason(path, "Ready").await;
     }
-    let (id, secret) = (topic_id(&harness).await, harness.get(SECRET));
+    let id = topic_id(&harness).await;
+    let secret = harness.get(SECRET);
     let backup = [TOPIC, USER].map(|path| (path, harness.get(path)["spec"].take()));
     harness.create_object(
         NAMESPACE,

@@ -70,8 +70,12 @@ async fn crafted_objects_do_not_break_the_list_of_their_kind() {
     harness.wait_for_object(STATEFUL_SET).await;
     harness.run_for_secs(1).await;
     assert_eq!(harness.list("statefulsets"), [STATEFUL_SET]);
-    let mut events = harness.list("events").into_iter();
-    assert!(events.any(|path| harness.get(&path)["reason"] == "Unreadable"));
+    assert!(
+        harness
+            .list("events")
+            .into_iter()
+            .any(|path| harness.get(&path)["reason"] == "Unreadable")
+    );
 }
 
 /// The test edits the status, which has the same effect as a pod that varies its responses.

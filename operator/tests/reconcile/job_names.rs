@@ -140,7 +140,7 @@ async fn forged_run_gets_no_privileged_pods() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_of_an_earlier_object_does_not_confirm_a_forged_run() {
+async fn ownership_of_an_earlier_object_does_not_confirm_a_forged_run() {
     let harness = with_cluster().await;
     harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": ["shop"] }));
     start_tenant_job(&harness, "sums").await;
@@ -159,8 +159,10 @@ async fn claim_of_an_earlier_object_does_not_confirm_a_forged_run() {
 
     harness.delete(TENANT_STREAM);
     harness.wait_for_deletion(TENANT_STREAM).await;
-    let mut events = harness.list("events").into_iter();
     assert!(
-        events.any(|event| harness.get(&format!("shop:{event}"))["reason"] == "CleanupSkipped")
+        harness
+            .list("events")
+            .into_iter()
+            .any(|event| harness.get(&format!("shop:{event}"))["reason"] == "CleanupSkipped")
     );
 }

@@ -9,16 +9,16 @@
 
 mod adoption;
 mod api_errors;
-mod claim_limits;
 mod cluster;
 mod drift;
-mod forged_claims;
+mod forged_ownership;
 mod handover;
 mod harness;
 mod history;
 mod hostile_input;
 mod job_names;
 mod lease;
+mod ledger_limits;
 mod many_topics;
 mod orphans;
 mod readiness;
@@ -30,7 +30,7 @@ mod stream_state;
 mod tiered_storage;
 mod topic;
 mod topic_and_user_edits;
-mod topic_claims;
+mod topic_ownership;
 mod user;
 mod volumes;
 mod workload_pods;

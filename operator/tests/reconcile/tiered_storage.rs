@@ -15,7 +15,8 @@ const ACCESS: &str = "TieredStorageReady";
 
 fn start() -> Harness {
     let harness = Harness::with_broker();
-    let approval = json!({ "restartable": [0, 1, 2], "metadataLeader": 0 });
+    let approval =
+        json!({ "restartable": [0, 1, 2], "restartableAlone": [0, 1, 2], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(approval));
     harness
 }
@@ -36,8 +37,11 @@ fn report(healthy: &[i32]) -> Value {
 async fn wait_for_condition(harness: &Harness, kind: &str, status: &str) -> String {
     let condition = || {
         let all = harness.get(CLUSTER)["status"]["conditions"].take();
-        let mut entries = all.as_array().into_iter().flatten();
-        let found = entries.find(|condition| condition["type"] == kind);
+        let found = all
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|condition| condition["type"] == kind);
         found.cloned().unwrap_or_default()
     };
     let what = format!("{kind}={status}");

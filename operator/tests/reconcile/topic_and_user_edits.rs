@@ -75,7 +75,8 @@ async fn settled_state(harness: &Harness) -> Value {
     let reason = if is_scram { "Ready" } else { "NoListener" };
     harness.wait_for_reason(USER, reason).await;
     let kafka = harness.kafka(async |client| {
-        let (topic, source) = (ConfigResource::topic("orders"), ConfigSource::DynamicTopic);
+        let topic = ConfigResource::topic("orders");
+        let source = ConfigSource::DynamicTopic;
         let settings = kafka_settings::describe_overrides(&client, &topic, source).await?;
         let acls = BTreeSet::from_iter(client.describe_acls(&AclFilter::ANY).await?);
         let quotas = client.describe_quotas(&BTreeMap::new(), false).await?;

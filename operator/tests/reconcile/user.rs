@@ -116,7 +116,8 @@ async fn withdrawn_grant_revokes_an_invalid_user() {
 async fn password_counts_as_applied_only_to_the_cluster_that_received_it() {
     let harness = with_user(USER).await;
     harness.wait_for_reason(USER, "Ready").await;
-    let (cluster, secret) = (harness.get(CLUSTER), harness.get(SECRET));
+    let cluster = harness.get(CLUSTER);
+    let secret = harness.get(SECRET);
     let parts = [
         &cluster["metadata"]["uid"],
         &cluster["status"]["clusterId"],

@@ -64,7 +64,8 @@ async fn failed_rollout_shows_its_cause_while_an_old_pod_is_ready() {
         (CONNECTOR, "sink-connector"),
         (STREAM, "totals-stream-taskmanager"),
     ] {
-        let (deployment, pod) = (format!("deployments/{name}"), format!("pods/{name}"));
+        let deployment = format!("deployments/{name}");
+        let pod = format!("pods/{name}");
         let old_pod = format!("{pod}-old");
         harness.start_pod(&old_pod, &deployment);
         let metadata = json!({ "annotations": { "millrace.dev/revision": "old" } });

@@ -58,8 +58,8 @@ impl FileAccess {
         if !self.is_restricted() {
             return Ok(());
         }
-        let mut settings = raw.iter();
-        settings.try_for_each(|(name, value)| self.check_credential(name, value.trim()))
+        raw.iter()
+            .try_for_each(|(name, value)| self.check_credential(name, value.trim()))
     }
 
     fn check_credential(&self, name: &str, value: &str) -> Result<(), SettingError> {
@@ -73,8 +73,10 @@ impl FileAccess {
         } else if name.ends_with(".sasl.jaas.config")
             && let Ok(module) = millrace_sasl::jaas::parse(value)
         {
-            let options = module.options.into_iter();
-            let mut stores = options.filter(|(option, _)| option.ends_with("store.location"));
+            let mut stores = module
+                .options
+                .into_iter()
+                .filter(|(option, _)| option.ends_with("store.location"));
             stores.try_for_each(|(_, path)| self.check(name, path.trim()))
         } else if name.ends_with(".token.endpoint.url")
             && value.to_ascii_lowercase().starts_with("file:")

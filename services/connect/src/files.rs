@@ -98,6 +98,7 @@ impl ConfigProviders {
                 .flat_map(|value| value.split(','));
             Vec::from_iter(items.map(str::trim).filter(|item| !item.is_empty()))
         };
+
         let mut providers = BTreeMap::new();
         for name in list("config.providers") {
             let setting = |suffix: &str| format!("config.providers.{name}.{suffix}");
@@ -114,6 +115,7 @@ impl ConfigProviders {
                     return Err(SettingError::new(&setting("class"), expected));
                 }
             };
+
             let pattern = setting("param.allowlist.pattern");
             let allowed_variables = worker
                 .get(&pattern)

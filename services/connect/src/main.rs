@@ -82,12 +82,14 @@ async fn serve(
     let _ = rustls::crypto::ring::default_provider().install_default();
     let stop = Shutdown::listen()?.token();
     let worker = Arc::new(Worker::new(config));
+
     let address = worker.config.listener()?;
     let listener = net::listen(&address)
         .await
         .with_context(|| format!("cannot listen on {address}"))?;
     let address = listener.local_addr()?;
     let router = rest::router(worker.clone(), address)?;
+
     for (path, settings, state) in connectors {
         let is_duplicate = settings
             .get("name")
@@ -104,8 +106,10 @@ async fn serve(
             .await;
         created.map_err(|errors| invalid(&path, &errors))?;
     }
+
     let server = HttpServer::spawn("rest", listener, router)?;
     tracing::info!(%address, "the REST API is listening");
+
     stop.cancelled().await;
     server.stop().await;
     worker.edit().await.stop_all().await;

@@ -27,8 +27,7 @@ pub fn encode(connectors: &[Connector]) -> String {
     let label = |connector: &Connector| ("connector", escape(&connector.definition.name));
     let labeled = || {
         connectors.iter().flat_map(|connector| {
-            let tasks = connector.tasks.iter().enumerate();
-            tasks.map(move |(id, task)| {
+            connector.tasks.iter().enumerate().map(move |(id, task)| {
                 (
                     [label(connector), ("task", id.to_string())],
                     connector,
@@ -37,6 +36,7 @@ pub fn encode(connectors: &[Connector]) -> String {
             })
         })
     };
+
     let counters: [(_, _, fn(&TaskMetrics) -> &Counter); 4] = [
         (
             "records_read",
@@ -66,6 +66,7 @@ pub fn encode(connectors: &[Connector]) -> String {
         }
         registry.register(name, help, family);
     }
+
     let gauges: [(_, _, fn(TaskState) -> bool); 2] = [
         ("task_failed", "Whether the task has failed", |state| {
             matches!(state, TaskState::Failed(_))
@@ -85,6 +86,7 @@ pub fn encode(connectors: &[Connector]) -> String {
         }
         registry.register(name, help, family);
     }
+
     let lags = Family::<[(&'static str, String); 1], Gauge>::default();
     for connector in connectors {
         if let Some(lag) = connector.lag_records().and_then(|lag| lag.try_into().ok()) {
@@ -93,6 +95,7 @@ pub fn encode(connectors: &[Connector]) -> String {
     }
     let help = "Records that the sink's group has yet to commit; absent while that is unknown";
     registry.register("sink_lag_records", help, lags);
+
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry)
         .expect("writing to a string succeeds");

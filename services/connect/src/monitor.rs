@@ -58,10 +58,8 @@ pub struct Monitor {
 
 impl Monitor {
     pub fn spawn(definition: Arc<ConnectorDefinition>) -> Monitor {
-        let (latest, stop) = (
-            Arc::<Mutex<Observation>>::default(),
-            CancellationToken::new(),
-        );
+        let latest = Arc::<Mutex<Observation>>::default();
+        let stop = CancellationToken::new();
         tokio::spawn(
             stop.clone()
                 .run_until_cancelled_owned(run(definition, latest.clone())),
@@ -79,7 +77,9 @@ impl Monitor {
 
 async fn run(definition: Arc<ConnectorDefinition>, latest: Arc<Mutex<Observation>>) {
     let connector = &definition.name;
-    let (mut client, mut available_at, mut logged) = (None, Instant::now(), None);
+    let mut client = None;
+    let mut available_at = Instant::now();
+    let mut logged = None;
     loop {
         let Err(error) = observe(&definition, &mut client, &latest).await else {
             if logged.take().is_some() {
@@ -127,6 +127,7 @@ async fn observe(
             client.insert(worker_config::client(settings, &id)?)
         }
     };
+
     let partitions = within(REQUEST_TIMEOUT, "Kafka", async {
         if is_sink {
             return subscribed_partitions(client, definition).await;
@@ -135,6 +136,7 @@ async fn observe(
         Ok(Vec::new())
     })
     .await?;
+
     let mut lag_records = None;
     if is_sink {
         match total_lag(client, definition, &partitions).await {
@@ -144,6 +146,7 @@ async fn observe(
             Err(outage) => return Err(outage),
         }
     }
+
     *latest.lock() = Observation {
         availability: Some(Ok(())),
         lag_records,
@@ -180,6 +183,7 @@ async fn subscribed_partitions(
         let names = Vec::from_iter(names.iter().map(String::as_str));
         client.refresh(TopicSelection::Named(&names), false).await?
     };
+
     let mut partitions = Vec::new();
     for name in names {
         let Some(topic) = metadata.topics.get(&name) else {

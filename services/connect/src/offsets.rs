@@ -64,6 +64,8 @@ impl<'a> SourceOffsetStore<'a> {
             },
         )
         .await?;
+
+        // Find the end offsets, up to which the topic must be read.
         let metadata = self
             .client
             .refresh(TopicSelection::Named(&[name]), false)
@@ -71,9 +73,8 @@ impl<'a> SourceOffsetStore<'a> {
         let topic = metadata
             .topics
             .get(name)
-            .filter(|topic| !topic.partitions.is_empty());
-        let topic =
-            topic.ok_or_else(|| Error::retriable(format!("topic {name} is not available yet")))?;
+            .filter(|topic| !topic.partitions.is_empty())
+            .ok_or_else(|| Error::retriable(format!("topic {name} is not available yet")))?;
         let latest = topic.partitions.iter().map(|partition| {
             (
                 TopicPartition::new(name.as_str(), partition.id),
@@ -88,6 +89,7 @@ impl<'a> SourceOffsetStore<'a> {
         {
             ends.insert(partition, found?.offset);
         }
+
         let config = ConsumerConfig {
             isolation: Isolation::ReadCommitted,
             reset: OffsetReset::Earliest,
@@ -98,6 +100,8 @@ impl<'a> SourceOffsetStore<'a> {
             ends.keys()
                 .map(|partition| (partition.clone(), StartPosition::Earliest)),
         );
+
+        // A later record replaces an earlier one, and a null offset is a deletion.
         let mut offsets = BTreeMap::new();
         let read_all = async {
             while ends.iter().any(|(partition, end)| {
@@ -118,6 +122,7 @@ impl<'a> SourceOffsetStore<'a> {
             Ok(())
         };
         task::bounded(read_all).await?;
+
         Ok(offsets
             .into_values()
             .filter(|stored| !stored.offset.is_null())
@@ -166,7 +171,7 @@ pub async fn alter(
     let client = worker_config::client(&definition.admin, "connect-offsets")?;
     match definition.plugin.kind {
         PluginKind::Source(new) => {
-            let source = new(&definition.config).map_err(Error::fatal)?;
+            let source = new(&definition.config, &definition.files).map_err(Error::fatal)?;
             if let Err(problem) = changes
                 .iter_mut()
                 .flatten()
@@ -174,6 +179,7 @@ pub async fn alter(
             {
                 return Ok(Err(problem));
             }
+
             let store = SourceOffsetStore::new(&client, definition)?;
             let deletions = store.read().await?.into_iter().map(|stored| SourceOffset {
                 offset: Value::Null,
@@ -197,7 +203,8 @@ pub async fn alter(
                         .to_owned(),
                 ));
             }
-            let sink = new(&definition.config).map_err(Error::fatal)?;
+
+            let sink = new(&definition.config, &definition.files).map_err(Error::fatal)?;
             alter_sink(&client, &definition.group(), sink, parsed.flatten())
                 .await
                 .map(Ok)
@@ -243,6 +250,7 @@ async fn alter_sink(
             _ => return task::bounded(sink.forget_offsets(None)).await,
         }
     };
+
     let partitions =
         sink::assigned_partitions(client, &Vec::from_iter(changes.keys().cloned())).await?;
     let deleted = BTreeSet::from_iter(
@@ -256,6 +264,7 @@ async fn alter_sink(
             .into_iter()
             .filter_map(|(partition, offset)| Some((partition, offset?))),
     );
+
     let mut results = Vec::new();
     if !offsets.is_empty() {
         let committed = offsets
@@ -271,5 +280,6 @@ async fn alter_sink(
         results.extend(client.delete_group_offsets(group, &deleted).await?);
     }
     results.into_iter().try_for_each(|(_, result)| result)?;
+
     task::bounded(sink.forget_offsets(Some(&partitions))).await
 }

@@ -76,7 +76,8 @@ impl TaskHandle {
             has_connected: AtomicBool::new(false),
         });
         let ended = CancellationToken::new();
-        let (shared, guard) = (context.clone(), ended.clone().drop_guard());
+        let shared = context.clone();
+        let guard = ended.clone().drop_guard();
         let thread = std::thread::Builder::new()
             .name(format!("task-{id}"))
             .spawn(move || {
@@ -241,10 +242,13 @@ impl TaskContext {
         let mut backoff = MIN_BACKOFF;
         loop {
             let config = &self.definition.config;
+            let files = &self.definition.files;
             let result = match self.definition.plugin.kind {
-                PluginKind::Sink(new) => sink::run(self, new(config).map_err(Error::fatal)?).await,
+                PluginKind::Sink(new) => {
+                    sink::run(self, new(config, files).map_err(Error::fatal)?).await
+                }
                 PluginKind::Source(new) => {
-                    source::run(self, new(config).map_err(Error::fatal)?).await
+                    source::run(self, new(config, files).map_err(Error::fatal)?).await
                 }
             };
             let Err(outage @ (Error::Retriable(_) | Error::KafkaOutage(_))) = result else {

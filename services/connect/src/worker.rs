@@ -173,10 +173,8 @@ impl ConnectorEditor<'_> {
         connector: Connector,
         restarts: impl Fn(usize, &Task) -> bool,
     ) -> Result<Connector, Vec<SettingError>> {
-        let (files, definition) = (
-            connector.definition.config.files.clone(),
-            connector.definition,
-        );
+        let files = connector.definition.files.clone();
+        let definition = connector.definition;
         let restarted = self
             .put(connector.settings, files, connector.state, restarts)
             .await;
@@ -220,6 +218,7 @@ impl ConnectorEditor<'_> {
             .filter(|(id, task)| restarts(*id, task));
         let stopping = Vec::from_iter(selected.filter_map(|(_, task)| task.handle.take()));
         join_all(stopping.iter().map(|handle| handle.stop())).await;
+
         let Connector {
             definition,
             state,
@@ -233,6 +232,7 @@ impl ConnectorEditor<'_> {
         } else if monitor.is_none() {
             *monitor = Some(Arc::new(Monitor::spawn(definition.clone())));
         }
+
         tasks.resize_with(
             if *state == TargetState::Stopped {
                 0
@@ -256,6 +256,7 @@ impl ConnectorEditor<'_> {
                 )));
             }
         }
+
         tracing::info!(
             connector = definition.name,
             ?state,

@@ -93,7 +93,8 @@ impl WorkerConfig {
     /// Returns the settings of a `consumer`, `producer` or `admin` client. Unlike in Kafka Connect,
     /// each of them inherits the worker's own connection settings.
     pub fn client_settings(&self, role: &str, connector: &RawConfig) -> Properties {
-        let (own, overrides) = (format!("{role}."), format!("{role}.override."));
+        let own = format!("{role}.");
+        let overrides = format!("{role}.override.");
         let shared = with_prefix(&self.raw, "").filter(|(name, _)| is_shared(name));
         let mut properties = Properties::default();
         for (name, value) in shared

@@ -100,8 +100,9 @@ mod tests {
 
     /// Returns the names in the warnings, or those in the errors.
     fn check_names(settings: &str) -> Result<Vec<String>, Vec<String>> {
-        let pairs = settings.lines().filter(|line| !line.starts_with('#'));
-        let pairs = pairs
+        let pairs = settings
+            .lines()
+            .filter(|line| !line.starts_with('#'))
             .flat_map(str::split_whitespace)
             .filter_map(|pair| pair.split_once('='));
         let file = RawConfig::from_iter(pairs.map(|(name, value)| (name.into(), value.into())));

@@ -115,7 +115,9 @@ impl History {
             under_replicated: scrapes.values().map(|scrape| scrape.under_replicated).sum(),
             ..Sample::default()
         };
-        let (mut produce, mut fetch, mut has_rates) = (Buckets::new(), Buckets::new(), false);
+        let mut produce = Buckets::new();
+        let mut fetch = Buckets::new();
+        let mut has_rates = false;
         for (address, new) in &scrapes {
             let Some(old) = self.previous.1.get(address) else {
                 continue;
@@ -143,7 +145,8 @@ impl History {
 
     fn add_lags(&mut self, time_ms: i64, scrapes: &HashMap<String, Scrape>) {
         for (key, lag) in scrapes.values().flat_map(|scrape| &scrape.lags) {
-            let (samples, lag) = (self.lags.entry(key.clone()).or_default(), *lag);
+            let samples = self.lags.entry(key.clone()).or_default();
+            let lag = *lag;
             match samples.back_mut() {
                 // While a group moves, both of its coordinators may report it.
                 Some(last) if last.time_ms == time_ms => last.lag = last.lag.max(lag),
@@ -183,7 +186,8 @@ fn add_increase(sum: &mut Buckets, old: &Buckets, new: &Buckets) {
 /// Estimates a quantile of a histogram by interpolating within a bucket, as Prometheus does.
 fn quantile_ms(buckets: &Buckets, quantile: f64) -> Option<f64> {
     let rank = quantile * buckets.values().next_back().filter(|total| **total > 0.0)?;
-    let (mut lower, mut below) = (0.0, 0.0);
+    let mut lower = 0.0;
+    let mut below = 0.0;
     for (&bound, &count) in buckets.iter().filter(|(bound, _)| **bound != u64::MAX) {
         let upper = bound as f64 / 1000.0;
         if count >= rank {
@@ -209,8 +213,9 @@ fn parse(text: &str) -> Scrape {
             "under_replicated_partitions" => scrape.under_replicated += value,
             "offline_partitions" => scrape.has_offline_partitions |= value > 0.0,
             "group_lag_records" | "group_lag_unknown_offsets" => {
-                let key = label(labels, "group").zip(label(labels, "topic"));
-                let key = key.filter(|(group, topic)| group != OTHER_LABEL || topic != OTHER_LABEL);
+                let key = label(labels, "group")
+                    .zip(label(labels, "topic"))
+                    .filter(|(group, topic)| group != OTHER_LABEL || topic != OTHER_LABEL);
                 let Some(key) = key else { continue };
                 if name == "group_lag_records" {
                     scrape.lags.entry(key).or_insert(value as i64);
@@ -237,7 +242,8 @@ fn parse(text: &str) -> Scrape {
 fn label(mut labels: &str, wanted: &str) -> Option<String> {
     loop {
         let (name, rest) = labels.split_once("=\"")?;
-        let (mut value, mut chars) = (String::new(), rest.chars());
+        let mut value = String::new();
+        let mut chars = rest.chars();
         loop {
             value.push(match chars.next()? {
                 '"' => break,
@@ -259,7 +265,9 @@ pub async fn scrape_loop(gateway: Arc<Gateway>) {
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     while !gateway.config.scrape_urls.is_empty() {
         ticks.tick().await;
-        let (mut brokers, mut errors, mut scrapes) = (Vec::new(), Vec::new(), HashMap::new());
+        let mut brokers = Vec::new();
+        let mut errors = Vec::new();
+        let mut scrapes = HashMap::new();
         for url in &gateway.config.scrape_urls {
             match gateway.outbound.resolve(url).await {
                 Ok(endpoints) => brokers.extend(endpoints),

@@ -60,7 +60,8 @@ impl Default for Metrics {
 impl Metrics {
     /// Counts a response. `route` is a path template, so that callers cannot add label values.
     pub fn record_request(&self, method: &str, route: &str, status: u16, duration: Duration) {
-        let (method, route) = (("method", method.to_owned()), ("route", route.to_owned()));
+        let method = ("method", method.to_owned());
+        let route = ("route", route.to_owned());
         let labels = [method.clone(), route.clone()];
         let seconds = duration.as_secs_f64();
         self.durations.get_or_create(&labels).observe(seconds);
@@ -120,7 +121,8 @@ pub(crate) fn scrape(gateway: &Gateway) -> String {
     let state = registry.and_then(|registry| registry.local_state().ok());
     let is_writer = registry.is_some_and(|registry| registry.is_writer());
     metrics.pool_held.clear();
-    let (work, mut jobs) = (gateway.work.stats(), millrace_limits::Holdings::default());
+    let work = gateway.work.stats();
+    let mut jobs = millrace_limits::Holdings::default();
     jobs.extend(work.holders.iter().map(|(name, count)| (name, *count)));
     metrics.record_pool("work", gateway.config.work_threads.max(2), &jobs.largest());
     metrics

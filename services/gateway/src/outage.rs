@@ -96,8 +96,10 @@ impl HealthMonitor {
 
 /// The middleware that applies the time limit to page reads.
 pub async fn limit_page_read(request: Request, next: Next) -> Response {
-    let route = request.extensions().get::<MatchedPath>();
-    let route = route.map_or("", MatchedPath::as_str);
+    let route = request
+        .extensions()
+        .get::<MatchedPath>()
+        .map_or("", MatchedPath::as_str);
     let is_console = request.headers().contains_key(CONSOLE_HEADER);
     if request.method() != Method::GET || !is_page_route(route, is_console) {
         return next.run(request).await;

@@ -44,7 +44,9 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         stop: stop.clone(),
         config,
     });
-    let (config, connections) = (&gateway.config, TaskTracker::new());
+
+    let config = &gateway.config;
+    let connections = TaskTracker::new();
     let certificates = http::load_certificates(&gateway)?;
     for (name, urls, router) in [
         ("REST API and console", &config.listeners, rest_router()),
@@ -60,8 +62,10 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             tracing::info!(%url, "serving the {name}");
         }
     }
+
     let _metrics_server = serve_metrics(&gateway).await?;
     tokio::spawn(history::scrape_loop(gateway.clone()));
+
     while stop
         .run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL))
         .await
@@ -73,6 +77,8 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             .consumers
             .release_buffers(&gateway.pools.fetched_records);
     }
+
+    // Give open connections and consumer instances a limited time to close.
     connections.close();
     let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, connections.wait()).await;
     let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, gateway.consumers.close_all()).await;
@@ -92,11 +98,12 @@ fn rest_routes() -> Routes {
 }
 
 fn rest_router() -> Router<Arc<Gateway>> {
-    let router = rest_routes().with_document();
-    let router = router
+    let router = rest_routes()
+        .with_document()
         .layer(from_fn(outage::limit_page_read))
-        .merge(probes());
-    let router = router.merge(console::router()).merge(auth::oidc::router());
+        .merge(probes())
+        .merge(console::router())
+        .merge(auth::oidc::router());
     router.merge(peers::router())
 }
 
@@ -127,13 +134,15 @@ async fn serve_metrics(gateway: &Arc<Gateway>) -> anyhow::Result<Option<HttpServ
     let Some(address) = &gateway.config.metrics_listener else {
         return Ok(None);
     };
-    let listener = millrace_process::net::listen(address).await;
-    let listener = listener.with_context(|| format!("cannot listen on {address}"))?;
+    let listener = millrace_process::net::listen(address)
+        .await
+        .with_context(|| format!("cannot listen on {address}"))?;
     let scrape = async |State(gateway): State<Arc<Gateway>>| {
         ([(CONTENT_TYPE, OPENMETRICS)], metrics::scrape(&gateway))
     };
-    let router = probes().route("/metrics", get(scrape));
-    let router = router.with_state(gateway.clone());
+    let router = probes()
+        .route("/metrics", get(scrape))
+        .with_state(gateway.clone());
     Ok(Some(HttpServer::spawn("metrics", listener, router)?))
 }
 
@@ -189,8 +198,10 @@ mod tests {
     #[test]
     fn request_bodies_reject_unknown_fields() {
         let document: Value = serde_json::from_str(&super::rest_routes().openapi()).expect("JSON");
-        let paths = document["paths"].as_object().expect("paths").iter();
-        let operations = paths
+        let operations = document["paths"]
+            .as_object()
+            .expect("paths")
+            .iter()
             .filter(|(path, _)| !path.starts_with("/api/registry"))
             .flat_map(|(_, methods)| methods.as_object().expect("methods").values());
         let counts =

@@ -22,9 +22,9 @@ A value may contain `${env:NAME}` and `${file:PATH}`. An unknown setting is an e
 #[test]
 fn reference_is_current() {
     let mut page = INTRODUCTION.to_owned();
-    for (name, default, description) in SETTINGS {
-        let default = format!("`{default}`").replace("``", "");
-        page += &format!("| `{name}` | {default} | {description} |\n");
+    for row in SETTINGS {
+        let default = format!("`{}`", row.default.unwrap_or_default()).replace("``", "");
+        page += &format!("| `{}` | {default} | {} |\n", row.name, row.documentation);
     }
     page += "\n## Metrics\n\nThey are served at `/metrics` on `metrics.listener`.\n\n";
     page += "| Metric | Type | Description |\n|---|---|---|\n";
@@ -33,8 +33,8 @@ fn reference_is_current() {
     metrics.record_pool("scans", 1, &[("User:a".into(), 1)]);
     let text = metrics.encode();
     let comments = |prefix| {
-        let lines = text.lines();
-        lines.filter_map(move |line: &str| line.strip_prefix(prefix)?.split_once(' '))
+        text.lines()
+            .filter_map(move |line: &str| line.strip_prefix(prefix)?.split_once(' '))
     };
     for ((name, help), (_, kind)) in comments("# HELP ").zip(comments("# TYPE ")) {
         let suffix = if kind == "counter" { "_total" } else { "" };

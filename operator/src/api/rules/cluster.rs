@@ -1,7 +1,7 @@
 //! Validation rules for KafkaCluster.
 
 use super::{Rule, gateway, is_integer, is_number, list, rule_set, settings, tiered_storage};
-use crate::api::cluster::{DEFAULT_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
+use crate::api::cluster::{DEFAULT_NODE_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
 use crate::api::security::DEFAULT_VALIDITY_DAYS;
 use millrace_settings::table;
 use serde_json::Value;
@@ -87,26 +87,30 @@ pub fn object() -> Value {
 /// the status reports them. A value that the edit leaves unchanged always passes, because volumes
 /// can also be expanded or restored by hand.
 fn volume_rules() -> [Rule; 2] {
-    // Tests the storage of the pool whose status is `s`. `if_default` is for an omitted `storage`.
+    // Tests the storage of the node pool whose status is `s`. `if_default` is for an omitted
+    // `storage`.
     let storage_is = |root: &str, test: &dyn Fn(&str) -> String, if_default: &str| {
         format!(
             "(has({root}.spec.pools) ? {root}.spec.pools.exists(p, p.name == s.name && {}) : \
-             s.name == '{DEFAULT_POOL}' && (has({root}.spec.storage) ? {} : {if_default}))",
+             s.name == '{DEFAULT_NODE_POOL}' && (has({root}.spec.storage) ? {} : {if_default}))",
             test("p.storage"),
             test(&format!("{root}.spec.storage")),
         )
     };
+
     let forbid_edit_to = |test: &dyn Fn(&str) -> String, if_default: &str, message: &str| {
         let rule = format!(
             "!has(oldSelf.status) || !has(oldSelf.status.pools) || \
              oldSelf.status.pools.all(s, !has(s.volumes) || !{} || {} || !{})",
             storage_is("self", test, if_default),
             storage_is("oldSelf", test, if_default),
-            // Restoring a removed pool must always be possible, because that cancels its drain.
+            // Restoring a removed node pool must always be possible, because that cancels its
+            // drain.
             storage_is("oldSelf", &|_| "true".to_owned(), "true"),
         );
         Rule::forbidden(rule, message).at(".spec")
     };
+
     let is_smaller = |size: &str| {
         format!("(isQuantity({size}) && quantity({size}).compareTo(quantity(s.volumes.size)) < 0)")
     };
@@ -116,6 +120,7 @@ fn volume_rules() -> [Rule; 2] {
              {storage}.storageClass != s.volumes.storageClass)"
         )
     };
+
     [
         forbid_edit_to(
             &|storage| is_smaller(&format!("{storage}.size")),
@@ -135,7 +140,7 @@ pub fn spec() -> Value {
     let brokers =
         |root: &str| format!("(has({root}.replicas) ? {root}.replicas : {DEFAULT_REPLICAS})");
     let has_implicit_pool = |root: &str| {
-        format!("{root}.pools.exists(p, p.name == '{DEFAULT_POOL}' && p.roles.size() == 2)")
+        format!("{root}.pools.exists(p, p.name == '{DEFAULT_NODE_POOL}' && p.roles.size() == 2)")
     };
     let total = format!(
         "(has(self.pools) ? self.pools.map(p, 'broker' in p.roles ? p.replicas : 0).sum() : {})",
@@ -150,6 +155,7 @@ pub fn spec() -> Value {
     ]);
     let factor = "self.config['default.replication.factor']";
     let in_sync = "self.config['min.insync.replicas']";
+
     let rules = [
         Rule::forbidden(
             "!has(self.pools) || !has(self.replicas)",
@@ -175,14 +181,14 @@ pub fn spec() -> Value {
             "must include a pool with the broker role and a pool with the controller role",
         )
         .at(".pools"),
-        // In a switch to pools, the implicit pool is either listed by name or removed.
+        // In a switch to node pools, the implicit pool is either listed by name or removed.
         Rule::forbidden(
             format!(
                 "!has(self.pools) || has(oldSelf.pools) || \
-                 self.pools.all(p, p.name != '{DEFAULT_POOL}') || {}",
+                 self.pools.all(p, p.name != '{DEFAULT_NODE_POOL}') || {}",
                 has_implicit_pool("self")
             ),
-            format!("the existing brokers form the pool `{DEFAULT_POOL}`; give it both roles"),
+            format!("the existing brokers form the pool `{DEFAULT_NODE_POOL}`; give it both roles"),
         )
         .at(".pools"),
         Rule::forbidden(
@@ -192,7 +198,7 @@ pub fn spec() -> Value {
             ),
             format!(
                 "cannot be removed, because all brokers would be replaced; first add a pool \
-                 `{DEFAULT_POOL}` with both roles"
+                 `{DEFAULT_NODE_POOL}` with both roles"
             ),
         )
         .at(".pools"),
@@ -222,6 +228,7 @@ pub fn spec() -> Value {
         )
         .at(".config"),
     ];
+
     let rules = rules.into_iter().chain(gateway::spec());
     rule_set(rules.chain(tiered_storage::spec()))
 }
@@ -340,11 +347,13 @@ pub fn name_prefix() -> Value {
 pub fn config() -> Value {
     let rows = || table::broker_settings().filter(|row| !is_operator_managed(row.name));
     // A common mistake is to use a topic setting's name for the cluster-wide default.
-    let topic_aliases = table::TOPIC.iter().filter_map(|row| {
-        let broker_name = row.synonyms.first()?.name;
-        (table::broker_setting(row.name).is_none()).then_some((row.name, broker_name))
-    });
-    let topic_aliases: Vec<_> = topic_aliases.collect();
+    let topic_aliases: Vec<_> = table::TOPIC
+        .iter()
+        .filter_map(|row| {
+            let broker_name = row.synonyms.first()?.name;
+            (table::broker_setting(row.name).is_none()).then_some((row.name, broker_name))
+        })
+        .collect();
     let alias_rules = topic_aliases.iter().map(|(name, broker_name)| {
         settings::forbid(
             [*name],

@@ -49,6 +49,7 @@ pub fn spec() -> [Rule; 4] {
         Rule::invalid(format!("!has(self.gateway) || {expression}"), message).at(".gateway")
     };
     let is_chosen = "(!has(self.gateway.listener) || l.name == self.gateway.listener)";
+
     [
         rule(
             exists(is_chosen.to_owned()),
@@ -82,6 +83,9 @@ pub fn spec() -> [Rule; 4] {
 }
 
 pub fn config() -> Value {
-    let groups = OPERATOR_MANAGED.iter();
-    rule_set(groups.map(|(names, hint)| settings::forbid(names.iter().copied(), hint)))
+    rule_set(
+        OPERATOR_MANAGED
+            .iter()
+            .map(|(names, hint)| settings::forbid(names.iter().copied(), hint)),
+    )
 }

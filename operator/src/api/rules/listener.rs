@@ -37,6 +37,7 @@ pub fn listener() -> Value {
     let is_node_port = "(has(self.type) && self.type in ['nodePort', 'nodeport'])";
     let is_load_balancer = "(has(self.type) && self.type in ['loadBalancer', 'loadbalancer'])";
     let has_services = "(has(self.type) && self.type != 'internal')";
+
     let sets = |field: &str| format!("has(self.configuration.{field})");
     let service_sets = |field: &str| {
         format!(
@@ -50,6 +51,7 @@ pub fn listener() -> Value {
         let rule = format!("!has(self.configuration) || {condition} || !({used})");
         Rule::forbidden(rule, message).at(".configuration")
     };
+
     rule_set([
         Rule::invalid(
             format!("!has(self.authentication) || self.authentication.type != 'tls' || {uses_tls}"),

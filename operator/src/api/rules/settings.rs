@@ -31,8 +31,10 @@ pub fn unsupported<'a>(rows: impl IntoIterator<Item = &'a Setting>) -> Vec<Rule>
             by_reason.entry(reason).or_default().push(row.name);
         }
     }
-    let rules = by_reason.into_iter();
-    rules.map(|(reason, names)| forbid(names, reason)).collect()
+    by_reason
+        .into_iter()
+        .map(|(reason, names)| forbid(names, reason))
+        .collect()
 }
 
 /// Returns rules that check setting values, one rule per distinct constraint.
@@ -71,11 +73,13 @@ fn value_constraint(row: &Setting) -> Option<(String, String)> {
         };
         (format!("({test})"), expected)
     };
+
     let (type_min, type_max) = match row.kind {
         ConfigType::Short => (i16::MIN.into(), i16::MAX.into()),
         ConfigType::Int => (i32::MIN.into(), i32::MAX.into()),
         _ => (i64::MIN, i64::MAX),
     };
+
     let one_of = |options: &[&str]| {
         let expected = format!("one of {}", options.join(", "));
         (
@@ -87,6 +91,7 @@ fn value_constraint(row: &Setting) -> Option<(String, String)> {
         let test = format!("({VALUE} == string({VALUE}) && {VALUE}.matches('{pattern}'))");
         (test, expected)
     };
+
     Some(match (row.kind, row.valid) {
         (ConfigType::Boolean, _) => {
             let (test, _) = one_of(&["true", "false", "True", "False", "TRUE", "FALSE"]);

@@ -95,8 +95,11 @@ pub fn cluster_name() -> Value {
 pub fn config() -> Value {
     // A common mistake is to use the broker-level name for a topic setting.
     let broker_aliases = table::TOPIC.iter().flat_map(|row| {
-        let names = row.synonyms.iter().map(|synonym| synonym.name);
-        let names = names.filter(|name| table::topic_setting(name).is_none());
+        let names = row
+            .synonyms
+            .iter()
+            .map(|synonym| synonym.name)
+            .filter(|name| table::topic_setting(name).is_none());
         names.map(|name| (name, row.name))
     });
     let mut broker_aliases: Vec<_> = broker_aliases.collect();

@@ -107,7 +107,8 @@ fn proxy_addresses_replace_those_of_the_services() {
 #[test]
 fn status_keeps_the_addresses_of_an_unscheduled_broker() {
     let cluster = cluster(spec("nodePort", json!({})));
-    let (plan, listener) = (plan(&cluster), &cluster.spec.listeners[0]);
+    let plan = plan(&cluster);
+    let listener = &cluster.spec.listeners[0];
     let mut assignments = assignments();
     let before = Addresses::resolve(&plan, &assignments).status(&plan, listener, None);
     assignments.nodes.remove(&1);

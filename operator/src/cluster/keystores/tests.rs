@@ -49,7 +49,8 @@ fn up_to_date_files_are_not_rewritten() {
 fn unusable_secret_is_reported_and_leaves_the_current_certificate() {
     let source = json!({ "brokerCertChainAndKey": { "secretName": "own" } });
     let listener = json!({ "name": "tls", "port": 9094, "tls": true, "configuration": source });
-    let (ca, mut own) = (generated_ca(), generated_ca());
+    let ca = generated_ca();
+    let mut own = generated_ca();
     let missing = build(&listener, &ca, None, &SecretData::new());
     assert!(missing.is_incomplete);
     assert!(

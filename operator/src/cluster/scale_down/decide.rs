@@ -4,7 +4,7 @@
 //! drained, or does not know the broker.
 
 use crate::api::cluster::{ScaleDownPhase, ScaleDownStatus};
-use crate::objects::PlannedPool;
+use crate::objects::PlannedNodePool;
 use crate::observed::ClusterSnapshot;
 use crate::untrusted::{MAX_MESSAGE_BYTES, cut};
 use millrace_client::admin::{BalancerNode, BrokerState};
@@ -16,7 +16,7 @@ pub struct ScaleDownInputs<'a> {
     pub surplus: Vec<i32>,
     /// The registered nodes.
     pub nodes: &'a [BalancerNode],
-    pub pools: &'a [PlannedPool],
+    pub pools: &'a [PlannedNodePool],
     pub snapshot: &'a ClusterSnapshot,
     pub unavailable: &'a BTreeSet<i32>,
 }
@@ -126,6 +126,7 @@ impl ScaleDownInputs<'_> {
         let ClusterSnapshot {
             sets, pods, claims, ..
         } = self.snapshot;
+
         let is_emptied = |name: &str| {
             self.pools
                 .iter()
@@ -140,6 +141,7 @@ impl ScaleDownInputs<'_> {
                 status("stopping the pods"),
             );
         }
+
         // A StatefulSet that still counts a broker would recreate its pod and its volume.
         let is_counted = sets.values().any(|set| {
             let ids = set.first_id..set.first_id.saturating_add(set.replicas);
@@ -148,6 +150,7 @@ impl ScaleDownInputs<'_> {
         if is_counted || pods.values().any(|pod| brokers.contains(&pod.id)) {
             return (ScaleDownAction::Wait, status("stopping the pods"));
         }
+
         let claims = Vec::from_iter(
             claims
                 .iter()
@@ -156,13 +159,14 @@ impl ScaleDownInputs<'_> {
         if !claims.is_empty() {
             let live = claims
                 .into_iter()
-                .filter(|(_, claim)| !claim.is_terminating);
-            let live = live.map(|(name, claim)| (name.clone(), claim.uid.clone()));
+                .filter(|(_, claim)| !claim.is_terminating)
+                .map(|(name, claim)| (name.clone(), claim.uid.clone()));
             return (
                 ScaleDownAction::DeleteClaims(live.collect()),
                 status("deleting the volumes"),
             );
         }
+
         (ScaleDownAction::Unregister(self.ids(|_| true)), None)
     }
 

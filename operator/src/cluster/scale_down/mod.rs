@@ -8,7 +8,7 @@ mod decide;
 
 use super::changes::ClusterState;
 use super::context::ClusterReconciler;
-use super::{Error, pools};
+use super::{Error, node_pools};
 use crate::api::cluster::{ScaleDownPhase, ScaleDownStatus};
 use crate::apply::delete;
 use crate::clients::ClusterEndpoint;
@@ -56,10 +56,11 @@ impl ClusterReconciler {
             pod_states,
             ..
         } = *state;
-        let surplus = pools::surplus(&plan.pools);
+        let surplus = node_pools::surplus(&plan.pools);
         let Some(recorded) = plan.cluster.scale_down() else {
             return Ok(decide::begin(surplus));
         };
+
         let waiting = |message| {
             Ok(Some(ScaleDownStatus {
                 message,
@@ -74,6 +75,7 @@ impl ClusterReconciler {
             Ok(balancer) => balancer.nodes,
             Err(error) => return waiting(format!("waiting for the brokers: {error}")),
         };
+
         let inputs = ScaleDownInputs {
             recorded,
             surplus,
@@ -90,6 +92,7 @@ impl ClusterReconciler {
         {
             return waiting(obstacle);
         }
+
         let namespace = &plan.namespace();
         let result = match action {
             ScaleDownAction::Wait => Ok(()),
@@ -129,6 +132,7 @@ impl ClusterReconciler {
                 self.clients.call(&endpoint, unregister).await
             }
         };
+
         match result {
             Ok(()) => Ok(status),
             Err(error) => waiting(format!("waiting for the brokers: {error}")),

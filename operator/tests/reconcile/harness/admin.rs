@@ -61,7 +61,8 @@ impl FakeAdmin {
             return Box::pin(std::future::pending());
         }
         if ip.to_string() == FAILING_IP {
-            let (status, body) = (503, "starting: waiting for the quorum: a fault".to_owned());
+            let status = 503;
+            let body = "starting: waiting for the quorum: a fault".to_owned();
             return Box::pin(async move { Err(Error::Status { status, body }) });
         }
         self.get(target)

@@ -128,7 +128,9 @@ impl ServerState {
     }
 
     fn execute(&mut self, request: &ApiRequest) -> ApiResult {
-        let (store, key, body) = (&mut self.store, &request.key, request.body.clone());
+        let store = &mut self.store;
+        let key = &request.key;
+        let body = request.body.clone();
         let manager = request.query.get("fieldManager").map(String::as_str);
         match request.method {
             Method::GET if key.name.is_empty() => {

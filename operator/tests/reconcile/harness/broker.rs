@@ -42,7 +42,8 @@ impl Broker {
     /// Starts a cluster of two brokers with these `name=value` settings. The first broker is the
     /// only controller.
     pub fn start_pair(settings: &[&str]) -> [Broker; 2] {
-        let (cluster_id, port) = (uuid::to_text(uuid::random()), free_port());
+        let cluster_id = uuid::to_text(uuid::random());
+        let port = free_port();
         [(1, "broker,controller"), (2, "broker")].map(|(node_id, roles)| {
             let mut broker = Broker::new((node_id == 1).then_some(port));
             let meta = MetaProperties {
@@ -100,7 +101,8 @@ impl Broker {
         self.thread = Some(thread::spawn(move || {
             Runtime::new().expect("a runtime").block_on(async {
                 let server = start_server(&directory, &settings).await;
-                let (port, metrics) = (server.addresses[0].1.port(), server.broker.metrics.clone());
+                let port = server.addresses[0].1.port();
+                let metrics = server.broker.metrics.clone();
                 assert!(sender.send((port, metrics)).is_ok(), "no receiver");
                 stopped.await;
                 server.stop().await;

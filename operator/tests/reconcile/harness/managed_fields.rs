@@ -18,17 +18,21 @@ pub struct ManagedFields(BTreeMap<Manager, BTreeSet<FieldPath>>);
 
 impl ManagedFields {
     pub fn of(object: &Value) -> ManagedFields {
-        let entries = object["metadata"]["managedFields"].as_array();
-        let entries = entries.into_iter().flatten().map(|entry| {
-            let manager = Manager {
-                name: entry["manager"].as_str().expect("a manager").to_owned(),
-                is_apply: entry["operation"] == "Apply",
-                is_status: entry["subresource"] == "status",
-            };
-            let paths = leaf_paths(&entry["fieldsV1"]).into_iter();
-            let paths = paths.map(|path| path.iter().map(|name| name[2..].to_owned()).collect());
-            (manager, paths.collect())
-        });
+        let entries = object["metadata"]["managedFields"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|entry| {
+                let manager = Manager {
+                    name: entry["manager"].as_str().expect("a manager").to_owned(),
+                    is_apply: entry["operation"] == "Apply",
+                    is_status: entry["subresource"] == "status",
+                };
+                let paths = leaf_paths(&entry["fieldsV1"])
+                    .into_iter()
+                    .map(|path| path.iter().map(|name| name[2..].to_owned()).collect());
+                (manager, paths.collect())
+            });
         ManagedFields(entries.collect())
     }
 
@@ -51,9 +55,9 @@ impl ManagedFields {
 
     /// Gives `manager` the fields of `written` that differ from those of `before`.
     pub fn acquire(&mut self, manager: Manager, before: &Value, written: &Value) {
-        let paths = leaf_paths(written).into_iter();
-        let paths =
-            paths.filter(|path| is_managed(path) && field(before, path) != field(written, path));
+        let paths = leaf_paths(written)
+            .into_iter()
+            .filter(|path| is_managed(path) && field(before, path) != field(written, path));
         self.0.entry(manager).or_default().extend(paths);
     }
 

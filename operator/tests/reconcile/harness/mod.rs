@@ -134,7 +134,8 @@ impl Harness {
         let settings = Settings::from_arg_matches(&command.get_matches_from(&self.arguments))
             .expect("valid settings");
         self.stop = CancellationToken::new();
-        let (client, stop) = (self.api.client(), self.stop.clone());
+        let client = self.api.client();
+        let stop = self.stop.clone();
         self.operator = Some(tokio::spawn(async move {
             run::lead(&settings, client, kafka, &AdminServer::default(), &stop).await
         }));
@@ -197,8 +198,8 @@ impl Harness {
         while self.kafka_thread.get_task_loads_for_each_worker() != [0] {
             pass_real_time().await;
         }
-        // The pool stops counting a request just before it wakes the caller, and its thread may be
-        // preempted in between. A round trip through that thread waits for the wakeup.
+        // The thread pool stops counting a request just before it wakes the caller, and its thread
+        // may be preempted in between. A round trip through that thread waits for the wakeup.
         let (sender, receiver) = mpsc::channel();
         self.kafka_runtime.spawn(async move { sender.send(()) });
         receiver.recv().expect("the Kafka thread runs");
@@ -281,8 +282,10 @@ async fn pass_real_time() {
 
 /// Returns the `Ready` condition of a status, or `null`.
 pub fn ready_condition(status: &Value) -> Value {
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    conditions
+    status["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten()
         .find(|condition| condition["type"] == "Ready")
         .cloned()
         .unwrap_or_default()

@@ -119,7 +119,8 @@ impl Store {
         };
         let current = self.get(key).unwrap_or_default();
         check_preconditions(&current, &json!({ "uid": patch["metadata"]["uid"] }))?;
-        let (mut object, mut fields) = (current.clone(), ManagedFields::of(&current));
+        let mut object = current.clone();
+        let mut fields = ManagedFields::of(&current);
         fields.prune(&manager, &mut object);
         merge(&mut object, patch);
         fields.release_changed(&current, &object);

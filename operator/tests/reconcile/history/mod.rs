@@ -32,8 +32,8 @@ pub struct Scenario {
 
 /// Returns a random number generator for each sequence, and prints its seed.
 pub fn seeded_rngs() -> impl Iterator<Item = SmallRng> {
-    let count = std::env::var("MILLRACE_SEEDS");
-    let count = count.map_or(DEFAULT_SEEDS, |count| count.parse().expect("a number"));
+    let count = std::env::var("MILLRACE_SEEDS")
+        .map_or(DEFAULT_SEEDS, |count| count.parse().expect("a number"));
     (0..count)
         .inspect(|seed| println!("seed {seed}"))
         .map(SmallRng::seed_from_u64)

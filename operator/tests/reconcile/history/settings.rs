@@ -53,8 +53,10 @@ async fn effective(harness: &Harness) -> [i64; 3] {
 fn start_broker(harness: &mut Harness) {
     let pod = harness.get(POD);
     let file = pod["metadata"]["annotations"]["millrace.dev/settings"].as_str();
-    let lines = file.expect("a settings file").lines();
-    let chosen = lines.filter(|line| CHOICES.iter().any(|(name, _)| line.starts_with(name)));
+    let chosen = file
+        .expect("a settings file")
+        .lines()
+        .filter(|line| CHOICES.iter().any(|(name, _)| line.starts_with(name)));
     harness.restart_broker(chosen.map(str::to_owned).collect());
 }
 
@@ -62,7 +64,7 @@ async fn start(config: &Value) -> Harness {
     let mut harness = Harness::with_broker();
     harness.admin.set(
         "/restart-impact",
-        Ok(json!({ "restartable": [0], "metadataLeader": 0 })),
+        Ok(json!({ "restartable": [0], "restartableAlone": [0], "metadataLeader": 0 })),
     );
     harness
         .create_ready_cluster(json!({ "replicas": 1, "config": config }))

@@ -50,14 +50,14 @@ impl Sink for FileSink {
         )
     }
 
-    fn new(config: &Config) -> Result<FileSink, SettingError> {
+    fn new(config: &Config, files: &FileAccess) -> Result<FileSink, SettingError> {
         if let Some(path) = config.optional("file") {
-            config.files.check("file", path)?;
+            files.check("file", path)?;
         }
         let is_json = config.text("format") == "json";
         config.forbid_unless(!is_json, &[ON_EMBEDDED_SEPARATOR.name], "format=text")?;
         Ok(FileSink {
-            files: config.files.clone(),
+            files: files.clone(),
             path: config.optional("file").map(str::to_owned),
             file: None,
             is_json,
@@ -198,7 +198,8 @@ mod tests {
     #[test]
     fn write_counts_after_a_rename_but_not_after_a_deletion() -> io::Result<()> {
         let (file, path) = tempfile::NamedTempFile::new()?.into_parts();
-        let (name, renamed) = (path.to_str().expect("UTF-8"), path.with_extension("1"));
+        let name = path.to_str().expect("UTF-8");
+        let renamed = path.with_extension("1");
         fs::rename(name, &renamed)?;
         check_exists(&file, name)?;
         fs::remove_file(renamed)?;

@@ -76,15 +76,15 @@ impl Source for FileSource {
         }
     }
 
-    fn new(config: &Config) -> Result<FileSource, SettingError> {
+    fn new(config: &Config, files: &FileAccess) -> Result<FileSource, SettingError> {
         if let Some(path) = config.optional("file") {
-            config.files.check("file", path)?;
-        } else if config.files.is_restricted() {
+            files.check("file", path)?;
+        } else if files.is_restricted() {
             let message = "a connector from the REST API cannot read standard input";
             return Err(SettingError::new("file", message));
         }
         Ok(FileSource {
-            files: config.files.clone(),
+            files: files.clone(),
             path: config.optional("file").map(str::to_owned),
             topic: config.text("topic").into(),
             batch_size: config.number("batch.size"),
@@ -129,7 +129,8 @@ impl Source for FileSource {
             .pending
             .split_inclusive(|byte| *byte == b'\n')
             .filter(|line| line.ends_with(b"\n"));
-        let (mut position, mut records) = (self.position, Vec::new());
+        let mut position = self.position;
+        let mut records = Vec::new();
         for line in lines.take(self.batch_size) {
             let record = line_value(line, self.line_type).map(|value| Record {
                 topic: self.topic.clone(),
@@ -242,7 +243,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         file.as_file().set_len(100).expect("a hole");
         let path = file.path().to_str().expect("UTF-8");
-        let (files, stored) = (FileAccess::Unrestricted, json!({"truncated": true}));
+        let files = FileAccess::Unrestricted;
+        let stored = json!({"truncated": true});
         let followed = FollowedFile::open(path, &files, &stored).expect("a file");
         let mut source = FileSource {
             path: Some(path.to_owned()),

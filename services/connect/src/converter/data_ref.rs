@@ -62,8 +62,10 @@ impl<'a> DataRef<'a> {
         let Value::Array(items) = self.value else {
             return None;
         };
-        let schema = self.schema.and_then(|schema| schema.items.as_deref());
-        let schema = schema.or(self.untyped());
+        let schema = self
+            .schema
+            .and_then(|schema| schema.items.as_deref())
+            .or(self.untyped());
         Some(items.iter().map(move |value| DataRef { schema, value }))
     }
 
@@ -74,8 +76,11 @@ impl<'a> DataRef<'a> {
             return None;
         };
         let present = (0..).zip(fields).map(move |(index, (name, value))| {
-            let schema = self.schema.and_then(|schema| schema.field(name, index));
-            let schema = schema.map(|schema| &**schema).or(self.untyped());
+            let schema = self
+                .schema
+                .and_then(|schema| schema.field(name, index))
+                .map(|schema| &**schema)
+                .or(self.untyped());
             (name.as_str(), DataRef { schema, value })
         });
         let absent = (self.schema.into_iter())

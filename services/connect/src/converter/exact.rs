@@ -217,7 +217,8 @@ fn parse_nanos(text: &str, target: Logical) -> Option<i128> {
     };
     // The parser would turn a leap second into the second before it.
     let pieces = Pieces::parse(text).ok().filter(|_| !text.contains(":60"))?;
-    let (time, offset) = (pieces.time(), pieces.to_numeric_offset());
+    let time = pieces.time();
+    let offset = pieces.to_numeric_offset();
     let has_form = match target {
         Logical::Date => time.is_none(),
         Logical::Time(_) => offset.is_none(),

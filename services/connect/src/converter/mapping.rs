@@ -228,8 +228,11 @@ pub fn structure(fields: impl Iterator<Item = (impl Into<String>, Schema)>) -> S
 }
 
 pub fn fields(schema: &Schema) -> impl Iterator<Item = (&str, &Schema)> {
-    let fields = schema.fields.iter().flatten();
-    fields.map(|schema| (schema.field.as_deref().unwrap_or_default(), &**schema))
+    schema
+        .fields
+        .iter()
+        .flatten()
+        .map(|schema| (schema.field.as_deref().unwrap_or_default(), &**schema))
 }
 
 /// Returns the fields of a struct's schema that are not among `present`.

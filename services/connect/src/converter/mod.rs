@@ -109,6 +109,7 @@ impl Converter {
         let mut raw = worker_defaults::inherited(setting, connector, worker);
         raw.extend(connector.clone());
         let parse = || Config::parse(&table(class), &raw, &prefix);
+
         if !Converter::is_native(class) {
             let known = CLASSES.map(simple_name).join(", ");
             return Err(vec![SettingError::new(
@@ -116,6 +117,7 @@ impl Converter {
                 format!("{class} is not a native converter; use one of {known}"),
             )]);
         }
+
         let optional = |kind| {
             Arc::new(Schema {
                 optional: true,
@@ -129,6 +131,7 @@ impl Converter {
                 Converter::Registry(Box::new(RegistryConverter::new(format, settings)))
             })
         };
+
         Ok(match simple_name(class) {
             "AvroConverter" => registry(Format::Avro)?,
             "ProtobufConverter" => registry(Format::Protobuf)?,

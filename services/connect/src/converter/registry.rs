@@ -161,7 +161,8 @@ impl RegistryConverter {
             if self.in_batch(topic, id).is_some() {
                 continue;
             }
-            let (key, subject) = ((topic.to_owned(), id), self.subject(topic));
+            let key = (topic.to_owned(), id);
+            let subject = self.subject(topic);
             let cached = self.by_id.lock().schemas.get(&key).cloned();
             let schema = match cached {
                 Some(schema) => Ok(schema),
@@ -223,7 +224,8 @@ impl RegistryConverter {
         topic: &str,
         own: Option<&Schema>,
     ) -> Result<RegisteredSchema, ConvertError> {
-        let (format, subject) = (self.format, self.subject(topic));
+        let format = self.format;
+        let subject = self.subject(topic);
         let Some(own) = own else {
             return Ok(self.client()?.latest(&subject).await?);
         };

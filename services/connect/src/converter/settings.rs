@@ -110,21 +110,25 @@ impl RegistrySettings {
         let mut config = Config::parse(table, raw, &prefix)?;
         config.mark_inherited(connector, &prefix);
         check_combinations(&config).map_err(|error| error.under(&prefix))?;
+
         let invalid = |name, message| SettingError::new(name, message).under(&prefix);
         let is_http = |url: &Url| ["http", "https"].contains(&url.scheme());
-        let urls = config.list(URL).into_iter();
-        let urls: Option<Vec<Url>> = urls
+        let urls: Option<Vec<Url>> = config
+            .list(URL)
+            .into_iter()
             .map(|url| Url::parse(&url).ok().filter(is_http))
             .collect();
         let Some(mut urls) = urls.filter(|urls| !urls.is_empty()) else {
             return Err(invalid(URL, "expected URLs such as http://localhost:8081"));
         };
+
         let credentials = credentials(&config, &urls[0])
             .ok_or_else(|| invalid("basic.auth.user.info", "expected user:password"))?;
         for url in &mut urls {
             // These fail only for a URL without a host.
             let _ = (url.set_username(""), url.set_password(None));
         }
+
         let part = converter.trim_end_matches(".converter").to_owned();
         Ok(RegistrySettings {
             urls,

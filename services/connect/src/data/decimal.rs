@@ -24,8 +24,9 @@ impl Decimal {
     /// Parses a valid JSON number.
     pub fn from_number(text: &str) -> Result<Decimal, String> {
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let exponent = exponent.parse::<i32>();
-        let exponent = exponent.map_err(|_| "the exponent of a number is out of range")?;
+        let exponent = exponent
+            .parse::<i32>()
+            .map_err(|_| "the exponent of a number is out of range")?;
         let fraction = mantissa
             .split_once('.')
             .map_or("", |(_, fraction)| fraction);

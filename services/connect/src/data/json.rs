@@ -138,7 +138,8 @@ impl<'a> JsonReader<'a> {
 
     fn string(&mut self) -> Result<Cow<'a, str>, String> {
         let rest = &self.text[self.position..];
-        let (mut end, mut has_escapes) = (1, false);
+        let mut end = 1;
+        let mut has_escapes = false;
         loop {
             end += plain_length(&rest.as_bytes()[end..]);
             if rest.as_bytes()[end] == b'"' {

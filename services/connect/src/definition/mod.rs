@@ -45,6 +45,8 @@ pub struct ConnectorDefinition {
     pub plugin: &'static Plugin,
     /// The common settings and the plugin's own.
     pub config: Config,
+    /// The files that the settings may name.
+    pub files: FileAccess,
     /// The settings of the topics that a source creates. The brokers validate them.
     pub topic_configs: Vec<(String, Option<String>)>,
     pub key_converter: Converter,
@@ -75,6 +77,7 @@ impl ConnectorDefinition {
         files.check_credentials(&raw).map_err(|error| vec![error])?;
         let plugin = connectors::find(raw.get("connector.class").map_or("", |class| class))
             .map_err(|error| vec![error])?;
+
         let table = plugin.all_settings();
         let mut own = raw.clone();
         own.retain(|name, _| {
@@ -92,6 +95,8 @@ impl ConnectorDefinition {
                 }
             }
         }
+
+        // Parse all parts before failing, so that their errors are reported together.
         let mut errors = Vec::new();
         let config = Config::parse(&table, &own, "").map_err(|found| errors.extend(found));
         let mut converter =
@@ -103,6 +108,7 @@ impl ConnectorDefinition {
         else {
             return Err(errors);
         };
+
         let mut definition = ConnectorDefinition {
             secrets: worker.providers.referenced_values(written, &files),
             name: config.text("name").to_owned(),
@@ -116,10 +122,10 @@ impl ConnectorDefinition {
             admin: worker.client_settings("admin", &raw),
             offsets_topic: worker.offsets_topic().to_owned(),
             config,
+            files,
             topic_configs,
             raw,
         };
-        definition.config.files = files;
         definition.check().map_err(|error| vec![error])?;
         overrides::check(&definition)?;
         Ok(definition)
@@ -132,11 +138,11 @@ impl ConnectorDefinition {
             return Err(SettingError::new("name", message));
         }
         match self.plugin.kind {
-            PluginKind::Source(new) => new(&self.config).map(drop),
+            PluginKind::Source(new) => new(&self.config, &self.files).map(drop),
             PluginKind::Sink(new) => {
                 self.check_topics()?;
                 self.check_sink()?;
-                new(&self.config).map(drop)
+                new(&self.config, &self.files).map(drop)
             }
         }
     }
@@ -168,10 +174,8 @@ impl ConnectorDefinition {
     }
 
     fn check_topics(&mut self) -> Result<(), SettingError> {
-        let (topics, pattern) = (
-            self.config.list("topics"),
-            self.config.optional("topics.regex"),
-        );
+        let topics = self.config.list("topics");
+        let pattern = self.config.optional("topics.regex");
         if topics.is_empty() == pattern.is_none() {
             return Err(SettingError::new(
                 "topics",

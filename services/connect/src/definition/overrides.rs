@@ -142,11 +142,13 @@ impl ClientRole<'_> {
                 return Err(SettingError::new(name, message).under(self.prefix));
             }
         };
+
         let names = CLIENT_NAMES.iter().chain(self.names);
         let mut table =
             Vec::from_iter(names.map(|name| Setting::optional(name, Kind::Text, "", "")));
         table.extend(fixed::CLIENT.iter().chain(self.fixed));
         let config = Config::parse(&table, raw, self.prefix)?;
+
         for (group, setting, word) in [
             ("ssl.", "security.protocol", "SSL"),
             ("sasl.", "security.protocol", "SASL"),
@@ -167,6 +169,7 @@ impl ClientRole<'_> {
                 )
                 .map_err(|error| error.under(self.prefix))?;
         }
+
         let applied = ClientConfig::new(Vec::new()).apply(settings);
         applied
             .and_then(|()| (self.check_values)(settings))

@@ -205,8 +205,8 @@ pub async fn restart(
 ) -> Reply<Response> {
     let is_set =
         |option: Option<String>| option.is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let (includes_tasks, is_only_failed) =
-        (is_set(options.include_tasks), is_set(options.only_failed));
+    let includes_tasks = is_set(options.include_tasks);
+    let is_only_failed = is_set(options.only_failed);
     let editor = api.worker.edit().await;
     let connector = api.find(&name)?;
     let restarts =

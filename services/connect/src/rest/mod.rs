@@ -65,6 +65,7 @@ pub fn router(worker: Arc<Worker>, address: SocketAddr) -> anyhow::Result<Router
         credentials,
         thread: LocalPoolHandle::new(1),
     });
+
     let connector = Router::new()
         .route(
             "/config",
@@ -87,6 +88,7 @@ pub fn router(worker: Arc<Worker>, address: SocketAddr) -> anyhow::Result<Router
                 .patch(offsets::alter)
                 .delete(offsets::reset),
         );
+
     let mut router = Router::new()
         .route("/", get(root))
         .nest("/connectors/{name}", connector);
@@ -110,6 +112,8 @@ pub fn router(worker: Arc<Worker>, address: SocketAddr) -> anyhow::Result<Router
         )
         .fallback(async || ApiError(StatusCode::NOT_FOUND, "no such path".to_owned()))
         .layer(middleware::from_fn_with_state(api.clone(), authenticate));
+
+    // The health check and the metrics need neither credentials nor an allowed host.
     let reject = |message| ApiError(StatusCode::FORBIDDEN, message).into_response();
     Ok(hosts
         .protect(router, reject)

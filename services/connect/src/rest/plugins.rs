@@ -17,7 +17,8 @@ const GROUP: &str = "Common";
 
 pub async fn list() -> Json<Value> {
     let describe = |plugin: &connectors::Plugin| {
-        let (class, kind) = (plugin.description.class, plugin.kind.name());
+        let class = plugin.description.class;
+        let kind = plugin.kind.name();
         json!({ "class": class, "type": kind, "version": VERSION })
     };
     Json(connectors::PLUGINS.iter().map(describe).collect())
@@ -49,6 +50,7 @@ pub async fn validate(
             "connector.class: {named} is not the class in the path"
         )));
     }
+
     let errors = ConnectorDefinition::new(
         &raw,
         &api.worker.config,
@@ -69,6 +71,7 @@ pub async fn validate(
             "visible": true,
         })
     };
+
     let mut table = plugin.all_settings();
     table.retain(|setting| !setting.is_fixed());
     let mut configs = Vec::from_iter(table.iter().map(|setting| {
@@ -84,12 +87,14 @@ pub async fn validate(
             "value": value_of(setting.name, given.or(default_of(setting))),
         })
     }));
+
     let undeclared = errors
         .iter()
         .filter(|error| table.iter().all(|setting| setting.name != error.name));
     configs.extend(
         undeclared.map(|error| json!({ "definition": null, "value": value_of(&error.name, None) })),
     );
+
     Ok(Json(json!({
         "name": plugin.description.class,
         "error_count": errors.len(),

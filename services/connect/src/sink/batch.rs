@@ -178,8 +178,10 @@ impl<'a> Batch<'a> {
             return Err(Error::Retriable(reason));
         }
         let record = self.pipeline.decode(origin).map_err(Error::Fatal)?;
-        let topics = metadata.topics.values();
-        let topics = topics.filter(|topic| pattern.is_none_or(|regex| regex.is_match(&topic.name)));
+        let topics = metadata
+            .topics
+            .values()
+            .filter(|topic| pattern.is_none_or(|regex| regex.is_match(&topic.name)));
         let routes = topics.filter_map(|topic| {
             let name = Arc::<str>::from(topic.name.as_str());
             let probe = Record {
@@ -210,6 +212,7 @@ impl<'a> Batch<'a> {
             reason,
         )?;
         self.accepted.update(|count| count.saturating_sub(1));
+
         let Some((_, target)) = self.pipeline.dead_letters else {
             return Ok(());
         };
@@ -234,6 +237,7 @@ impl<'a> Batch<'a> {
             .definition
             .config
             .boolean("errors.deadletterqueue.context.headers.enable");
+
         self.dead_letters.borrow_mut().push(ProducerRecord {
             topic: target.into(),
             key: origin.key.clone(),

@@ -98,6 +98,7 @@ impl RangeBuffer {
             ..
         } = self.batching;
         let is_full = self.queues.values().map(|queue| queue.bytes).sum::<usize>() > max_bytes;
+
         let ready = self.queues.iter_mut().filter_map(|(partition, queue)| {
             let (start, end) = match queue.repeated {
                 Some((_, end))
@@ -117,6 +118,7 @@ impl RangeBuffer {
                 }
                 None => return None,
             };
+
             let rest = queue
                 .records
                 .split_off(queue.records.partition_point(|record| record.offset < end));
@@ -127,6 +129,7 @@ impl RangeBuffer {
                 .sum::<usize>();
             queue.since = (!queue.records.is_empty()).then_some(now);
             queue.repeated = None;
+
             Some(Range {
                 partition: partition.clone(),
                 start,
@@ -186,7 +189,8 @@ pub(super) mod tests {
 
     #[test]
     fn range_ends_at_its_size_its_age_or_the_memory_limit() {
-        let (mut buffer, now) = (RangeBuffer::new(BATCHING, BTreeMap::new()), Instant::now());
+        let mut buffer = RangeBuffer::new(BATCHING, BTreeMap::new());
+        let now = Instant::now();
         assert!((0..4).all(|offset| push(&mut buffer, offset, now)));
         assert_eq!(take(&mut buffer, 4, now), [(0, 3, 3)]);
         assert_eq!(take(&mut buffer, 4, now), []);
@@ -206,10 +210,8 @@ pub(super) mod tests {
 
     #[test]
     fn repeated_range_keeps_its_bounds_even_after_compaction() {
-        let (mut buffer, now) = (
-            RangeBuffer::new(BATCHING, [(partition(), (0, 6))].into()),
-            Instant::now(),
-        );
+        let mut buffer = RangeBuffer::new(BATCHING, [(partition(), (0, 6))].into());
+        let now = Instant::now();
         assert!((1..5).all(|offset| push(&mut buffer, offset, now)));
         assert_eq!(take(&mut buffer, 5, now + LINGER), []);
         assert!(push(&mut buffer, 7, now));

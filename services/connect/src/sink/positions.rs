@@ -67,12 +67,14 @@ pub async fn out_of_range(
         };
         (partition.clone(), bound)
     });
+
     let mut errors = BTreeMap::new();
     for (partition, bound) in client
         .list_offsets(&Vec::from_iter(bounds), Isolation::ReadUncommitted)
         .await?
     {
-        let (Jump { from, to }, bound) = (jumps[&partition], bound?.offset);
+        let Jump { from, to } = jumps[&partition];
+        let bound = bound?.offset;
         let problem = if to > from && from < bound {
             format!(
                 "the records of {partition} at offsets {from} to {} were deleted before the \

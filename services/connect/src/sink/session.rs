@@ -125,8 +125,11 @@ impl Session<'_> {
             self.sink.check().await
         };
         self.context.connect(open).await?;
-        let (mut reached_at, mut skipped_at) = (Instant::now(), Instant::now());
-        let (mut generation, mut checked_at) = (None, Instant::now());
+
+        let mut reached_at = Instant::now();
+        let mut skipped_at = Instant::now();
+        let mut generation = None;
+        let mut checked_at = Instant::now();
         while !self.context.stop.is_cancelled() {
             let mut records = self.consumer.poll(POLL_TIMEOUT).await?;
             let current = self.consumer.group_metadata();
@@ -139,10 +142,14 @@ impl Session<'_> {
                 });
                 generation = current;
             }
+
             self.context.metrics.read.inc_by(records.len() as u64);
-            let (is_idle, now) = (records.is_empty(), Instant::now());
-            let positions = self.consumer.offsets_to_commit().into_iter();
-            let positions: Offsets = positions
+            let is_idle = records.is_empty();
+            let now = Instant::now();
+            let positions: Offsets = self
+                .consumer
+                .offsets_to_commit()
+                .into_iter()
                 .map(|(partition, position)| (partition, position.offset))
                 .collect();
             self.check_positions(&mut records, &positions).await?;
@@ -150,6 +157,7 @@ impl Session<'_> {
             if self.write_ready(&positions, now).await? {
                 reached_at = Instant::now();
             }
+
             if reached_at.elapsed() > IDLE_CHECK_INTERVAL {
                 self.context.connect(self.sink.check()).await?;
                 // A sink that collects records may not write again for a long time.
@@ -158,11 +166,13 @@ impl Session<'_> {
                 }
                 reached_at = Instant::now();
             }
+
             if checked_at.elapsed() > TOPIC_CHECK_INTERVAL {
                 // A new topic that ends exactly at the old position delivers no records.
                 self.check_topics(self.partitions.keys()).await?;
                 checked_at = Instant::now();
             }
+
             if (is_idle || skipped_at.elapsed() > MARKER_INTERVAL) && generation.is_some() {
                 self.skip_markers(positions).await?;
                 skipped_at = Instant::now();
@@ -178,6 +188,7 @@ impl Session<'_> {
         self.partitions = assigned_partitions(&self.client, &assigned).await?;
         let open = bounded(self.sink.open(&self.partitions));
         self.stored = self.context.probe(open).await?;
+
         let mut committed = BTreeMap::new();
         if !assigned.is_empty() {
             let group = self.context.definition.group();
@@ -187,8 +198,10 @@ impl Session<'_> {
                     .await?,
             );
         }
+
         let batching = self.sink.batching();
-        let (mut repeated, mut expected) = (BTreeMap::new(), self.stored.clone());
+        let mut repeated = BTreeMap::new();
+        let mut expected = self.stored.clone();
         self.repeated_ids.clear();
         for (partition, committed) in committed {
             // Changing the offsets erases their metadata, but the sink may know the range too.
@@ -205,6 +218,7 @@ impl Session<'_> {
                 expected.insert(partition, committed.offset);
             }
         }
+
         for partition in self.stored.keys() {
             self.consumer.seek(partition, expected[partition]);
         }
@@ -277,6 +291,7 @@ impl Session<'_> {
         let partitions = || ranges.iter().map(|range| &range.partition);
         self.check_topics(partitions()).await?;
         let checked_at = Instant::now();
+
         // The coordinator rejects this commit from a member that has lost the partitions, so all
         // tasks agree on the bounds of every range that is ever written.
         if self.sink.batching().repeats_ranges {
@@ -292,6 +307,7 @@ impl Session<'_> {
             });
             self.consumer.commit_offsets(&intents.collect()).await?;
         }
+
         let batch = Batch::new(&self.pipeline, ranges);
         bounded(self.sink.write(&batch)).await?;
         batch.send_dead_letters().await?;
@@ -300,6 +316,7 @@ impl Session<'_> {
             self.context.report_topic(&range.partition.topic);
             self.stored.insert(range.partition.clone(), range.end);
         }
+
         // The group would apply the old topic's offsets to the new topic, and skip its records.
         if checked_at.elapsed() > SLOW_WRITE {
             self.check_topics(partitions()).await?;
@@ -367,8 +384,7 @@ fn parse_intent(committed: &CommittedOffset) -> Option<BegunRange> {
     Some(BegunRange {
         start: committed.offset,
         end: numbers.next()?.parse().ok()?,
-        // Earlier versions wrote no ID.
-        id: numbers.next().unwrap_or("0").parse().ok()?,
+        id: numbers.next()?.parse().ok()?,
     })
 }
 
@@ -402,7 +418,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn intent_of_an_earlier_version_has_the_id_zero() {
+    fn intent_needs_an_end_and_an_id() {
         let parse = |metadata: &str| {
             let committed = CommittedOffset {
                 metadata: metadata.to_owned(),
@@ -411,6 +427,6 @@ mod tests {
             parse_intent(&committed).map(|range| (range.start, range.end, range.id))
         };
         assert_eq!(parse("writing until 6 9"), Some((4, 6, 9)));
-        assert_eq!(parse("writing until 6"), Some((4, 6, 0)));
+        assert_eq!(parse("writing until 6"), None);
     }
 }

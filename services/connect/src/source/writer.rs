@@ -77,7 +77,8 @@ impl<'a> Writer<'a> {
     }
 
     async fn send(&mut self, index: usize, input: SourceRecord) -> Result<()> {
-        let (context, SourceRecord { record, origin }) = (self.context, input);
+        let context = self.context;
+        let SourceRecord { record, origin } = input;
         let record = match encode(context, &mut self.converters, record).await {
             Ok(Some(record)) => record,
             Ok(None) => return Ok(()),
@@ -206,8 +207,9 @@ async fn encode(
     let Some(record) = context.definition.transforms.apply(record?)? else {
         return Ok(None);
     };
-    let key = convert(context, keys, &record.topic, &record.key).await;
-    let key = key.map_err(|error| error.within("key.converter"))?;
+    let key = convert(context, keys, &record.topic, &record.key)
+        .await
+        .map_err(|error| error.within("key.converter"))?;
     let value = convert(context, values, &record.topic, &record.value).await;
     Ok(Some(ProducerRecord {
         key,

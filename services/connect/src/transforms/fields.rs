@@ -230,7 +230,8 @@ pub const REPLACE_FIELD: TransformClass = TransformClass {
         Setting::optional("renames", Kind::List, "", "Pairs such as `old:new`."),
     ],
     build: |config, part| {
-        let (excluded, included) = (config.list("exclude"), config.list("include"));
+        let excluded = config.list("exclude");
+        let included = config.list("include");
         let renames = config
             .list("renames")
             .into_iter()
@@ -285,8 +286,8 @@ pub const VALUE_TO_KEY: TransformClass = TransformClass {
             }
             let fields = names
                 .iter()
-                .map(|name| Ok((name.clone(), take_declared(&mut value, name)?)));
-            let fields = fields.collect::<Result<_, String>>()?;
+                .map(|name| Ok((name.clone(), take_declared(&mut value, name)?)))
+                .collect::<Result<_, String>>()?;
             record.key = Data::from_fields(Some(&Schema::new(Type::Struct)), fields);
             Ok(true)
         }))

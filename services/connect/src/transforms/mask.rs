@@ -21,7 +21,8 @@ pub const MASK_FIELD: TransformClass = TransformClass {
         ),
     ],
     build: |config, part| {
-        let (names, replacement) = (config.list("fields"), config.text("replacement").to_owned());
+        let names = config.list("fields");
+        let replacement = config.text("replacement").to_owned();
         Ok(part.edit(move |fields, _| {
             for (name, data) in fields.iter_mut().filter(|(name, _)| names.contains(name)) {
                 let masked = mask(data.schema.as_deref(), &data.value, &replacement);
@@ -46,6 +47,7 @@ fn mask(schema: Option<&Schema>, value: &Value, replacement: &str) -> Option<Val
     };
     let kind = schema.map(|schema| schema.kind);
     let is_decimal = schema.and_then(Logical::of) == Some(Logical::Decimal);
+
     Some(match (value, kind) {
         (Value::Null, _) => Value::Null,
         (_, Some(Type::Bytes)) if is_decimal && replacement.is_empty() => {

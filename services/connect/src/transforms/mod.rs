@@ -144,8 +144,9 @@ impl ConfiguredTransform {
     fn new(alias: &str, raw: &RawConfig) -> Result<ConfiguredTransform, Vec<SettingError>> {
         let prefix = format!("transforms.{alias}.");
         let prefixed = |error: SettingError| error.under(&prefix);
-        let name = raw.get(&format!("{prefix}type"));
-        let name = name.ok_or_else(|| prefixed(SettingError::new("type", REQUIRED)))?;
+        let name = raw
+            .get(&format!("{prefix}type"))
+            .ok_or_else(|| prefixed(SettingError::new("type", REQUIRED)))?;
         let (class, part) = find(name).ok_or_else(|| {
             let known = CLASSES.map(|class| {
                 format!(
@@ -161,6 +162,7 @@ impl ConfiguredTransform {
             );
             prefixed(SettingError::new("type", message))
         })?;
+
         let replaces_key = class.name == fields::VALUE_TO_KEY.name;
         let edits_fields = class.has_parts || replaces_key;
         let fixed = if edits_fields {
@@ -173,6 +175,7 @@ impl ConfiguredTransform {
             raw,
             &prefix,
         )?;
+
         config
             .forbid_without("predicate", "negate")
             .map_err(prefixed)?;
@@ -180,6 +183,7 @@ impl ConfiguredTransform {
             .optional("predicate")
             .map(|name| Predicate::new(name, raw))
             .transpose()?;
+
         Ok(ConfiguredTransform {
             alias: alias.to_owned(),
             transform: (class.build)(&config, part).map_err(prefixed)?,

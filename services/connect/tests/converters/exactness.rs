@@ -38,7 +38,8 @@ fn expand(text: &str) -> String {
 /// `!` and a part of the source's error.
 async fn check_table(class: &str, format: &str, table: &str, wrap: fn(&str) -> String) {
     let registry = FakeRegistry::start().await;
-    let (mut converter, mut failures) = (registry.converter(class, LATEST), Vec::new());
+    let mut converter = registry.converter(class, LATEST);
+    let mut failures = Vec::new();
     for (topic, line) in expand(table).lines().enumerate().skip(1) {
         let [latest, schema, value, expected] = Vec::from_iter(line.trim().split(" | "))[..] else {
             panic!("{line}");

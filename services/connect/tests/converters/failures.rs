@@ -84,8 +84,8 @@ async fn assert_expands_too_much(class: &str, format: &str, schema: &str, payloa
     let bytes = framing::join(registry.add("t", format, schema, &[]), payload);
     let error = decode(&mut registry.converter(class, ""), bytes)
         .await
-        .err();
-    let error = error.expect("too large");
+        .err()
+        .expect("too large");
     assert!(error.contains("expand"), "{error}");
 }
 
@@ -188,7 +188,8 @@ async fn batch_may_have_more_schemas_than_the_cache() {
 
 #[tokio::test]
 async fn next_url_is_tried_and_credentials_are_sent() {
-    let (down, registry) = (FakeRegistry::start().await, FakeRegistry::start().await);
+    let down = FakeRegistry::start().await;
+    let registry = FakeRegistry::start().await;
     down.state.lock().failure = Some((503, ""));
     registry.add("t", "AVRO", "'int'", &[]);
     let with_login = registry.url.replace("//", "//a:b%3Ac@");

@@ -60,8 +60,10 @@ impl FakeRegistry {
 }
 
 pub fn raw(class: &str, settings: &str) -> RawConfig {
-    let pairs = settings.split(' ').filter_map(|pair| pair.split_once('='));
-    let pairs = pairs.map(|(name, value)| (format!("value.converter.{name}"), value.to_owned()));
+    let pairs = settings
+        .split(' ')
+        .filter_map(|pair| pair.split_once('='))
+        .map(|(name, value)| (format!("value.converter.{name}"), value.to_owned()));
     pairs
         .chain([("value.converter".to_owned(), class.to_owned())])
         .collect()
@@ -88,10 +90,8 @@ async fn respond(
             body.to_owned(),
         );
     }
-    let (schemas, body) = (
-        &mut state.schemas,
-        serde_json::from_str(&body).unwrap_or_default(),
-    );
+    let schemas = &mut state.schemas;
+    let body = serde_json::from_str(&body).unwrap_or_default();
     let id = match (method, &Vec::from_iter(uri.path().split('/'))[1..]) {
         (Method::GET, ["schemas", "ids", id]) => id.parse().ok().filter(|id| *id < schemas.len()),
         (Method::GET, ["subjects", subject, "versions", _]) => {

@@ -41,10 +41,13 @@ async fn decode(converter: &mut Converter, bytes: impl Into<Bytes>) -> Result<Da
 /// Reads one record. Each schema is a name and a text, and refers to the previous one.
 async fn read(class: &str, format: &str, schemas: &[(&str, &str)], json: &str) -> Data {
     let registry = FakeRegistry::start().await;
-    let (mut id, mut previous, mut dependencies) = (0, None, Vec::new());
+    let mut id = 0;
+    let mut previous = None;
+    let mut dependencies = Vec::new();
     for (name, text) in schemas {
         id = registry.add(name, format, text, previous.replace(*name).as_slice());
-        let (name, text) = (name.to_string(), text.replace('\'', "\""));
+        let name = name.to_string();
+        let text = text.replace('\'', "\"");
         dependencies.push(Dependency { name, text });
     }
     let text = dependencies.pop().expect("a schema").text;
@@ -96,8 +99,10 @@ fn check_property<S: Strategy>(
     samples: S,
     property: impl AsyncFn(&FakeRegistry, &mut Converter, S::Value),
 ) {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
     let registry = runtime.block_on(FakeRegistry::start());
     let converter = RefCell::new(registry.converter(class, settings));
     let config = Config {

@@ -56,8 +56,10 @@ const AVRO_TYPES: &str = r"
 
 /// Replaces each `#` with a number of its own.
 fn number_names(text: &str) -> String {
-    let parts = text.split('#').enumerate();
-    let numbered = parts.map(|(index, part)| format!("{index}{part}"));
+    let numbered = text
+        .split('#')
+        .enumerate()
+        .map(|(index, part)| format!("{index}{part}"));
     String::from_iter(numbered).split_off(1)
 }
 
@@ -223,14 +225,16 @@ async fn check_unchanged(
     format: &str,
     sample: Sample,
 ) {
-    let (text, json) = (sample.0.replace('\'', "\""), sample.1.replace('\'', "\""));
+    let text = sample.0.replace('\'', "\"");
+    let json = sample.1.replace('\'', "\"");
     let schema = Schema::parse(parse(&format!("'{format}'")), &text, &[]).expect("a valid schema");
     let payload = schema.encode(&json, &cost::unlimited()).expect("a record");
     // A converter keeps the latest version of a topic, so each case has a topic of its own.
     let topic = registry.state.lock().schemas.len().to_string();
     let id = registry.add(&format!("{topic}-value"), format, &text, &[]);
-    let data = decode(converter, framing::join(id, &payload)).await;
-    let data = data.expect("readable");
+    let data = decode(converter, framing::join(id, &payload))
+        .await
+        .expect("readable");
     let Some(written) = converter.encode(&topic, &data).await.expect("writable") else {
         return assert_eq!(json, "null", "only null becomes a tombstone");
     };

@@ -13,8 +13,9 @@ pub const DECIMAL: &str = "'type':'bytes','name':'org.apache.kafka.connect.data.
 pub fn converter(description: &str) -> Converter {
     let mut words = description.split(' ');
     let class = ("c".to_owned(), words.next().expect("a class").to_owned());
-    let options = words.filter_map(|word| word.split_once('='));
-    let options = options.map(|(name, value)| (format!("c.{name}"), value.to_owned()));
+    let options = words
+        .filter_map(|word| word.split_once('='))
+        .map(|(name, value)| (format!("c.{name}"), value.to_owned()));
     let settings = RawConfig::from_iter(options.chain([class]));
     Converter::new("c", &settings, &RawConfig::new()).expect("valid settings")
 }

@@ -154,9 +154,11 @@ fn value_of(schema: &Schema) -> BoxedStrategy<Value> {
             vec(pair, 0..4).prop_map(Value::Array).boxed()
         }
         Type::Struct => {
-            let fields = schema.fields.iter().flatten();
-            let fields =
-                fields.map(|field| (Just(field.field.clone().expect("named")), value_of(field)));
+            let fields = schema
+                .fields
+                .iter()
+                .flatten()
+                .map(|field| (Just(field.field.clone().expect("named")), value_of(field)));
             Vec::from_iter(fields).prop_map(Value::Object).boxed()
         }
     };

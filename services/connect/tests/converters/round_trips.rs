@@ -182,7 +182,8 @@ fn scalars() -> impl Strategy<Value = Sample> {
 }
 
 fn structure(fields: Vec<(&str, Sample)>) -> Sample {
-    let (mut schemas, mut values) = (Vec::new(), Vec::new());
+    let mut schemas = Vec::new();
+    let mut values = Vec::new();
     for (name, (schema, value)) in fields {
         let field = Some(name.to_owned());
         schemas.push(Arc::new(Schema { field, ..schema }));

@@ -120,8 +120,9 @@ pub async fn log_dirs(caller: &Caller, health: &Health) -> Result<BTreeMap<i32, 
         return Ok(BTreeMap::new());
     }
     let describe = |id| optional(caller.kafka().describe_log_dirs(id));
-    let described = ask_brokers(caller, health, describe).await?.into_iter();
-    Ok(described
+    Ok(ask_brokers(caller, health, describe)
+        .await?
+        .into_iter()
         .filter_map(|(id, dirs)| Some((id, dirs.ok()?)))
         .collect())
 }
@@ -152,13 +153,16 @@ async fn describe(caller: Caller) -> Result<Json<Overview>> {
         log_dirs(&caller, &health),
         from_controller
     );
-    let (mut topics, mut dirs) = (topics?, dirs?);
+    let mut topics = topics?;
+    let mut dirs = dirs?;
+
     let health = health_after_wait(&caller).await;
     let (balancer, rebalancing) = from_controller.unzip();
     let balancer = balancer.flatten();
     for topic in &mut topics {
         drop_unreachable_leaders(&health, topic);
     }
+
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let mut counts: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
     for partition in partitions.clone() {
@@ -168,6 +172,7 @@ async fn describe(caller: Caller) -> Result<Json<Overview>> {
             *leaders += usize::from(partition.leader == Some(broker));
         }
     }
+
     let brokers = health.brokers.values().map(|(broker, status)| {
         let mut nodes = balancer.iter().flat_map(|balancer| &balancer.nodes);
         let (replicas, leaders) = counts.remove(&broker.id).unwrap_or_default();
@@ -194,6 +199,7 @@ async fn describe(caller: Caller) -> Result<Json<Overview>> {
             leaders,
         }
     });
+
     Ok(Json(Overview {
         brokers: brokers.collect(),
         cluster_id: caller.session.cluster_id.clone(),
@@ -248,7 +254,8 @@ async fn describe_rebalancing(
 
 async fn metrics(caller: Caller) -> Result<Json<MetricsHistory>> {
     caller.require_on_cluster(AclOperation::Describe).await?;
-    let (config, history) = (&caller.gateway.config, caller.gateway.history.lock());
+    let config = &caller.gateway.config;
+    let history = caller.gateway.history.lock();
     Ok(Json(MetricsHistory {
         is_configured: !config.scrape_urls.is_empty(),
         interval_ms: config.scrape_interval.as_millis() as u64,

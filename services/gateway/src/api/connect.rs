@@ -105,7 +105,7 @@ impl ConnectCluster {
         let status = response.status();
         let body = read_response(response, MAX_RESPONSE_BYTES)
             .await
-            .map_err(failure)?;
+            .map_err(|error| failure(anyhow::Error::new(error)))?;
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         let message = json["message"].as_str().unwrap_or_default();
         match status {
@@ -154,9 +154,12 @@ async fn call_connector(
         Method::GET => AclOperation::DescribeConfigs,
         _ => AclOperation::AlterConfigs,
     };
-    let (cluster_name, name) = (path.text("cluster"), path.text("name"));
-    let mut clusters = clusters(caller, operation).await?.into_iter();
-    let cluster = clusters.find(|cluster| cluster.name == cluster_name);
+    let cluster_name = path.text("cluster");
+    let name = path.text("name");
+    let cluster = clusters(caller, operation)
+        .await?
+        .into_iter()
+        .find(|cluster| cluster.name == cluster_name);
     let unknown = || ApiError::NotFound(format!("{cluster_name} has no connector {name}"));
     // In a URL, the segments `.` and `..` would select another path than this connector's.
     let cluster = cluster

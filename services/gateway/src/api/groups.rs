@@ -135,11 +135,13 @@ struct OffsetChange {
 }
 
 async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
-    let (caller, health) = (&caller, &*caller.session.health().await);
+    let caller = &caller;
+    let health = &*caller.session.health().await;
     let mut groups = BTreeMap::new();
     for (_, listed) in ask_brokers(caller, health, |id| caller.kafka().list_groups_on(id)).await? {
         groups.extend(listed?.into_iter().map(|group| (group.name.clone(), group)));
     }
+
     let states = Vec::from_iter(
         groups
             .values()
@@ -153,9 +155,12 @@ async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
         .buffer_unordered(CONCURRENT_GROUPS)
         .take_until(tokio::time::sleep(LIST_LAG_TIMEOUT));
     let mut fetched: BTreeMap<_, _> = fetched.collect().await;
+
     let topics = BTreeSet::from_iter(fetched.values().flatten().flat_map(GroupProgress::topics));
     let ranges = LogRanges::fetch(caller.kafka(), health, topics, optional_deadline()).await;
-    let (mut summaries, deadline) = (Vec::new(), Instant::now() + LIST_LAG_TIMEOUT);
+
+    let mut summaries = Vec::new();
+    let deadline = Instant::now() + LIST_LAG_TIMEOUT;
     for group in groups.into_values() {
         let progress = fetched
             .remove(&group.name)
@@ -234,7 +239,8 @@ async fn delete(caller: Caller, path: PathParams) -> Result<NoContent> {
 }
 
 async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory>> {
-    let (kafka, config) = (caller.kafka(), &caller.gateway.config);
+    let kafka = caller.kafka();
+    let config = &caller.gateway.config;
     // Describing the group also checks that the caller may see it.
     let group = find_group(kafka, path.text("group")).await?;
     // The coordinator omits the topics that the caller may not describe.
@@ -296,8 +302,11 @@ impl ResetRequest {
                 .map(|partition| partition.id)
                 .collect()
         };
-        let ids = self.partitions.clone().unwrap_or_else(all).into_iter();
-        ids.map(|id| find_partition(&topic, id).map(|_| TopicPartition::new(&**name, id)))
+        self.partitions
+            .clone()
+            .unwrap_or_else(all)
+            .into_iter()
+            .map(|id| find_partition(&topic, id).map(|_| TopicPartition::new(&**name, id)))
             .collect()
     }
 

@@ -24,18 +24,21 @@ async fn release(
     headers: HeaderMap,
 ) -> Result<NoContent> {
     caller.require_on_cluster(AclOperation::Alter).await?;
-    let (gateway, name) = (&caller.gateway, path.text("principal"));
+    let gateway = &caller.gateway;
+    let name = path.text("principal");
     if !name.starts_with("User:") && !name.starts_with("Address:") {
         return Err(ApiError::invalid(
             "principal",
             "expected User:NAME or Address:IP",
         ));
     }
+
     // The peers include this replica. They go first, because the release closes pooled connections
     // from this replica to itself, and they must keep the connection of the original request.
     let is_forwarded = headers.contains_key(peers::FORWARDED_HEADER);
     let urls = gateway.config.peers.iter().filter(|_| !is_forwarded);
     let results = join_all(urls.map(|url| release_on_peers(&caller, url, name))).await;
+
     if !is_forwarded || name != &**caller.holder().name() {
         gateway
             .pools
@@ -50,6 +53,7 @@ async fn release(
         by = &**caller.holder().name(),
         "released a holder's resources"
     );
+
     for result in results {
         result.map_err(|error| {
             ApiError::Unavailable(format!("not released on all replicas: {error:#}"))

@@ -90,12 +90,14 @@ async fn encode(
     let Some(payload) = payload else {
         return Ok(None);
     };
-    let (caller, text_bytes) = (&destination.caller, payload.data.len());
+    let caller = &destination.caller;
+    let text_bytes = payload.data.len();
     let invalid = |problem| ApiError::invalid(field, problem);
     let Some(format) = payload.encoding.format() else {
         let encoded = caller.linear_work(text_bytes, move || payload.without_schema());
         return encoded.await.map(Some).map_err(invalid);
     };
+
     let budget = encoding_budget(None, text_bytes);
     let in_field = |error: ApiError| error.map_message(|message| format!("{field}: {message}"));
     let subject = find_subject(destination, field, &payload, &budget).await;
@@ -109,6 +111,7 @@ async fn encode(
     let encoder = Encoder::with_schema(caller, choice)
         .await
         .map_err(in_field)?;
+
     let schemas = RecordSchemas::new(caller, &budget);
     let job = move || -> Result<Vec<u8>, String> {
         let found = encoder
@@ -121,6 +124,7 @@ async fn encode(
         Ok(framing::join(id, &encoded.map_err(|error| error.0)?))
     };
     let bytes = caller.work(job).await.map_err(invalid)?;
+
     // Default values can make a record far larger than its JSON.
     memory.push(caller.hold_converted(bytes.len().saturating_sub(text_bytes + UNRESERVED_BYTES))?);
     Ok(Some(bytes.into()))
@@ -134,7 +138,8 @@ async fn find_subject(
     payload: &NewPayload,
     budget: &WorkBudget,
 ) -> Result<String> {
-    let (caller, topic) = (&destination.caller, &destination.topic);
+    let caller = &destination.caller;
+    let topic = &destination.topic;
     let topic_subject = format!("{topic}-{field}");
     let Some(id) = payload.schema_id else {
         return Ok(topic_subject);
@@ -142,6 +147,7 @@ async fn find_subject(
     if has_schema(caller, &topic_subject, id).await? {
         return Ok(topic_subject);
     }
+
     let rejected = |problem: &str| {
         ApiError::UnknownRecordSchemaId(format!(
             "schema {id} {problem}; to copy a record anyway, read it with the decoding Base64"
@@ -159,6 +165,7 @@ async fn find_subject(
             ));
         }
     }
+
     let name = match &payload.message_type {
         Some(name) => Some(name.0.to_string()),
         None => {
@@ -177,6 +184,7 @@ async fn find_subject(
             return Ok(subject.clone());
         }
     }
+
     subjects.insert(0, topic_subject);
     Err(rejected(&format!(
         "is not a version of subject {}",

@@ -101,6 +101,7 @@ async fn open_stream(
     let stop = caller.gateway.stop.clone();
     let scan = Scan::open(caller, topic, query, kind).await?;
     let first = progress_event(&scan);
+
     let steps = stream::unfold(
         Some((scan.pause(), Instant::now())),
         move |state| async move {
@@ -127,6 +128,7 @@ async fn open_stream(
             ))
         },
     );
+
     // The reservation of a step lives as long as the stream of its events.
     let events = steps.flat_map(|(events, memory)| {
         stream::iter(events).inspect(move |_| {
@@ -144,9 +146,7 @@ fn event(name: &str, data: &impl Serialize) -> Result<Event, axum::Error> {
 }
 
 fn progress_event(scan: &Scan) -> Result<Event, axum::Error> {
-    let (name, progress) = (
-        if scan.is_done() { "done" } else { "progress" },
-        scan.progress(),
-    );
+    let name = if scan.is_done() { "done" } else { "progress" };
+    let progress = scan.progress();
     Ok(event(name, &progress)?.id(&progress.cursor))
 }

@@ -63,19 +63,23 @@ struct Quotas {
 }
 
 async fn list_users(caller: Caller) -> Result<Json<Vec<User>>> {
-    let users = caller.kafka().describe_scram_credentials(&[]).await?;
-    let users = users.into_iter().map(|(name, credentials)| {
-        let credentials = credentials?
-            .into_iter()
-            .map(|(mechanism, iterations)| Credential {
-                mechanism: Mechanism::from(mechanism).name(),
-                iterations,
-            });
-        Ok(User {
-            name,
-            credentials: credentials.collect(),
-        })
-    });
+    let users = caller
+        .kafka()
+        .describe_scram_credentials(&[])
+        .await?
+        .into_iter()
+        .map(|(name, credentials)| {
+            let credentials = credentials?
+                .into_iter()
+                .map(|(mechanism, iterations)| Credential {
+                    mechanism: Mechanism::from(mechanism).name(),
+                    iterations,
+                });
+            Ok(User {
+                name,
+                credentials: credentials.collect(),
+            })
+        });
     users.collect::<Result<_>>().map(Json)
 }
 
@@ -84,7 +88,8 @@ async fn set_password(
     path: PathParams,
     Body(request): Body<NewPassword>,
 ) -> Result<NoContent> {
-    let (name, password) = (path.text("name"), Password(request.password.0));
+    let name = path.text("name");
+    let password = Password(request.password.0);
     if password.0.is_empty() {
         return Err(ApiError::invalid("password", "it must not be empty"));
     }
@@ -105,23 +110,25 @@ async fn list_quotas(caller: Caller) -> Result<Json<Vec<Quotas>>> {
     let all = caller
         .kafka()
         .describe_quotas(&BTreeMap::new(), false)
-        .await?;
-    let all = all.into_iter().map(|(entity, values)| Quotas {
-        entity: entity
-            .into_iter()
-            .map(|(kind, name)| (kind, name.map(Name)))
-            .collect(),
-        values: values
-            .into_iter()
-            .map(|(name, value)| (name, Some(value)))
-            .collect(),
-    });
+        .await?
+        .into_iter()
+        .map(|(entity, values)| Quotas {
+            entity: entity
+                .into_iter()
+                .map(|(kind, name)| (kind, name.map(Name)))
+                .collect(),
+            values: values
+                .into_iter()
+                .map(|(name, value)| (name, Some(value)))
+                .collect(),
+        });
     Ok(Json(all.collect()))
 }
 
 async fn set_quotas(caller: Caller, Body(request): Body<Quotas>) -> Result<NoContent> {
-    let entity = request.entity.into_iter();
-    let entity = entity
+    let entity = request
+        .entity
+        .into_iter()
         .map(|(kind, name)| (kind, name.map(|name| name.0)))
         .collect();
     let changes = Vec::from_iter(request.values.into_iter().map(|(name, value)| match value {

@@ -112,7 +112,8 @@ async fn sizes(caller: &Caller, health: &Health) -> Result<HashMap<Arc<str>, Top
 async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
     let health = caller.session.health().await;
     let (topics, sizes) = tokio::join!(caller.kafka().list_topics(), sizes(&caller, &health));
-    let (mut topics, sizes) = (topics?, sizes?);
+    let mut topics = topics?;
+    let sizes = sizes?;
     let health = health_after_wait(&caller).await;
     for topic in &mut topics {
         drop_unreachable_leaders(&health, topic);
@@ -134,11 +135,13 @@ async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
 }
 
 async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>> {
-    let (kafka, health) = (caller.kafka(), caller.session.health().await);
+    let kafka = caller.kafka();
+    let health = caller.session.health().await;
     let mut topic = find_topic(kafka, path.text("topic")).await?;
     kafka
         .refresh(TopicSelection::Named(&[&topic.name]), false)
         .await?;
+
     let topic_name = topic.name.clone();
     let name = |id| TopicPartition::new(&*topic_name, id);
     let all = Vec::from_iter(topic.partitions.iter().map(|partition| name(partition.id)));
@@ -159,6 +162,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
         ),
         sizes(&caller, &health)
     );
+
     drop_unreachable_leaders(&*health_after_wait(&caller).await, &mut topic);
     let sizes = sizes?.remove(&*topic.name).unwrap_or_default();
     let partitions = topic.partitions.iter().map(|partition| PartitionDetails {
@@ -173,6 +177,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
             .partition(partition.id)
             .and_then(|size| size.remote_bytes),
     });
+
     Ok(Json(TopicDetails {
         partitions: partitions.collect(),
         id: uuid::to_text(topic.id),

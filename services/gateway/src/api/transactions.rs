@@ -39,7 +39,8 @@ struct TransactionDetails {
 }
 
 async fn list(caller: Caller) -> Result<Json<Vec<TransactionSummary>>> {
-    let (kafka, health) = (caller.kafka(), caller.session.health().await);
+    let kafka = caller.kafka();
+    let health = caller.session.health().await;
     let mut listed = BTreeMap::new();
     for (_, found) in ask_brokers(&caller, &health, |id| kafka.list_transactions_on(id)).await? {
         for transaction in found? {

@@ -34,8 +34,9 @@ impl CookieCipher {
     pub fn new(secret: Option<&Password>) -> anyhow::Result<CookieCipher> {
         let secret = secret.map_or_else(random_text, |secret| Ok(secret.0.clone()))?;
         let secret = hkdf::Salt::new(hkdf::HKDF_SHA256, b"").extract(secret.as_bytes());
-        let key = secret.expand(&[b"millrace-gateway cookie"], &AES_256_GCM);
-        let key = key.map_err(|_| anyhow!("cannot derive a key from session.secret"))?;
+        let key = secret
+            .expand(&[b"millrace-gateway cookie"], &AES_256_GCM)
+            .map_err(|_| anyhow!("cannot derive a key from session.secret"))?;
         Ok(CookieCipher(LessSafeKey::new(UnboundKey::from(key))))
     }
 

@@ -39,7 +39,8 @@ impl Credentials {
             }
             let decoded = STANDARD.decode(value.trim()).ok()?;
             let (user, password) = str::from_utf8(&decoded).ok()?.split_once(':')?;
-            let (user, password) = (user.to_owned(), password.to_owned());
+            let user = user.to_owned();
+            let password = password.to_owned();
             let is_basic = scheme.eq_ignore_ascii_case("basic");
             is_basic.then_some(Credentials::Password { user, password })
         };
@@ -99,8 +100,9 @@ impl Credentials {
             return Some(user.clone());
         }
         let claims = self.claims();
-        let mut names = ["preferred_username", "email", "sub"].iter();
-        names.find_map(|name| claims[name].as_str().map(str::to_owned))
+        ["preferred_username", "email", "sub"]
+            .iter()
+            .find_map(|name| claims[name].as_str().map(str::to_owned))
     }
 
     pub fn expires_at_ms(&self) -> Option<i64> {

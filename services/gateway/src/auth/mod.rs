@@ -58,7 +58,8 @@ impl Caller {
         if self.session.is_recent() {
             return Ok(());
         }
-        let (gateway, credentials) = (&self.gateway, self.session.credentials.clone());
+        let gateway = &self.gateway;
+        let credentials = self.session.credentials.clone();
         gateway
             .sessions
             .open(gateway, self.holder(), credentials)
@@ -115,7 +116,8 @@ impl FromRequestParts<Arc<Gateway>> for ReadOnlyCaller {
         parts: &mut Parts,
         gateway: &Arc<Gateway>,
     ) -> Result<ReadOnlyCaller> {
-        let (config, context) = (&gateway.config, RequestContext::of(&parts.extensions)?);
+        let config = &gateway.config;
+        let context = RequestContext::of(&parts.extensions)?;
         let mut is_console = parts.headers.contains_key(CONSOLE_HEADER);
         let credentials = if !config.requires_login {
             Credentials::Anonymous
@@ -156,9 +158,8 @@ pub fn digest(parts: &[&str]) -> String {
 }
 
 fn random_bytes<const N: usize>() -> Result<[u8; N]> {
-    let random = ring::rand::generate(&ring::rand::SystemRandom::new());
-    let random =
-        random.map_err(|_| ApiError::Internal("no random numbers are available".into()))?;
+    let random = ring::rand::generate(&ring::rand::SystemRandom::new())
+        .map_err(|_| ApiError::Internal("no random numbers are available".into()))?;
     Ok(random.expose())
 }
 

@@ -141,6 +141,7 @@ async fn callback(
         .and_then(|text| gateway.cookies.open::<LoginAttempt>(ATTEMPT_COOKIE, text))
         .filter(|attempt| Some(&attempt.state) == query.state.as_ref());
     context.set_cookie(format!("{ATTEMPT_COOKIE}=; Max-Age=0"));
+
     let finish = async {
         let attempt = attempt.context("the login has expired or was started elsewhere")?;
         let Some(code) = &query.code else {
@@ -149,6 +150,7 @@ async fn callback(
                 query.error.unwrap_or_default()
             );
         };
+
         let grant = [
             ("grant_type", "authorization_code"),
             ("code", code),
@@ -156,6 +158,7 @@ async fn callback(
             ("code_verifier", &attempt.verifier),
         ];
         let tokens = request_tokens(&gateway, oidc, &grant).await?;
+
         let credentials = Credentials::Token(tokens.access_token);
         let session = gateway
             .sessions
@@ -166,6 +169,7 @@ async fn callback(
         Login::new(credentials, tokens.refresh_token).write(&gateway.cookies, &context)?;
         Ok(attempt.return_to)
     };
+
     Ok(redirect(finish.await))
 }
 

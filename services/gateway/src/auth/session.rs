@@ -81,7 +81,8 @@ impl SessionSlot {
     /// Stores the result of a login. During an outage, the previous session stays in use for a
     /// grace period.
     fn update(&self, gateway: &Gateway, login: Result<Session>) -> Result<Arc<Session>> {
-        let (mut current, now) = (self.current.lock(), Instant::now());
+        let mut current = self.current.lock();
+        let now = Instant::now();
         let (session, due) = match (login, current.take()) {
             (Ok(session), _) => (Arc::new(session), now + LOGIN_INTERVAL),
             (Err(error), Some((previous, due)))
@@ -170,7 +171,9 @@ impl Sessions {
         };
         let gateway = gateway.clone();
         let task = tokio::spawn(async move {
-            let (_lock, _place, fingerprint) = (lock, place, credentials.fingerprint());
+            let _lock = lock;
+            let _place = place;
+            let fingerprint = credentials.fingerprint();
             let login = Sessions::log_in(&gateway, admin, credentials, previous.as_deref());
             let login = timeout_at(deadline, login).await;
             let session = slot.update(&gateway, login.unwrap_or_else(|_| Err(timed_out())))?;
@@ -192,7 +195,8 @@ impl Sessions {
     }
 
     fn slot(&self, fingerprint: String) -> Arc<SessionSlot> {
-        let (mut slots, used_at) = (self.slots.lock(), Instant::now());
+        let mut slots = self.slots.lock();
+        let used_at = Instant::now();
         let entry = slots.entry(fingerprint).or_insert_with(|| CacheEntry {
             used_at,
             slot: Arc::default(),

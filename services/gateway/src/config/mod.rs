@@ -15,6 +15,7 @@ use millrace_client::ClientConfig;
 use millrace_client::properties::Properties;
 use millrace_client::security::{ScramMechanism, parse_tls_settings};
 use millrace_limits::ShareRule;
+use millrace_settings::service::split_list;
 use millrace_tls::{ClientTlsSettings, Password};
 use reqwest::Url;
 use std::path::PathBuf;
@@ -84,50 +85,48 @@ impl Config {
     /// Validates the properties. Reads truststores and keystores, with blocking I/O.
     pub fn new(properties: &Properties) -> anyhow::Result<Config> {
         let settings = Settings::new(properties)?;
-        let millis = |name| settings.positive::<u32>(name).map(u64::from);
+        let values = &settings.values;
+        let millis = |name| Duration::from_millis(values.number(name) as u64);
+
         let (kafka, requires_login) = caller_config(&settings)?;
         let registry_listeners = urls(&settings, "schema.registry.listeners")?;
         let has_registry = !registry_listeners.is_empty();
-        let session_secret = settings.optional("session.secret");
+        let session_secret = values.optional("session.secret");
         ensure!(
             session_secret.is_none_or(|secret| secret.len() >= MIN_SECRET_CHARS),
             "session.secret: expected at least {MIN_SECRET_CHARS} characters"
         );
-        let percent = settings.positive("principal.share.percent")?;
-        ensure!(
-            percent <= 100,
-            "principal.share.percent={percent}: expected at most 100"
-        );
+
         let config = Config {
-            share_rule: ShareRule::new(percent),
+            share_rule: ShareRule::new(values.number("principal.share.percent")),
             kafka,
             requires_login,
-            password_mechanism: password_mechanism(settings.text("client.sasl.mechanism"))?,
-            principal_claim: settings
+            password_mechanism: password_mechanism(values.text("client.sasl.mechanism"))?,
+            principal_claim: values
                 .text("client.sasl.oauthbearer.sub.claim.name")
                 .to_owned(),
             listeners: urls(&settings, "listeners")?,
             registry_listeners,
-            metrics_listener: settings.optional("metrics.listener").map(str::to_owned),
+            metrics_listener: values.optional("metrics.listener").map(str::to_owned),
             tls: parse_tls_settings(&settings.with_prefix(""))?,
-            allowed_hosts: settings.list("allowed.hosts").map(str::to_owned).collect(),
+            allowed_hosts: values.list("allowed.hosts"),
             peers: urls(&settings, "peers")?,
-            is_read_only: settings.flag("read.only")?,
-            is_console_read_only: settings.flag("console.read.only")?,
-            console_directory: settings.optional("console.directory").map(PathBuf::from),
+            is_read_only: values.boolean("read.only"),
+            is_console_read_only: values.boolean("console.read.only"),
+            console_directory: values.optional("console.directory").map(PathBuf::from),
             session_secret: session_secret.map(|secret| Password(secret.to_owned())),
             oidc: oidc_config(&settings)?,
             scrape_urls: urls(&settings, "broker.metrics.urls")?,
-            scrape_interval: Duration::from_millis(millis("broker.metrics.interval.ms")?),
+            scrape_interval: millis("broker.metrics.interval.ms"),
             connect: settings.with_prefix("connect."),
             store: has_registry.then(|| store_config(&settings)).transpose()?,
-            max_request_bytes: settings.positive::<u32>("request.max.bytes")? as usize,
-            max_instances: settings.positive("consumer.instances.max")?,
-            instance_timeout: Duration::from_millis(millis("consumer.instance.timeout.ms")?),
-            work_threads: settings.positive("work.threads")?,
-            max_scans: settings.positive::<u16>("scans.max")?.into(),
-            max_scan_bytes: settings.positive("scan.max.bytes")?,
-            scan_timeout: Duration::from_millis(millis("scan.timeout.ms")?),
+            max_request_bytes: values.number("request.max.bytes"),
+            max_instances: values.number("consumer.instances.max"),
+            instance_timeout: millis("consumer.instance.timeout.ms"),
+            work_threads: values.number("work.threads"),
+            max_scans: values.number("scans.max"),
+            max_scan_bytes: values.number("scan.max.bytes") as u64,
+            scan_timeout: millis("scan.timeout.ms"),
         };
         ensure!(!config.listeners.is_empty(), "listeners: expected a URL");
         ensure!(
@@ -144,7 +143,7 @@ fn urls(settings: &Settings, name: &str) -> anyhow::Result<Vec<Url>> {
         url.filter(|url| matches!(url.scheme(), "http" | "https"))
             .ok_or_else(|| anyhow!("{name}={text}: expected a URL such as http://host:8082"))
     };
-    settings.list(name).map(parse).collect()
+    split_list(settings.values.text(name)).map(parse).collect()
 }
 
 fn client_config(settings: &Settings, properties: &Properties) -> anyhow::Result<ClientConfig> {
@@ -152,7 +151,10 @@ fn client_config(settings: &Settings, properties: &Properties) -> anyhow::Result
     config.api_timeout = KAFKA_TIMEOUT;
     config.connect_stagger = CONNECT_STAGGER;
     let mut all = Properties::default();
-    all.set("bootstrap.servers", settings.text("bootstrap.servers"));
+    all.set(
+        "bootstrap.servers",
+        settings.values.text("bootstrap.servers"),
+    );
     all.extend(properties.clone());
     config.apply(&all)?;
     Ok(config)
@@ -169,8 +171,11 @@ fn caller_config(settings: &Settings) -> anyhow::Result<(ClientConfig, bool)> {
              callers, and kafkastore.{name} for the schema registry"
         );
     }
-    let protocol = properties.get("security.protocol").unwrap_or("PLAINTEXT");
-    let protocol = protocol.trim().to_ascii_uppercase();
+    let protocol = properties
+        .get("security.protocol")
+        .unwrap_or("PLAINTEXT")
+        .trim()
+        .to_ascii_uppercase();
     let transport = protocol.strip_prefix("SASL_");
     properties.set("security.protocol", transport.unwrap_or(&protocol));
     let config = client_config(settings, &properties).context("invalid client.* setting")?;
@@ -178,23 +183,22 @@ fn caller_config(settings: &Settings) -> anyhow::Result<(ClientConfig, bool)> {
 }
 
 fn store_config(settings: &Settings) -> anyhow::Result<StoreConfig> {
-    const REPLICATION_FACTOR: &str = "kafkastore.topic.replication.factor";
+    let values = &settings.values;
     let mut properties = Properties::default();
-    properties.set("sasl.mechanism", settings.text("client.sasl.mechanism"));
+    properties.set("sasl.mechanism", values.text("client.sasl.mechanism"));
     properties.extend(settings.with_prefix("client."));
     properties.extend(settings.with_prefix("kafkastore."));
     let kafka = client_config(settings, &properties).context(
         "the schema registry needs its own login in kafkastore.*; an empty \
          schema.registry.listeners disables it",
     )?;
-    let replication_factor = settings.optional(REPLICATION_FACTOR);
-    let replication_factor = replication_factor.map(|_| settings.positive(REPLICATION_FACTOR));
-    let level = Level::parse(settings.text("schema.compatibility.level"));
+
+    let level = Level::parse(values.text("schema.compatibility.level"));
     Ok(StoreConfig {
         kafka,
-        topic: settings.text("kafkastore.topic").to_owned(),
-        replication_factor: replication_factor.transpose()?,
-        max_bytes: settings.positive("schema.registry.max.bytes")?,
+        topic: values.text("kafkastore.topic").to_owned(),
+        replication_factor: values.count("kafkastore.topic.replication.factor"),
+        max_bytes: values.number("schema.registry.max.bytes"),
         default_level: level.context("schema.compatibility.level")?,
     })
 }
@@ -213,16 +217,17 @@ fn password_mechanism(name: &str) -> anyhow::Result<Option<PasswordMechanism>> {
 }
 
 fn oidc_config(settings: &Settings) -> anyhow::Result<Option<OidcConfig>> {
-    let Some(issuer) = settings.optional("oidc.issuer.url") else {
+    let values = &settings.values;
+    let Some(issuer) = values.optional("oidc.issuer.url") else {
         return Ok(None);
     };
     urls(settings, "oidc.issuer.url")?;
-    let owned = |name| settings.optional(name).map(str::to_owned);
+    let owned = |name| values.optional(name).map(str::to_owned);
     Ok(Some(OidcConfig {
         issuer: issuer.trim_end_matches('/').to_owned(),
         client_id: owned("oidc.client.id").context("oidc.issuer.url needs oidc.client.id")?,
         client_secret: owned("oidc.client.secret").map(Password),
-        scope: settings.text("oidc.scope").to_owned(),
+        scope: values.text("oidc.scope").to_owned(),
         redirect_url: owned("oidc.redirect.url"),
     }))
 }
@@ -246,7 +251,14 @@ mod tests {
 
     #[test]
     fn unknown_setting_is_rejected() {
-        assert!(error("readonly=true").ends_with("the most similar one is read.only"));
+        assert!(error("readonly=true").ends_with("did you mean read.only?"));
+    }
+
+    #[test]
+    fn number_out_of_range_is_rejected() {
+        for setting in ["scans.max=0", "kafkastore.topic.replication.factor=32768"] {
+            assert!(error(setting).contains("expected a number from 1 to"));
+        }
     }
 
     #[test]

@@ -54,7 +54,8 @@ impl Upload {
     async fn finish(&mut self, memory: &Reservation) -> Result<()> {
         self.deadline = Instant::now() + BODY_TIMEOUT;
         loop {
-            let (before, check_at) = (self.bytes.len(), Instant::now() + PROGRESS_INTERVAL);
+            let before = self.bytes.len();
+            let check_at = Instant::now() + PROGRESS_INTERVAL;
             while let Ok(has_more) = timeout_at(check_at, self.advance()).await {
                 if !has_more? {
                     return Ok(());
@@ -80,8 +81,12 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
         "the limit"
     };
     let too_large = || ApiError::TooLarge(format!("the body exceeds {name} of {limit} bytes"));
-    let size = request.body().size_hint().upper();
-    let size = size.map_or(limit, |size| size as usize);
+
+    let size = request
+        .body()
+        .size_hint()
+        .upper()
+        .map_or(limit, |size| size as usize);
     if size > limit {
         // A client that is still sending would see a reset connection instead of the response.
         let discarded = Limited::new(request.into_body(), limit.saturating_mul(4));
@@ -90,15 +95,20 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
         let _ = timeout(BODY_TIMEOUT, discard).await;
         return Err(too_large());
     }
+
     let context = RequestContext::of(request.extensions())?;
-    let (pools, holder) = (&gateway.pools, context.holder());
+    let pools = &gateway.pools;
+    let holder = context.holder();
     let mut upload = Upload {
         chunks: request.into_body().into_data_stream(),
         bytes: Vec::new(),
         limit,
         deadline: Instant::now() + BODY_TIMEOUT,
     };
-    let (mut memory, mut covered) = (reserve_body(gateway, &context, 0)?, UNRESERVED_BYTES);
+
+    // Reserve memory as the body arrives. If none is free, wait for the whole remainder at once.
+    let mut memory = reserve_body(gateway, &context, 0)?;
+    let mut covered = UNRESERVED_BYTES;
     while upload.advance().await? {
         let missing = upload.bytes.len().saturating_sub(covered);
         if memory.try_grow(missing).is_err() {
@@ -114,6 +124,7 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
         }
         covered += missing;
     }
+
     if upload.bytes.len() > limit {
         return Err(too_large());
     }
@@ -127,10 +138,8 @@ pub fn reserve_body(
     context: &RequestContext,
     bytes: usize,
 ) -> Result<Reservation> {
-    let (pool, bytes) = (
-        &gateway.pools.request_bodies,
-        bytes.saturating_sub(UNRESERVED_BYTES),
-    );
+    let pool = &gateway.pools.request_bodies;
+    let bytes = bytes.saturating_sub(UNRESERVED_BYTES);
     pools::reserve(pool, context.holder(), bytes, "bytes of request bodies")
 }
 
@@ -154,13 +163,17 @@ pub async fn parse_body<T: DeserializeOwned + Send + 'static>(
     if json.len() <= UNRESERVED_BYTES {
         return charge(count_elements(&json)).and_then(|()| parse_json(&json));
     }
-    let (work, holder, counted) = (&gateway.work, context.holder(), json.clone());
+    let work = &gateway.work;
+    let holder = context.holder();
+    let counted = json.clone();
     charge(work.run(holder, move || count_elements(&counted)).await.0)?;
     work.run(holder, move || parse_json(&json)).await.0
 }
 
 fn count_elements(json: &[u8]) -> usize {
-    let (mut bytes, mut is_in_string, mut count) = (json.iter(), false, 0);
+    let mut bytes = json.iter();
+    let mut is_in_string = false;
+    let mut count = 0;
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => _ = bytes.next(),

@@ -61,8 +61,9 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathParams> {
-        let raw = RawPathParams::from_request_parts(parts, state).await;
-        let raw = raw.map_err(|rejection| ApiError::BadRequest(rejection.body_text()))?;
+        let raw = RawPathParams::from_request_parts(parts, state)
+            .await
+            .map_err(|rejection| ApiError::BadRequest(rejection.body_text()))?;
         let checked = raw
             .iter()
             .map(|(name, value)| match Name::try_from(value.to_owned()) {
@@ -124,8 +125,11 @@ pub fn require_json(headers: &HeaderMap) -> Result<()> {
     let content_type = headers
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok());
-    let media_type = content_type.and_then(|text| text.split(';').next());
-    let media_type = media_type.unwrap_or_default().trim().to_ascii_lowercase();
+    let media_type = content_type
+        .and_then(|text| text.split(';').next())
+        .unwrap_or_default()
+        .trim()
+        .to_ascii_lowercase();
     let is_json = matches!(
         &*media_type,
         "application/json" | "application/octet-stream"

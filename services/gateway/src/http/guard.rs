@@ -44,8 +44,10 @@ pub struct RequestContext {
 
 impl RequestContext {
     pub fn of(extensions: &Extensions) -> Result<Arc<RequestContext>> {
-        let context = extensions.get().cloned();
-        context.ok_or_else(|| ApiError::Internal("the route lacks its middleware".into()))
+        extensions
+            .get()
+            .cloned()
+            .ok_or_else(|| ApiError::Internal("the route lacks its middleware".into()))
     }
 
     /// Returns the principal, or the client's address before the login.
@@ -103,7 +105,8 @@ async fn handle(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let (started_at, method) = (Instant::now(), request.method().clone());
+    let started_at = Instant::now();
+    let method = request.method().clone();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let is_console = request.headers().contains_key(CONSOLE_HEADER);
     let context = Arc::new(RequestContext {
@@ -114,6 +117,7 @@ async fn handle(
         cookies: Mutex::default(),
     });
     request.extensions_mut().insert(context.clone());
+
     let checked = hosts
         .check(request.headers())
         .and_then(|()| check_origin(&method, request.uri(), request.headers()));
@@ -123,6 +127,7 @@ async fn handle(
     };
     context.body_memory.lock().clear();
     let mut response = response::charge(&gateway, &context, &method, response).await;
+
     let status = response.status();
     let headers = response.headers_mut();
     for (name, value) in [
@@ -144,6 +149,7 @@ async fn handle(
     for cookie in cookies.into_iter().filter_map(|text| text.try_into().ok()) {
         headers.append(header::SET_COOKIE, cookie);
     }
+
     let is_known = ["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method.as_str());
     gateway.metrics.record_request(
         if is_known { method.as_str() } else { "other" },

@@ -5,7 +5,8 @@
 //! each of them, [`Outbound::resolve`] returns a client that is pinned to each address.
 
 use super::relay::RelayClient;
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use millrace_admin::http::client_builder;
 use millrace_tls::ClientTlsSettings;
 use parking_lot::Mutex;
 use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Url};
@@ -70,10 +71,12 @@ impl Outbound {
         let servers = addresses
             .iter()
             .filter(|address| address.is_ipv4() == is_ipv4);
+
         let mut pinned = self.pinned.lock();
         if pinned.len() > MAX_CLIENTS {
             pinned.clear();
         }
+
         let endpoint = |&address: &SocketAddr| {
             let key = (url.clone(), address);
             if let Some(endpoint) = pinned.get(&key) {
@@ -100,27 +103,8 @@ impl Outbound {
 }
 
 fn builder(tls: &rustls::ClientConfig) -> ClientBuilder {
-    Client::builder()
-        .tls_backend_preconfigured(tls.clone())
-        .redirect(reqwest::redirect::Policy::none())
+    client_builder(tls, REQUEST_TIMEOUT)
         .no_proxy()
         .connect_timeout(CONNECT_TIMEOUT)
         .pool_idle_timeout(IDLE_TIMEOUT)
-        .timeout(REQUEST_TIMEOUT)
-}
-
-/// Reads a response's body, and fails as soon as it exceeds `limit` bytes.
-pub async fn read_response(
-    mut response: reqwest::Response,
-    limit: usize,
-) -> anyhow::Result<Vec<u8>> {
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await? {
-        ensure!(
-            body.len() + chunk.len() <= limit,
-            "the response exceeds {limit} bytes"
-        );
-        body.extend_from_slice(&chunk);
-    }
-    Ok(body)
 }

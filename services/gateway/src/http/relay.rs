@@ -2,7 +2,8 @@
 //!
 //! Such a response cannot wait for a pool or be dropped, because its records already count as
 //! consumed. Its buffer is therefore small enough to count as overhead of the caller's connection.
-//! `reqwest` cannot limit that buffer, and lets it grow to 400 KiB.
+//! `reqwest` cannot limit that buffer, and lets it grow to 400 KiB. `millrace_http_client` can, but
+//! it collects the whole body and reuses no connection.
 
 use super::outbound::{CONNECT_TIMEOUT, IDLE_TIMEOUT};
 use crate::pools::UNRESERVED_BYTES;
@@ -86,7 +87,8 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let server = tokio::spawn(async move {
-            let (mut socket, mut head) = (listener.accept().await?.0, String::new());
+            let mut socket = listener.accept().await?.0;
+            let mut head = String::new();
             while !head.ends_with("\r\n\r\n") {
                 head.push(socket.read_u8().await?.into());
             }
@@ -101,7 +103,8 @@ mod tests {
         let host = format!("peer.invalid:{}", address.port());
         let request = reqwest::Request::new(Default::default(), format!("http://{host}").parse()?);
         let response = client.send(request, Duration::from_secs(60)).await?;
-        let (mut chunks, mut total_bytes) = (response.into_body().into_data_stream(), 0);
+        let mut chunks = response.into_body().into_data_stream();
+        let mut total_bytes = 0;
         while let Some(chunk) = chunks.next().await.transpose()? {
             assert!(chunk.len() <= 2 * UNRESERVED_BYTES, "{}", chunk.len());
             total_bytes += chunk.len();

@@ -69,7 +69,9 @@ impl ResponseMemory {
         if bytes <= UNRESERVED_BYTES {
             return Ok(ResponseMemory::default());
         }
-        let (pools, holder) = (&gateway.pools, context.holder());
+
+        let pools = &gateway.pools;
+        let holder = context.holder();
         let memory = Arc::new(
             match pools.responses.reserve(holder, bytes).now_or_never() {
                 Some(memory) => memory,
@@ -88,10 +90,10 @@ impl ResponseMemory {
                 }
             },
         );
-        let (watched, closed) = (
-            Arc::downgrade(&memory),
-            context.connection.lease.closed.clone(),
-        );
+
+        // Close the connection of a slow reader if other responses are waiting for its memory.
+        let watched = Arc::downgrade(&memory);
+        let closed = context.connection.lease.closed.clone();
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs((bytes / MIN_BYTES_PER_SECOND) as u64)).await;
             let deadline = Instant::now() + extra_time;
@@ -138,8 +140,9 @@ pub async fn charge(
     let charged = async {
         let memory = ResponseMemory::reserve(gateway, context, size, Duration::ZERO).await?;
         let (parts, body) = response.into_parts();
-        let bytes = axum::body::to_bytes(body, size).await;
-        let bytes = bytes.map_err(|error| ApiError::Internal(error.to_string()))?;
+        let bytes = axum::body::to_bytes(body, size)
+            .await
+            .map_err(|error| ApiError::Internal(error.to_string()))?;
         Ok::<_, ApiError>(Response::from_parts(parts, memory.attach(bytes).into()))
     };
     match charged.await {
@@ -155,7 +158,8 @@ pub async fn charge(
 
 fn charge_chunks(gateway: Arc<Gateway>, context: Arc<RequestContext>, body: Body) -> Body {
     Body::from_stream(body.into_data_stream().then(move |chunk| {
-        let (gateway, context) = (gateway.clone(), context.clone());
+        let gateway = gateway.clone();
+        let context = context.clone();
         async move {
             let chunk = chunk?;
             let memory =

@@ -90,7 +90,8 @@ impl Listener {
         let mut addresses = url.socket_addrs(|| None).with_context(context)?;
         addresses.sort();
         addresses.dedup();
-        let (mut sockets, mut failure) = (Vec::new(), None);
+        let mut sockets = Vec::new();
+        let mut failure = None;
         for address in &addresses {
             match millrace_process::net::listen(&address.to_string()).await {
                 Ok(socket) => sockets.push(socket),

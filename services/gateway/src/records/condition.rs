@@ -25,7 +25,9 @@ pub struct Condition {
 impl Condition {
     /// The error is a problem, to which the caller adds the name of the filter.
     pub fn parse(condition: &str) -> Result<Condition, String> {
-        let (mut path, mut segment, mut text) = (Vec::new(), String::new(), None);
+        let mut path = Vec::new();
+        let mut segment = String::new();
+        let mut text = None;
         let mut characters = condition.chars();
         while let Some(character) = characters.next() {
             match character {

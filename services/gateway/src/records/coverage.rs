@@ -245,8 +245,8 @@ mod tests {
             (vec![90, 99], &[(96, 100), (84, 96)]),
             (vec![99], &[(96, 100), (84, 96), (36, 84), (5, 36)]),
         ] {
-            let (mut coverage, mut windows) =
-                (open(Start::BeforeEnd { records: 2 }, false), vec![]);
+            let mut coverage = open(Start::BeforeEnd { records: 2 }, false);
+            let mut windows = vec![];
             while let Some(window) = coverage.remaining().get(&tp(0)).cloned() {
                 windows.push((window.start, window.end));
                 for _ in stored.iter().filter(|offset| window.contains(*offset)) {

@@ -158,7 +158,9 @@ impl<'de> Visitor<'de> for Child<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self::Value, A::Error> {
-        let (wanted, mut index, mut found) = (self.0.parse().ok(), 0_usize, None);
+        let wanted = self.0.parse().ok();
+        let mut index = 0_usize;
+        let mut found = None;
         while let Some(item) = items.next_element()? {
             if wanted == Some(index) {
                 found = Some(item);

@@ -33,8 +33,11 @@ use std::ops::Range;
 
 /// Fetches a topic's current metadata. Never creates the topic.
 pub async fn find_topic(kafka: &Client, name: &str) -> Result<Topic> {
-    let topic = kafka.topics(TopicSelection::Named(&[name])).await?.pop();
-    let mut topic = topic.ok_or_else(|| ApiError::unknown_topic(name))?;
+    let mut topic = kafka
+        .topics(TopicSelection::Named(&[name]))
+        .await?
+        .pop()
+        .ok_or_else(|| ApiError::unknown_topic(name))?;
     match topic.error {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => {
             return Err(ApiError::unknown_topic(name));
@@ -76,8 +79,9 @@ pub async fn offset_range(kafka: &Client, topic: &Topic, partition: i32) -> Resu
 
 /// Converts a request's `field` from RFC 3339 format to a record's timestamp.
 pub fn parse_time_ms(field: &str, text: &str) -> Result<i64> {
-    let time = text.parse::<jiff::Timestamp>();
-    let time = time.map_err(|error| ApiError::invalid(field, error))?;
+    let time = text
+        .parse::<jiff::Timestamp>()
+        .map_err(|error| ApiError::invalid(field, error))?;
     match time.as_millisecond() {
         time_ms @ 0.. => Ok(time_ms),
         _ => Err(ApiError::invalid(field, "expected a time after 1970")),

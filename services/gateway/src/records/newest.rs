@@ -129,11 +129,16 @@ impl<T> NewestMatches<T> {
     pub fn take(&mut self) -> Vec<T> {
         let count = self.count();
         let mut partitions = std::mem::take(&mut self.partitions);
-        let places = std::mem::take(&mut self.places).into_iter().rev();
-        let mut matches = Vec::from_iter(places.take(count).filter_map(|(_, partition, _)| {
-            let (_, last) = partitions.get_mut(&partition)?.pop_last()?;
-            Some(last.record)
-        }));
+        let mut matches = Vec::from_iter(
+            std::mem::take(&mut self.places)
+                .into_iter()
+                .rev()
+                .take(count)
+                .filter_map(|(_, partition, _)| {
+                    let (_, last) = partitions.get_mut(&partition)?.pop_last()?;
+                    Some(last.record)
+                }),
+        );
         matches.reverse();
         matches
     }

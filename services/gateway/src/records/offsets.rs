@@ -70,14 +70,18 @@ pub async fn look_up(
     mut requests: OffsetRequests,
     isolation: Isolation,
 ) -> Result<BTreeMap<TopicPartition, PartitionOffsets>> {
-    let (started_at, topics) = (Instant::now(), [topic]);
-    let (kafka, mut found) = (caller.kafka(), BTreeMap::new());
+    let started_at = Instant::now();
+    let topics = [topic];
+    let kafka = caller.kafka();
+    let mut found = BTreeMap::new();
     loop {
         let refresh = || kafka.refresh(TopicSelection::Named(&topics), false);
         if let Ok(refreshed) = ask_any_broker(caller, refresh).await {
             unless_retriable(refreshed)?;
         }
-        let (metadata, mut by_leader) = (kafka.metadata(), BTreeMap::<_, OffsetRequests>::new());
+
+        let metadata = kafka.metadata();
+        let mut by_leader = BTreeMap::<_, OffsetRequests>::new();
         for (tp, time_ms) in &requests {
             let leader = metadata.leader(topic, tp.partition);
             by_leader
@@ -85,13 +89,16 @@ pub async fn look_up(
                 .or_default()
                 .insert(tp.clone(), *time_ms);
         }
-        let (deadline, mut lookups) = (Instant::now() + LOOKUP_TIMEOUT, Vec::new());
+
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        let mut lookups = Vec::new();
         for requests in by_leader.into_values() {
             lookups.push(timeout_at(deadline, ask_leader(kafka, requests, isolation)));
         }
         for offsets in join_all(lookups).await.into_iter().flatten() {
             found.extend(offsets?);
         }
+
         requests.retain(|tp, _| !found.contains_key(tp));
         if requests.is_empty() || started_at.elapsed() >= RETRY_TIME {
             return Ok(found);

@@ -116,6 +116,7 @@ impl RecordView {
             error: None,
             size_bytes: size_of::<RecordView>(),
         };
+
         let mut render = |part: &str, bytes: &[u8]| {
             let decoded = (encoding == Encoding::Auto).then(|| decoder.decode(part, bytes));
             view.payload(bytes, encoding, decoded.flatten())
@@ -139,9 +140,11 @@ impl RecordView {
                     }
                 })
         };
+
         let key = record.key.as_ref().map(|key| render("key", key));
         let value = record.value.as_ref().map(|value| render("value", value));
         (view.key, view.value) = (key, value);
+
         match view.headers(record, encoding) {
             Some(headers) => view.headers = headers,
             None => view.report(&format!(
@@ -212,6 +215,7 @@ impl RecordView {
         let decoded = decoded.map(|decoded| decoded.json).transpose();
         let error = decoded.as_ref().err().map(|error| format!("{error:.1000}"));
         self.size_bytes += error.as_ref().map_or(0, String::len);
+
         let text = match (&decoded, encoding) {
             (Ok(None) | Err(_), Encoding::Auto) => printable(bytes),
             _ => None,
@@ -234,6 +238,7 @@ impl RecordView {
             }
             _ => (PayloadEncoding::Base64, self.base64(bytes)?),
         };
+
         Some(Payload {
             encoding,
             data,

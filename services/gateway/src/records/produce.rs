@@ -62,7 +62,8 @@ impl Encoder {
     /// unless the subject has it already. An id must be a version of the subject. Either way, the
     /// schema has passed the subject's compatibility check.
     pub async fn with_schema(caller: &Caller, choice: SchemaChoice<'_>) -> Result<Encoder> {
-        let (registry, subject) = (Registry::of(caller)?, choice.subject);
+        let registry = Registry::of(caller)?;
+        let subject = choice.subject;
         crate::registry::require_default_context(&subject)?;
         let (id, version) = match (choice.id, choice.text) {
             (Some(id), _) => (id, Some(registry.version_of(caller, &subject, id).await?)),
@@ -179,7 +180,8 @@ impl Destination {
 
     /// Queues records in order. After one cannot be queued, the rest fail with its error.
     pub async fn send(&self, records: Vec<ProducerRecord>) -> Vec<Result<Delivery>> {
-        let (count, mut deliveries) = (records.len(), Vec::with_capacity(records.len()));
+        let count = records.len();
+        let mut deliveries = Vec::with_capacity(records.len());
         let sent = self.producer.send_all(records, &mut deliveries).await;
         let mut results = Vec::from_iter(deliveries.into_iter().map(Ok));
         if let Err(error) = sent {
@@ -190,8 +192,10 @@ impl Destination {
     }
 
     pub async fn wait(&self, delivery: Result<Delivery>) -> Result<RecordMetadata> {
-        let metadata = delivery?.wait().await;
-        let metadata = metadata.map_err(|error| self.handle_error(error))?;
+        let metadata = delivery?
+            .wait()
+            .await
+            .map_err(|error| self.handle_error(error))?;
         self.caller.gateway.metrics.produced_records.inc();
         Ok(metadata)
     }

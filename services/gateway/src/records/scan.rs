@@ -134,8 +134,12 @@ async fn admit(caller: &Caller) -> Result<Reservation> {
 }
 
 fn assign(consumer: &mut Consumer, coverage: &Coverage) {
-    let ranges = coverage.remaining().iter();
-    consumer.assign(ranges.map(|(tp, range)| (tp.clone(), StartPosition::Offset(range.start))));
+    consumer.assign(
+        coverage
+            .remaining()
+            .iter()
+            .map(|(tp, range)| (tp.clone(), StartPosition::Offset(range.start))),
+    );
 }
 
 impl Scan {
@@ -145,8 +149,10 @@ impl Scan {
         query: &ScanQuery,
         kind: ScanKind,
     ) -> Result<Scan> {
-        let (limit, filter, is_tail) =
-            (query.limit()?, Filter::new(query)?, kind == ScanKind::Tail);
+        let limit = query.limit()?;
+        let filter = Filter::new(query)?;
+        let is_tail = kind == ScanKind::Tail;
+
         let topic = ask_any_broker(&caller, || find_topic(caller.kafka(), topic)).await??;
         let read = millrace_client::admin::AclOperation::Read;
         if caller.session.may_on_topic(&topic.name, read).await? == Some(false) {
@@ -155,22 +161,26 @@ impl Scan {
                 topic.name
             )));
         }
+
         let origin = if is_tail {
             Origin::Latest
         } else {
             Origin::Earliest
         };
         let has_filter = !filter.is_empty();
-        let (starts, isolation) = (query.starts(&topic, origin, has_filter)?, query.isolation());
+        let starts = query.starts(&topic, origin, has_filter)?;
+        let isolation = query.isolation();
         let requests = (starts.iter())
             .map(|(tp, start)| (tp.clone(), start.time_ms()))
             .collect();
         let now_ms = millrace_process::clock::now_ms();
         let offsets = look_up(&caller, &topic.name, requests, isolation).await?;
         let coverage = Coverage::new(starts, &offsets, is_tail, now_ms);
+
         let permit = admit(&caller).await?;
         let mut config = consumer_config();
-        (config.isolation, config.reset) = (isolation, OffsetReset::Earliest);
+        config.isolation = isolation;
+        config.reset = OffsetReset::Earliest;
         config.shared_pools = Some(caller.consumer_pools());
         if !is_tail {
             config.fetch_max_wait = Duration::from_millis(5);
@@ -178,6 +188,7 @@ impl Scan {
         let client = caller.session.take_fetch_client();
         let mut consumer = Consumer::new(client.clone(), config);
         assign(&mut consumer, &coverage);
+
         Ok(Scan {
             topic: topic.name,
             isolation,
@@ -294,11 +305,14 @@ impl Scan {
         if records.is_empty() {
             return Ok(matches);
         }
-        let (caller, selection) = (self.caller.clone(), self.selection());
+
+        let caller = self.caller.clone();
+        let selection = self.selection();
         let select = move || (selection.run(&caller, &records), records);
         let ((views, units), mut records) = self.caller.work(select).await;
         let _ = self.budget.spend(units);
         self.consumer.unread(records.split_off(views.len()));
+
         for (record, view) in records.iter().zip(views) {
             let tp = TopicPartition::new(record.topic.clone(), record.partition);
             self.coverage.count_record(&tp);
@@ -316,6 +330,7 @@ impl Scan {
                 self.progress.matched_records += 1;
             }
         }
+
         if let Some(newest) = &self.newest {
             self.held_bytes = newest.size_bytes;
             self.progress.matched_records = newest.count();
@@ -378,7 +393,8 @@ impl Scan {
     }
 
     fn reason(&self) -> Option<Reason> {
-        let (config, is_read) = (&self.caller.gateway.config, self.kind == ScanKind::Read);
+        let config = &self.caller.gateway.config;
+        let is_read = self.kind == ScanKind::Read;
         let elapsed = self.started_at.elapsed();
         let is_finished = self.coverage.remaining().is_empty();
         if self.kind == ScanKind::Tail {

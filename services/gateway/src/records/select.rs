@@ -41,7 +41,10 @@ impl Selection {
                 .unwrap_or_default(),
             budget,
         };
-        let (mut views, mut matches, mut bytes, mut units) = (Vec::new(), 0, 0, 0);
+        let mut views = Vec::new();
+        let mut matches = 0;
+        let mut bytes = 0;
+        let mut units = 0;
         for record in records {
             let view = self.select(record, &decoder);
             matches += usize::from(view.is_some());

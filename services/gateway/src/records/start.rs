@@ -138,6 +138,7 @@ impl ScanQuery {
                 "give only one of from, offset and timestamp",
             ));
         }
+
         let cursor = self.cursor.as_deref().map(parse_cursor).transpose()?;
         for &id in cursor.iter().flat_map(BTreeMap::keys) {
             find_partition(topic, id)?;
@@ -150,6 +151,7 @@ impl ScanQuery {
                 .map(|partition| partition.id)
                 .collect(),
         };
+
         let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         let start = match (self.timestamp, self.offset, self.from.unwrap_or(default)) {
             (Some(time_ms), ..) => Start::Time(signed(time_ms)),
@@ -160,6 +162,7 @@ impl ScanQuery {
             },
             (.., Origin::Newest | Origin::Earliest) => Start::Offset(0),
         };
+
         let starts = ids.into_iter().map(|id| {
             find_partition(topic, id)?;
             let start = match &cursor {

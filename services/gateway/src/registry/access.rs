@@ -91,8 +91,9 @@ pub async fn require_write(caller: &Caller, command: &Command) -> Result<()> {
     if is_administrator(caller).await? {
         return Ok(());
     }
-    let alternative = topic.map(|topic| format!(", or WRITE on the existing topic {topic}"));
-    let alternative = alternative.unwrap_or_default();
+    let alternative = topic
+        .map(|topic| format!(", or WRITE on the existing topic {topic}"))
+        .unwrap_or_default();
     Err(ApiError::NotAuthorized(format!(
         "this change needs the permission ALTER on the cluster{alternative}"
     )))
@@ -108,7 +109,8 @@ pub async fn retain_readable<T>(
         return Ok(());
     }
     let topics = BTreeSet::from_iter(items.iter().filter_map(|item| topic_of(subject(item))));
-    let (topics, mut hidden) = (Vec::from_iter(topics), BTreeSet::new());
+    let topics = Vec::from_iter(topics);
+    let mut hidden = BTreeSet::new();
     for topics in topics.chunks(TOPICS_PER_REQUEST) {
         for (topic, result) in caller.kafka().authorized_topic_operations(topics).await? {
             if result.is_err_and(|error| error.code() == Some(ErrorCode::TopicAuthorizationFailed))

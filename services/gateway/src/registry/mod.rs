@@ -125,8 +125,11 @@ impl Registry {
     /// Returns the gateway's registry, or an error if it is disabled.
     pub fn of(caller: &Caller) -> Result<&Arc<Registry>> {
         let message = "the schema registry is disabled; see schema.registry.listeners";
-        let registry = caller.gateway.registry.as_ref();
-        registry.ok_or_else(|| ApiError::NotFound(message.into()))
+        caller
+            .gateway
+            .registry
+            .as_ref()
+            .ok_or_else(|| ApiError::NotFound(message.into()))
     }
 
     /// Returns the state as far as this replica has read it.

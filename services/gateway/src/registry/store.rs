@@ -153,7 +153,8 @@ impl Store {
         if let Some((_, offset)) = last.filter(|(began_at, _)| *began_at > called_at) {
             return Ok(offset);
         }
-        let (began_at, partitions) = (Instant::now(), [self.partition()]);
+        let began_at = Instant::now();
+        let partitions = [self.partition()];
         let ends = list_all_offsets(
             &self.admin,
             &partitions,
@@ -170,7 +171,8 @@ impl Store {
     }
 
     async fn follow_loop(self: Arc<Self>) {
-        let (mut last_cause, mut last_snapshot) = (String::new(), None::<Snapshot>);
+        let mut last_cause = String::new();
+        let mut last_snapshot = None::<Snapshot>;
         loop {
             let last_state = last_snapshot.as_ref().map(|snapshot| &*snapshot.state);
             let Err(error) = self.follow(last_state).await;
@@ -204,16 +206,21 @@ impl Store {
         let found_id = topic::prepare(&self.admin, &self.config, loaded_id.is_none()).await?;
         let topic_id = *loaded_id.unwrap_or(&found_id);
         let initial_end = self.end_offset().await?;
+
         let mut config = consumer_config();
-        (config.isolation, config.reset) = (Isolation::ReadCommitted, OffsetReset::None);
+        config.isolation = Isolation::ReadCommitted;
+        config.reset = OffsetReset::None;
         let client = Client::new(self.config.kafka.clone());
         let mut consumer = Consumer::new(client.clone(), config);
         consumer.assign([(self.partition(), StartPosition::Earliest)]);
-        let (mut state, mut published) = (State::new(self.config.default_level), None);
+
+        let mut state = State::new(self.config.default_level);
+        let mut published = None;
         state.topic_id = topic_id.as_u128();
         if let Some(last_state) = last_state {
             state.max_ids = last_state.max_ids.clone();
         }
+
         loop {
             for record in consumer.poll_progress(POLL_WAIT).await? {
                 let header = record.headers.iter().find(|(name, _)| name == OWNER_HEADER);
@@ -230,6 +237,7 @@ impl Store {
                     ),
                 }
             }
+
             let seen_id = client
                 .metadata()
                 .topics
@@ -244,6 +252,8 @@ impl Store {
                 let _ = self.check_topic().await;
                 self.require_topic()?;
             }
+
+            // Publish snapshots only once the records that existed at the start have been read.
             let position = consumer.consumed_offsets().into_values().next();
             let is_new = |offset: &i64| *offset >= initial_end && published != Some(*offset);
             if let Some(next_offset) = position.filter(is_new) {

@@ -84,6 +84,7 @@ async fn create(admin: &Client, config: &StoreConfig) -> anyhow::Result<Topic> {
             setting("max.message.bytes", MAX_RECORD_BYTES.to_string()),
         ],
     };
+
     // A cluster that is starting has too few brokers for its `default.replication.factor`.
     // Checking that first keeps the topic from getting fewer replicas than it should.
     let mut results = Vec::new();
@@ -94,12 +95,14 @@ async fn create(admin: &Client, config: &StoreConfig) -> anyhow::Result<Topic> {
         };
         results = admin.create_topics(&[check], true).await?;
     }
+
     if results.iter().all(Result::is_ok) {
         if topic.replication_factor.is_none() {
             topic.replication_factor = Some(default_replication_factor(admin).await?);
         }
         results = admin.create_topics(&[topic], false).await?;
     }
+
     for result in results {
         if result.as_ref().err().and_then(|error| error.code())
             != Some(ErrorCode::TopicAlreadyExists)

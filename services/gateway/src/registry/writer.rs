@@ -78,6 +78,7 @@ impl Registry {
     ) -> Result<Outcome> {
         caller.check_writable()?;
         let command = Arc::new(command);
+
         // Serializers register their schema at every start. That needs neither the writer nor the
         // permission to change anything.
         if let Command::Register(registration) = &*command {
@@ -87,11 +88,13 @@ impl Registry {
                 return Ok(outcome);
             }
         }
+
         access::require_write(caller, &command).await?;
         let deadline = Instant::now() + RETRY_PERIOD;
         // A replica that has lost its topic must neither forward a change nor fence the writer.
         // Other failures of this check are left to the retries.
         let _ = self.store.check_topic().await;
+
         loop {
             self.store.require_topic()?;
             let owner = if self.is_writer() {
@@ -114,6 +117,7 @@ impl Registry {
                 }
                 Err(Failure::NotCommitted(error) | Failure::OutcomeUnknown(error)) => error,
             };
+
             if Instant::now() >= deadline {
                 return Err(unavailable(error));
             }
@@ -125,10 +129,8 @@ impl Registry {
     }
 
     async fn find_registered(&self, caller: &Caller, command: &Arc<Command>) -> Option<Outcome> {
-        let (state, command) = (
-            self.read(|state| Ok(state.clone())).await.ok()?,
-            command.clone(),
-        );
+        let state = self.read(|state| Ok(state.clone())).await.ok()?;
+        let command = command.clone();
         let find = self.analyze(caller, state, move |state, parser| match &*command {
             Command::Register(registration) => {
                 registration.existing(state, parser, &registration.candidate(state, parser).ok()?)
@@ -150,10 +152,8 @@ impl Registry {
             .await
             .map_err(|_| busy())?;
         while Instant::now() < deadline {
-            let (state, command) = (
-                self.local_state().map_err(Failure::Rejected)?,
-                command.clone(),
-            );
+            let state = self.local_state().map_err(Failure::Rejected)?;
+            let command = command.clone();
             let draft = self.analyze(caller, state, |state, parser| {
                 Draft::new(command, state, parser)
             });
@@ -173,7 +173,8 @@ impl Registry {
     ) -> Result<Option<Outcome>, Failure> {
         let producer =
             tokio::time::timeout(RETRY_PERIOD, self.writer.producer.clone().lock_owned());
-        let (mut producer, registry) = (producer.await.map_err(|_| busy())?, self.clone());
+        let mut producer = producer.await.map_err(|_| busy())?;
+        let registry = self.clone();
         let task = tokio::spawn(async move {
             let result = registry
                 .decide_and_commit(&mut producer, &caller, draft)
@@ -202,17 +203,21 @@ impl Registry {
             Some(producer) => producer,
             None => producer.insert(self.take_over().await?),
         };
+
         let state = self.store.catch_up(producer.end_offset).await;
         let state = state.map_err(Failure::NotCommitted)?;
         let plan = draft.confirm(&state, &self.parser(caller, WorkBudget::new(0)));
         let Some(plan) = plan.map_err(Failure::Rejected)? else {
             return Ok(None);
         };
-        let (config, holder) = (&self.store.config, caller.holder());
+
+        let config = &self.store.config;
+        let holder = caller.holder();
         state
             .usage
             .check(&plan.changes, holder, config.max_bytes, self.rule)
             .map_err(Failure::Rejected)?;
+
         if !plan.changes.is_empty() {
             let owner = |change: &Change| {
                 Some(
@@ -244,8 +249,9 @@ impl Registry {
             allow_auto_create: false,
             ..ProducerConfig::default()
         };
-        let producer = TransactionalProducer::init(Client::new(store.kafka.clone()), config).await;
-        let mut producer = producer.map_err(|error| Failure::NotCommitted(unavailable(error)))?;
+        let mut producer = TransactionalProducer::init(Client::new(store.kafka.clone()), config)
+            .await
+            .map_err(|error| Failure::NotCommitted(unavailable(error)))?;
         let end_offset =
             match commit(&mut producer, &self.store, &[Change::Barrier], |_| None).await {
                 Err(Failure::OutcomeUnknown(error)) => return Err(Failure::NotCommitted(error)),
@@ -293,9 +299,11 @@ async fn commit(
             ..record
         });
     }
+
     let written = async {
         producer.begin()?;
-        let (mut deliveries, mut end_offset) = (Vec::new(), 0);
+        let mut deliveries = Vec::new();
+        let mut end_offset = 0;
         producer.send_all(records, &mut deliveries).await?;
         for delivery in deliveries {
             end_offset = delivery
@@ -308,6 +316,7 @@ async fn commit(
         Ok(end_offset)
     };
     let end_offset = written.await.map_err(transaction_failure)?;
+
     // A Produce request names its topic, so it may have reached a new topic of the same name.
     store.check_topic().await.map_err(Failure::NotCommitted)?;
     producer.commit().await.map_err(transaction_failure)?;
@@ -327,8 +336,8 @@ async fn forward(
     command: &Command,
 ) -> Result<Outcome, Failure> {
     let exchange = async {
-        let request = peers::forward(caller, owner, Method::POST, peers::REGISTRY_PATH);
-        let request = request.header(CONTENT_TYPE, "application/json");
+        let request = peers::forward(caller, owner, Method::POST, peers::REGISTRY_PATH)
+            .header(CONTENT_TYPE, "application/json");
         let response = request.body(serde_json::to_vec(command)?).send().await?;
         let is_success = response.status().is_success();
         let body = read_response(response, MAX_RESPONSE_BYTES).await?;

@@ -50,6 +50,7 @@ pub async fn encode_all(
             })
         },
     );
+
     let has_schema = keys.schema_id().or(values.schema_id()).is_some();
     let mut batch = BatchEncoder {
         caller: caller.clone(),
@@ -60,6 +61,7 @@ pub async fn encode_all(
         encoded_records: 0,
         encoded_bytes: 0,
     };
+
     let mut memory = None;
     while batch.encoded_records < batch.records.len() {
         let job = move || batch.encode_some();

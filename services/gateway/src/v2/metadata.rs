@@ -85,8 +85,11 @@ async fn list_brokers(caller: Caller) -> Result<V2<BrokerIds>> {
 }
 
 async fn list_topics(caller: Caller) -> Result<V2<Vec<String>>> {
-    let topics = caller.kafka().list_topics().await?.into_iter();
-    Ok(V2(topics
+    Ok(V2(caller
+        .kafka()
+        .list_topics()
+        .await?
+        .into_iter()
         .filter(|topic| !topic.is_internal)
         .map(|topic| topic.name)
         .collect()))

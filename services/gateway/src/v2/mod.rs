@@ -70,8 +70,8 @@ impl EmbeddedFormat {
     fn named_in(header: Option<&HeaderValue>) -> Vec<EmbeddedFormat> {
         let text = header
             .and_then(|value| value.to_str().ok())
-            .unwrap_or_default();
-        let text = text.to_ascii_lowercase();
+            .unwrap_or_default()
+            .to_ascii_lowercase();
         Vec::from_iter(
             Self::ALL
                 .into_iter()

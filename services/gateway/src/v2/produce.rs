@@ -150,8 +150,11 @@ pub async fn produce(
     batch: ProduceBody,
 ) -> Result<ProduceResponse> {
     let ProduceBody(format, body) = batch;
-    let partition = path.optional("partition").map(|_| path.number("partition"));
-    let partition = partition.transpose()?;
+    let partition = path
+        .optional("partition")
+        .map(|_| path.number("partition"))
+        .transpose()?;
+
     let max_records = memchr::memchr2_iter(b'{', b'[', &body)
         .take(MAX_RECORDS)
         .count();
@@ -163,6 +166,7 @@ pub async fn produce(
         .linear_work(body_bytes, move || parse(&body, partition))
         .await?;
     overhead.shrink_to(inputs.len() * RECORD_OVERHEAD_BYTES);
+
     let destination = Destination::open(caller, path.text("topic")).await?;
     let has_keys = inputs.iter().any(|record| record.key.is_some());
     let has_values = inputs.iter().any(|record| record.value.is_some());
@@ -170,8 +174,11 @@ pub async fn produce(
     let keys = encoder(&destination, format, "key", schema, has_keys).await?;
     let schema = (request.value_schema_id, request.value_schema.as_deref());
     let values = encoder(&destination, format, "value", schema, has_values).await?;
-    let (key_schema_id, value_schema_id) = (keys.schema_id(), values.schema_id());
+
+    let key_schema_id = keys.schema_id();
+    let value_schema_id = values.schema_id();
     let (records, _memory) = encode_all(&destination, inputs, keys, values, body_bytes).await?;
+
     let mut offsets = Vec::with_capacity(records.len());
     for delivery in destination.send(records).await {
         offsets.push(match destination.wait(delivery).await {
@@ -243,6 +250,7 @@ async fn encoder(
     // Clients without optional fields send these placeholders, which no schema can match.
     let id = id.filter(|id| *id != 0);
     let text = text.filter(|text| !text.is_empty());
+
     match (format.schema_format(), id.is_some() || text.is_some()) {
         (None, true) => {
             let suffix = if id.is_some() { "_id" } else { "" };

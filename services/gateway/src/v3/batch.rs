@@ -94,9 +94,11 @@ impl BatchRequest {
 
 pub async fn produce(cluster: Cluster, Body(batch): Body<BatchRequest>) -> Result<BatchResponse> {
     batch.validate()?;
-    let destination = Destination::open(cluster.caller, cluster.path.text("topic")).await;
-    let destination = destination.map_err(super::renumber_missing_topic)?;
-    let (mut pending, mut budget) = (Vec::new(), encoding_budget(None, 0));
+    let destination = Destination::open(cluster.caller, cluster.path.text("topic"))
+        .await
+        .map_err(super::renumber_missing_topic)?;
+    let mut pending = Vec::new();
+    let mut budget = encoding_budget(None, 0);
     for entry in batch.entries {
         let request = RecordRequest {
             partition_id: entry.partition_id,

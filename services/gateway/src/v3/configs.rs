@@ -32,7 +32,8 @@ pub fn add_routes(routes: &mut Routes) {
         ("/brokers/{broker}/configs", "a broker"),
         ("/broker-configs", "all brokers"),
     ] {
-        let (one, batch) = (format!("{path}/{{name}}"), format!("{path}:alter"));
+        let one = format!("{path}/{{name}}");
+        let batch = format!("{path}:alter");
         routes.get(path, list_configs, &format!("List the settings of {owner}"));
         routes.post(
             &batch,
@@ -204,7 +205,8 @@ async fn list(
     let mut described = stream::iter(owners)
         .map(|owner| describe(cluster, owner))
         .buffered(CONCURRENT_DESCRIPTIONS);
-    let (mut all, mut memory) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut memory = Vec::new();
     while let Some(result) = described.next().await {
         let settings = match result {
             Err(error) if is_omitted(&error) => continue,
@@ -262,8 +264,12 @@ async fn list_configs(cluster: Cluster) -> Result<Json<List<KafkaConfig>>> {
 
 async fn get_config(cluster: Cluster) -> Result<Json<Resource<KafkaConfig>>> {
     let name = cluster.path.text("name").to_owned();
-    let mut all = list_configs(cluster).await?.0.data.into_iter();
-    let found = all.find(|config| config.fields.name == name);
+    let found = list_configs(cluster)
+        .await?
+        .0
+        .data
+        .into_iter()
+        .find(|config| config.fields.name == name);
     found
         .map(Json)
         .ok_or_else(|| not_found("the setting", name))

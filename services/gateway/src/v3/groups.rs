@@ -151,7 +151,8 @@ impl Cluster {
         items: Vec<Resource<T>>,
         key: fn(&T) -> (&str, i32),
     ) -> Result<Json<Resource<T>>> {
-        let (topic, id) = (self.path.text("topic"), self.path.number("partition")?);
+        let topic = self.path.text("topic");
+        let id = self.path.number("partition")?;
         let found = items
             .into_iter()
             .find(|item| key(&item.fields) == (topic, id));
@@ -179,7 +180,8 @@ fn group_resource(cluster: &Cluster, group: DescribedGroup) -> Resource<KafkaCon
 }
 
 async fn list_groups(cluster: Cluster) -> Result<Json<List<KafkaConsumerGroup>>> {
-    let (kafka, mut groups) = (cluster.kafka(), Vec::new());
+    let kafka = cluster.kafka();
+    let mut groups = Vec::new();
     let mut listed = kafka.list_groups(&GroupFilter::default()).await?;
     listed.retain(|group| matches!(&*group.protocol_type, "" | "consumer"));
     let mut described = stream::iter(listed)
@@ -270,7 +272,8 @@ async fn lag_resources(
     let mut lags = lags(cluster.kafka(), group).await?;
     lags.sort_by_key(|entry| std::cmp::Reverse(entry.lag()));
     let resource = |entry: &PartitionLag| {
-        let (topic, id) = (&entry.partition.topic, entry.partition.partition);
+        let topic = &entry.partition.topic;
+        let id = entry.partition.partition;
         let fields = KafkaConsumerLag {
             consumer_group_id: group.name.clone(),
             topic_name: topic.to_string(),
@@ -299,9 +302,11 @@ async fn get_lag_summary(cluster: Cluster) -> Result<Json<Resource<KafkaConsumer
     let group = cluster.group().await?;
     let lags = lag_resources(&cluster, &group).await?;
     let total_lag = lags.iter().map(|entry| entry.fields.lag).sum();
-    let largest = lags.into_iter().next().map(|entry| entry.fields);
-    let largest =
-        largest.ok_or_else(|| ApiError::NotFound("the group has no committed offsets".into()))?;
+    let largest = lags
+        .into_iter()
+        .next()
+        .map(|entry| entry.fields)
+        .ok_or_else(|| ApiError::NotFound("the group has no committed offsets".into()))?;
     let partition = format!(
         "/topics/{}/partitions/{}",
         largest.topic_name, largest.partition_id

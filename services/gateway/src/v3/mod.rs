@@ -137,10 +137,8 @@ impl Cluster {
 
     /// `path` is relative to the cluster's URL.
     fn link(&self, path: impl std::fmt::Display) -> Link {
-        let (base_url, id) = (
-            &self.caller.context.base_url,
-            &self.caller.session.cluster_id,
-        );
+        let base_url = &self.caller.context.base_url;
+        let id = &self.caller.session.cluster_id;
         let related = format!("{base_url}/v3/clusters/{id}{path}");
         Link { related }
     }

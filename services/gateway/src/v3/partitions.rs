@@ -144,9 +144,12 @@ fn replica_resource(
 
 async fn list_partitions(cluster: Cluster) -> Result<Json<List<KafkaPartition>>> {
     let topic = cluster.topic().await?;
-    let partitions = topic.partitions.iter();
-    Ok(cluster
-        .list(partitions.map(|partition| partition_resource(&cluster, &topic.name, partition))))
+    Ok(cluster.list(
+        topic
+            .partitions
+            .iter()
+            .map(|partition| partition_resource(&cluster, &topic.name, partition)),
+    ))
 }
 
 async fn get_partition(cluster: Cluster) -> Result<Json<Resource<KafkaPartition>>> {
@@ -163,7 +166,8 @@ async fn get_offsets(
         let message = format!("offset_type: expected {OFFSET_TYPE}");
         return Err(ApiError::BadRequest(message));
     }
-    let (topic, id) = (cluster.topic().await?, cluster.path.number("partition")?);
+    let topic = cluster.topic().await?;
+    let id = cluster.path.number("partition")?;
     let range = offset_range(cluster.kafka(), &topic, id).await?;
     let path = format!("/topics/{}/partitions/{id}/offset", topic.name);
     let fields = KafkaPartitionWithOffsets {
@@ -181,8 +185,9 @@ async fn get_offsets(
 async fn replicas(cluster: &Cluster) -> Result<Vec<Resource<KafkaReplica>>> {
     let topic = cluster.topic().await?;
     let partition = find_partition(&topic, cluster.path.number("partition")?)?;
-    let brokers = partition.replicas.iter();
-    Ok(brokers
+    Ok(partition
+        .replicas
+        .iter()
         .map(|id| replica_resource(cluster, &topic.name, partition, *id))
         .collect())
 }
@@ -193,15 +198,18 @@ async fn list_replicas(cluster: Cluster) -> Result<Json<List<KafkaReplica>>> {
 
 async fn get_replica(cluster: Cluster) -> Result<Json<Resource<KafkaReplica>>> {
     let broker = cluster.path.number("broker")?;
-    let mut replicas = replicas(&cluster).await?.into_iter();
-    let replica = replicas.find(|replica| replica.fields.broker_id == broker);
+    let replica = replicas(&cluster)
+        .await?
+        .into_iter()
+        .find(|replica| replica.fields.broker_id == broker);
     replica
         .map(Json)
         .ok_or_else(|| not_found("a replica on broker", broker))
 }
 
 async fn list_broker_replicas(cluster: Cluster) -> Result<Json<List<KafkaReplica>>> {
-    let (broker, mut replicas) = (find_broker(&cluster).await?.id, Vec::new());
+    let broker = find_broker(&cluster).await?.id;
+    let mut replicas = Vec::new();
     for topic in cluster.kafka().list_topics().await? {
         let hosted = topic
             .partitions
@@ -216,8 +224,12 @@ async fn list_broker_replicas(cluster: Cluster) -> Result<Json<List<KafkaReplica
 
 async fn reassignments(cluster: &Cluster) -> Result<Vec<Resource<KafkaReassignment>>> {
     let topic = cluster.path.text("topic");
-    let all = cluster.kafka().list_reassignments().await?.into_iter();
-    let selected = all.filter(|(tp, _)| topic == "-" || *tp.topic == *topic);
+    let selected = cluster
+        .kafka()
+        .list_reassignments()
+        .await?
+        .into_iter()
+        .filter(|(tp, _)| topic == "-" || *tp.topic == *topic);
     let resources = selected.map(|(tp, reassignment)| {
         let path = format!("/topics/{}/partitions/{}", tp.topic, tp.partition);
         let fields = KafkaReassignment {
@@ -238,8 +250,10 @@ async fn list_reassignments(cluster: Cluster) -> Result<Json<List<KafkaReassignm
 
 async fn get_reassignment(cluster: Cluster) -> Result<Json<Resource<KafkaReassignment>>> {
     let id = cluster.path.number("partition")?;
-    let mut all = reassignments(&cluster).await?.into_iter();
-    let found = all.find(|reassignment| reassignment.fields.partition_id == id);
+    let found = reassignments(&cluster)
+        .await?
+        .into_iter()
+        .find(|reassignment| reassignment.fields.partition_id == id);
     found
         .map(Json)
         .ok_or_else(|| not_found("a reassignment of partition", id))

@@ -196,6 +196,7 @@ impl RecordStream {
             if object.is_some() {
                 return Ok(object);
             }
+
             self.reserve(size)?;
             let chunk = tokio::time::timeout(IDLE_TIMEOUT, self.chunks.next());
             match self.gateway.stop.run_until_cancelled(chunk).await {
@@ -335,24 +336,34 @@ impl RecordRequest {
     /// Returns the size of the JSON of the key, the value and the headers.
     pub fn payload_bytes(&self) -> usize {
         let size = |json: &Option<Box<RawValue>>| json.as_ref().map_or(0, |json| json.get().len());
-        let headers = self.headers.iter().flatten();
-        let headers = headers.map(|header| header.name.len() + size(&header.value));
+        let headers = self
+            .headers
+            .iter()
+            .flatten()
+            .map(|header| header.name.len() + size(&header.value));
         let fields = self.key.iter().chain(&self.value);
         fields.map(|field| size(&field.data)).chain(headers).sum()
     }
 
     /// Converts the headers to their compact wire format.
     pub fn with_encoded_headers(mut self) -> RecordRequest {
-        let (schemas, budget) = (RecordSchemas::default(), WorkBudget::new(0));
-        let headers = self.headers.take().into_iter().flatten().enumerate();
-        let headers = headers.map(|(index, header)| {
-            let invalid = |problem| ApiError::invalid(format!("headers[{index}].value"), problem);
-            let json = header.value.as_ref().map(|json| json.get().as_bytes());
-            let value = Encoder::Binary
-                .encode(json, &schemas, &budget)
-                .map_err(invalid)?;
-            Ok((Bytes::from(header.name), value))
-        });
+        let schemas = RecordSchemas::default();
+        let budget = WorkBudget::new(0);
+        let headers =
+            self.headers
+                .take()
+                .into_iter()
+                .flatten()
+                .enumerate()
+                .map(|(index, header)| {
+                    let invalid =
+                        |problem| ApiError::invalid(format!("headers[{index}].value"), problem);
+                    let json = header.value.as_ref().map(|json| json.get().as_bytes());
+                    let value = Encoder::Binary
+                        .encode(json, &schemas, &budget)
+                        .map_err(invalid)?;
+                    Ok((Bytes::from(header.name), value))
+                });
         self.encoded_headers = Some(headers.collect());
         self
     }
@@ -440,6 +451,7 @@ async fn encode(
     let Some(request) = request.filter(|request| request.data.is_some()) else {
         return Ok(None);
     };
+
     let encoder = match request.data_type {
         Some(DataType::Binary) => Encoder::Binary,
         Some(DataType::Json) => Encoder::Json,
@@ -470,10 +482,12 @@ async fn encode(
             encoder.map_err(in_field)?
         }
     };
+
     let invalid = |problem| ApiError::invalid(format!("{field}.data"), problem);
     let caller = &destination.caller;
     let json = request.data.unwrap_or_default();
-    let (json_bytes, has_schema) = (json.get().len(), encoder.schema_id().is_some());
+    let json_bytes = json.get().len();
+    let has_schema = encoder.schema_id().is_some();
     let schemas = if has_schema {
         RecordSchemas::new(caller, budget)
     } else {
@@ -493,6 +507,7 @@ async fn encode(
     };
     let bytes = bytes.map_err(invalid)?.unwrap_or_default();
     memory.push(caller.hold_converted(bytes.len().saturating_sub(json_bytes + UNRESERVED_BYTES))?);
+
     let mut written = WrittenData {
         data_type: request.data_type.unwrap_or(DataType::Avro),
         size: bytes.len(),

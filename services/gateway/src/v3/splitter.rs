@@ -71,7 +71,8 @@ mod tests {
         let objects = [r#"{"a":{"b":"}\"{\\"}}"#, "{}", r#"{"c":[{}]}"#];
         let stream = format!(" {}\r\n{}{}\n", objects[0], objects[1], objects[2]);
         for size in 1..=stream.len() {
-            let (mut splitter, mut found) = (ObjectSplitter::default(), Vec::new());
+            let mut splitter = ObjectSplitter::default();
+            let mut found = Vec::new();
             for chunk in stream.as_bytes().chunks(size) {
                 splitter.push(chunk);
                 while let Some(object) = splitter.next_object()? {

@@ -39,9 +39,8 @@ impl SubjectNameStrategy {
         choice: &SchemaChoice<'_>,
         budget: &WorkBudget,
     ) -> Result<String> {
-        let (topic, name) = (&destination.topic, || {
-            record_name(&destination.caller, choice, budget)
-        });
+        let topic = &destination.topic;
+        let name = || record_name(&destination.caller, choice, budget);
         Ok(match self {
             Self::Topic => format!("{topic}-{field}"),
             Self::Record => name().await?,
@@ -66,7 +65,8 @@ async fn record_name(
             schema.ok_or_else(missing)??.record_name()
         }
         (None, Some(text)) => {
-            let (format, text) = (choice.format.unwrap_or_default(), text.to_owned());
+            let format = choice.format.unwrap_or_default();
+            let text = text.to_owned();
             let parse = move || {
                 let budget = WorkBudget::new(MAX_OPERATION_UNITS);
                 Schema::parse_within(format, &text, &[], &budget).map(|schema| schema.record_name())

@@ -178,8 +178,12 @@ async fn list_topics(
     cluster: Cluster,
     Query(query): Query<TopicQuery>,
 ) -> Result<Json<List<KafkaTopic>>> {
-    let topics = cluster.kafka().list_topics().await?.into_iter();
-    let topics = topics.filter(|topic| !topic.is_internal);
+    let topics = cluster
+        .kafka()
+        .list_topics()
+        .await?
+        .into_iter()
+        .filter(|topic| !topic.is_internal);
     let mut list = cluster.list(topics.map(|topic| resource(&cluster, topic)));
     query.apply(&cluster, &mut list.data).await?;
     Ok(list)
@@ -308,7 +312,8 @@ async fn add_partitions(
     cluster: Cluster,
     Body(request): Body<PartitionCount>,
 ) -> Result<Json<Resource<KafkaTopic>>> {
-    let (topic, total) = (cluster.topic().await?, request.partitions_count);
+    let topic = cluster.topic().await?;
+    let total = request.partitions_count;
     protect_topic(&cluster.caller.gateway, &topic.name, "add partitions to")?;
     let change = [NewPartitions {
         topic: topic.name.clone(),

@@ -108,16 +108,16 @@ fn capabilities(config: &Config) -> Vec<Symbol> {
 
 async fn connect(config: &Config) -> Result<Endpoint> {
     let url = parse_url(config).map_err(Error::fatal)?;
-    let (host, uses_tls) = (
-        url.host_str().unwrap_or_default().trim_matches(['[', ']']),
-        url.scheme() == "amqps",
-    );
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let uses_tls = url.scheme() == "amqps";
     let port = url.port().unwrap_or(if uses_tls { 5671 } else { 5672 });
+
     let unreachable = |error| Error::retriable(format!("cannot connect to {host}:{port}: {error}"));
     let stream = TcpStream::connect((host, port))
         .await
         .map_err(unreachable)?;
     stream.set_nodelay(true).map_err(unreachable)?;
+
     let profile = config
         .optional(USER.name)
         .map_or(SaslProfile::Anonymous, |user| SaslProfile::Plain {
@@ -130,6 +130,7 @@ async fn connect(config: &Config) -> Result<Endpoint> {
         .hostname(host)
         .idle_time_out(IDLE_TIMEOUT_MS)
         .sasl_profile(profile);
+
     let opened = if uses_tls {
         let tls = super::tls_config(
             config.optional(TRUSTSTORE.name),
@@ -157,6 +158,7 @@ async fn connect(config: &Config) -> Result<Endpoint> {
         )),
         error => link_error(error),
     })?;
+
     let session = Session::begin(&mut connection).await.map_err(link_error)?;
     Ok(Endpoint {
         session,

@@ -12,6 +12,7 @@ use super::{
 use crate::connectors::{PluginDescription, hex_digits};
 use crate::data::{Data, Record, Type, Value};
 use crate::error::Result;
+use crate::file_access::FileAccess;
 use crate::offsets::SourceOffset;
 use crate::settings::{Config, Kind, Setting, SettingError, fixed};
 use crate::source::{Source, SourceRecord};
@@ -72,7 +73,7 @@ impl Source for AmqpSource {
         }
     }
 
-    fn new(config: &Config) -> Result<AmqpSource, SettingError> {
+    fn new(config: &Config, _files: &FileAccess) -> Result<AmqpSource, SettingError> {
         super::parse_url(config)?;
         let is_topic = config.text(DESTINATION_TYPE.name) == "topic";
         config.forbid_unless(
@@ -189,6 +190,7 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Record {
             sections.into_iter().flat_map(|section| section.0).collect(),
         )),
     };
+
     let mut headers = Vec::new();
     for (name, value) in message
         .application_properties
@@ -201,12 +203,14 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Record {
             value.map(|value| value.to_bytes().into_owned().into()),
         ));
     }
+
     let properties = message.properties.unwrap_or_default();
     headers.extend(
         properties
             .message_id
             .map(|id| ("JMSMessageID".into(), Some(id_text(id).into()))),
     );
+
     let correlation_id = properties.correlation_id.map(|id| match id {
         MessageId::Binary(bytes) => Value::Bytes(bytes.into_vec().into()),
         other => Value::Text(id_text(other)),
@@ -219,6 +223,7 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Record {
         }
         None => correlation_id.unwrap_or_default(),
     };
+
     Record {
         topic: topic.into(),
         key: to_data(key),

@@ -35,12 +35,11 @@ pub fn convert(value: AmqpValue) -> Value {
         AmqpValue::Binary(bytes) => Value::Bytes(bytes.into_vec().into()),
         AmqpValue::List(items) => list(items),
         AmqpValue::Array(items) => list(items.0),
-        AmqpValue::Map(entries) => {
-            let entries = entries.into_iter();
-            map(Vec::from_iter(
-                entries.map(|(key, value)| (convert(key), convert(value))),
-            ))
-        }
+        AmqpValue::Map(entries) => map(Vec::from_iter(
+            entries
+                .into_iter()
+                .map(|(key, value)| (convert(key), convert(value))),
+        )),
         AmqpValue::Described(described) => convert(described.value),
     }
 }
@@ -83,11 +82,13 @@ fn decimal(bytes: &[u8], exponent_bits: usize, bias: i32, precision: u32) -> Val
     };
     // The standard reads a coefficient with too many digits as zero.
     let digits = Some(coefficient).filter(|digits| *digits < 10_u128.pow(precision));
-    let (digits, exponent) = (digits.unwrap_or(0), exponent as i32 - bias);
+    let digits = digits.unwrap_or(0);
+    let exponent = exponent as i32 - bias;
     Value::Text(match u32::try_from(-exponent) {
         Ok(0) => format!("{sign}{digits}"),
         Ok(scale) if scale <= precision => {
-            let (unit, scale) = (10_u128.pow(scale), scale as usize);
+            let unit = 10_u128.pow(scale);
+            let scale = scale as usize;
             format!("{sign}{}.{:0scale$}", digits / unit, digits % unit)
         }
         _ => format!("{sign}{digits}e{exponent}"),

@@ -278,7 +278,8 @@ impl Cursor {
     }
 
     fn read_at(&self, start: u64, limit: usize) -> io::Result<Vec<u8>> {
-        let (mut file, mut bytes) = (&self.file, Vec::with_capacity(limit));
+        let mut file = &self.file;
+        let mut bytes = Vec::with_capacity(limit);
         file.seek(SeekFrom::Start(start))?;
         file.take(limit as u64).read_to_end(&mut bytes)?;
         Ok(bytes)

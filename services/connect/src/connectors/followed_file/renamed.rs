@@ -10,12 +10,14 @@ const ROTATION_WORDS: [&str; 4] = ["old", "bak", "T", "Z"];
 /// Searches the directory of `path`, and that of its target if it is a symbolic link.
 pub fn find(path: &Path, inode: u64, accepts_any_name: bool) -> Option<PathBuf> {
     let search = |original: &Path, is_target: bool| {
-        let mut entries = fs::read_dir(original.parent()?).ok()?.flatten();
-        let found = entries.find(|entry| {
-            entry.ino() == inode
-                && entry.file_type().is_ok_and(|kind| kind.is_file())
-                && (accepts_any_name || is_related(&entry.path(), original, is_target))
-        });
+        let found = fs::read_dir(original.parent()?)
+            .ok()?
+            .flatten()
+            .find(|entry| {
+                entry.ino() == inode
+                    && entry.file_type().is_ok_and(|kind| kind.is_file())
+                    && (accepts_any_name || is_related(&entry.path(), original, is_target))
+            });
         found.map(|entry| entry.path())
     };
     search(&Path::new(".").join(path), false)

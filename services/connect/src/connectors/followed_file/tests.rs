@@ -157,7 +157,8 @@ fn quiet_period_ends_when_too_many_files_are_waiting() -> io::Result<()> {
 #[test]
 fn restricted_source_finds_any_name_unless_its_position_is_zero() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
-    let (path, other) = (directory.path().join("app.log"), directory.path().join("x"));
+    let path = directory.path().join("app.log");
+    let other = directory.path().join("x");
     append(&other, "a\n");
     let files = FileAccess::Within(vec![directory.path().to_owned()]);
     let is_found = |position: u64| {
@@ -170,8 +171,10 @@ fn restricted_source_finds_any_name_unless_its_position_is_zero() -> io::Result<
 
 #[test]
 fn renamed_target_of_a_link_is_finished() -> io::Result<()> {
-    let (links, targets) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let (link, target) = (links.path().join("x.log"), targets.path().join("0.log"));
+    let links = tempfile::tempdir()?;
+    let targets = tempfile::tempdir()?;
+    let link = links.path().join("x.log");
+    let target = targets.path().join("0.log");
     symlink(&target, &link)?;
     append(&target, "a\n");
     let offset = open(&link, &Value::Null).offset();

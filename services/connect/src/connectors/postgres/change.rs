@@ -146,6 +146,7 @@ impl RowMapping {
             has_source_key: config.boolean("pk.is.source.key"),
             placeholder: Placeholder::new(config)?,
         };
+
         config.forbid_unless(
             mapping.truncates == Some(true),
             &["allow.unordered.truncate"],
@@ -156,6 +157,7 @@ impl RowMapping {
             &["pk.fields"],
             "pk.mode is set",
         )?;
+
         let has_other_placeholder = mapping.table_format.replace("${topic}", "").contains("${");
         let has_topic_prefix = config.given_as("fields.whitelist") == Some("field.include.list")
             && config.text("fields.whitelist").contains(':');
@@ -200,6 +202,7 @@ impl RowMapping {
         let Some(operation) = self.operation(event, &record.value)? else {
             return Ok(None);
         };
+
         let mut row = Row {
             origin,
             table: self.table(&record.topic)?,
@@ -210,6 +213,7 @@ impl RowMapping {
             before: Value::Null,
             is_from_other_database: event.is_some() && names_other_database(&record.value.value),
         };
+
         let mut take = |name| record.value.take_field(name).unwrap_or_default();
         if event == Some("u") {
             row.before = take("before").value;
@@ -220,6 +224,7 @@ impl RowMapping {
             _ if event.is_some() => all_fields(take("after"))?,
             _ => all_fields(record.value)?,
         };
+
         let mut old_row = self.find_old_row(event, &values);
         row.fields = self.key_fields(record.key, &mut values, origin)?;
         row.key_columns = row.fields.len();
@@ -230,10 +235,12 @@ impl RowMapping {
                 row.fields.push((name, data));
             }
         }
+
         for (name, data) in &mut row.fields {
             check_column(name)?;
             fill_required(name, data)?;
         }
+
         let placeholders = self.placeholder.resolve(&mut row)?;
         if !placeholders.is_empty() {
             if matches!(old_row, OldRow::SameKey)
@@ -359,6 +366,7 @@ impl RowMapping {
             });
             selected.collect::<Result<Vec<_>, _>>()
         };
+
         let fields = match self.key_source {
             KeySource::None => return Ok(Vec::new()),
             KeySource::RecordValue => select(values)?,
@@ -393,6 +401,7 @@ impl RowMapping {
                     .collect()
             }
         };
+
         if fields.is_empty() || fields.iter().any(|(_, data)| data.is_null()) {
             Err("the primary key is missing or null".to_owned())
         } else {

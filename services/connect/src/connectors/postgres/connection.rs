@@ -5,6 +5,7 @@
 //! the task fails. An error without a SQLSTATE, such as a lost connection, is retriable.
 
 use crate::error::{self, Error, Result};
+use crate::file_access::FileAccess;
 use crate::settings::{Config, SettingError};
 use reqwest::Url;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -45,22 +46,24 @@ pub struct Database {
 }
 
 impl ConnectionSettings {
-    pub fn new(settings: &Config) -> Result<ConnectionSettings, SettingError> {
+    pub fn new(settings: &Config, files: &FileAccess) -> Result<ConnectionSettings, SettingError> {
         let invalid = |problem: String| SettingError::new("connection.url", problem);
-        let url = Url::parse(settings.text("connection.url").trim_start_matches("jdbc:")).ok();
-        let url =
-            url.filter(|url| matches!(url.scheme(), "postgres" | "postgresql") && url.has_host());
-        let mut url = url.ok_or_else(|| {
-            invalid("expected a URL such as jdbc:postgresql://localhost:5432/shop".to_owned())
-        })?;
+        let mut url = Url::parse(settings.text("connection.url").trim_start_matches("jdbc:"))
+            .ok()
+            .filter(|url| matches!(url.scheme(), "postgres" | "postgresql") && url.has_host())
+            .ok_or_else(|| {
+                invalid("expected a URL such as jdbc:postgresql://localhost:5432/shop".to_owned())
+            })?;
         let mut options: HashMap<String, String> = url.query_pairs().into_owned().collect();
         url.set_query(None);
         let mut config: tokio_postgres::Config = url
             .as_str()
             .parse()
             .map_err(|cause| invalid(error::describe(&cause)))?;
+
         let mut setting = |name, option, before_host: Option<&[u8]>| {
-            let (own, option) = (settings.optional(name), options.remove(option));
+            let own = settings.optional(name);
+            let option = options.remove(option);
             let mut in_url = option.iter().map(String::as_bytes).chain(before_host);
             if own.is_some_and(|own| in_url.any(|value| value != own.as_bytes())) {
                 return Err(SettingError::new(
@@ -70,6 +73,7 @@ impl ConnectionSettings {
             }
             Ok(own.map(str::to_owned).or(option))
         };
+
         let user = config.get_user().filter(|user| !user.is_empty());
         if let Some(user) = setting("connection.user", "user", user.map(str::as_bytes))? {
             config.user(user);
@@ -77,9 +81,10 @@ impl ConnectionSettings {
         if let Some(password) = setting("connection.password", "password", config.get_password())? {
             config.password(password);
         }
+
         let root_certificates = setting("ssl.truststore.location", "sslrootcert", None)?;
         if let Some(roots) = &root_certificates {
-            settings.files.check_truststore("connection.url", roots)?;
+            files.check_truststore("connection.url", roots)?;
         }
         let verifies =
             options.remove("ssl").is_some_and(|ssl| ssl != "false") || root_certificates.is_some();
@@ -102,16 +107,16 @@ impl ConnectionSettings {
                 "sslmode={ssl_mode} does not use sslrootcert or ssl.truststore.location"
             )));
         }
-        let (schema, application) = (
-            options.remove("currentSchema"),
-            options.remove("ApplicationName"),
-        );
+
+        let schema = options.remove("currentSchema");
+        let application = options.remove("ApplicationName");
         if let Some(option) = options.keys().min() {
             return Err(invalid(format!(
                 "the option {option} is not supported; use user, password, ssl, sslmode, \
                  sslrootcert, currentSchema or ApplicationName"
             )));
         }
+
         config
             .application_name(application.as_deref().unwrap_or("millrace-connect"))
             .connect_timeout(Duration::from_secs(10));

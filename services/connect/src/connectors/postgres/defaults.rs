@@ -57,9 +57,11 @@ pub async fn backfill(
     let default = schema.and_then(|schema| schema.default.as_ref());
     let old = old_value(row, name);
     let literal = async |value: &Value| {
-        let (schema, value) = (data.schema.clone(), value.clone());
+        let schema = data.schema.clone();
+        let value = value.clone();
         to_literal(database, Data { schema, value }, column_type).await
     };
+
     let Some(expected) = literal(&schema.map_or(Value::Null, padded_default)).await? else {
         return Ok(Backfill::Unknown("the field's default is invalid"));
     };
@@ -67,6 +69,7 @@ pub async fn backfill(
     let is_key = row.fields[..row.key_columns]
         .iter()
         .any(|(key, _)| key == name);
+
     Ok(match (schema, default) {
         (Some(schema), None) if !schema.optional => {
             Backfill::Unknown("the field is required and its schema has no default")

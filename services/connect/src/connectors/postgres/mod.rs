@@ -28,6 +28,7 @@ mod writer;
 
 use super::PluginDescription;
 use crate::error::{Error, Result};
+use crate::file_access::FileAccess;
 use crate::settings::{Config, SettingError, fixed};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink};
 use async_trait::async_trait;
@@ -84,7 +85,7 @@ impl Sink for PostgresSink {
         }
     }
 
-    fn new(config: &Config) -> Result<PostgresSink, SettingError> {
+    fn new(config: &Config, files: &FileAccess) -> Result<PostgresSink, SettingError> {
         for name in ["auto.create", "auto.evolve"] {
             let is_requested = config.given_as(name).is_some() && config.boolean(name);
             if is_requested && config.text("schema.evolution") == "none" {
@@ -93,7 +94,7 @@ impl Sink for PostgresSink {
         }
         Ok(PostgresSink {
             config: config.clone(),
-            connection: ConnectionSettings::new(config)?,
+            connection: ConnectionSettings::new(config, files)?,
             mapping: RowMapping::new(config)?,
             partitions: Partitions::new(),
             database: None,
@@ -148,7 +149,8 @@ impl Sink for PostgresSink {
     }
 
     async fn forget_offsets(&mut self, partitions: Option<&Partitions>) -> Result<()> {
-        let (client, name) = (&self.database().client, self.config.text("name"));
+        let client = &self.database().client;
+        let name = self.config.text("name");
         let Some(partitions) = partitions else {
             client.execute(sql::DELETE_ALL_OFFSETS, &[&name]).await?;
             return Ok(());

@@ -280,7 +280,8 @@ mod tests {
         assert_precision(Type::DATE, -1, kept, r#""2026-01-02T00:00:01Z""#);
         let rounded = r#""03:04:05.5"|"03:04:05-01"|"2026-01-02 03:04:05""#;
         assert_precision(Type::TIME, 0, r#""24:00:00""#, rounded);
-        let (kept, rounded) = (r#""PT1.5S"|"2000 microseconds""#, r#""1 microseconds""#);
+        let kept = r#""PT1.5S"|"2000 microseconds""#;
+        let rounded = r#""1 microseconds""#;
         assert_precision(Type::INTERVAL, 0x7fff_0003, kept, rounded);
     }
 

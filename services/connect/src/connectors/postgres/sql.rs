@@ -59,16 +59,19 @@ pub fn statement(shape: &StatementShape) -> String {
     } = shape;
     let quoted = Vec::from_iter(shape.columns.iter().map(|column| quote(column)));
     let (key, others) = quoted.split_at(shape.key_columns);
-    let (columns, key) = (quoted.join(", "), key.join(", "));
+    let columns = quoted.join(", ");
+    let key = key.join(", ");
+
     let values = quoted.iter().zip(&shape.types);
-    let values = Vec::from_iter(values.map(|(name, column)| select_expression(name, *column)));
-    let values = values.join(", ");
+    let values =
+        Vec::from_iter(values.map(|(name, column)| select_expression(name, *column))).join(", ");
     let definitions = quoted.iter().zip(&shape.type_names);
     let definitions = Vec::from_iter(definitions.map(|(name, kind)| format!("{name} {kind}")));
     let rows = format!(
         "SELECT {values} FROM json_to_recordset($1::text::json) AS given ({})",
         definitions.join(", ")
     );
+
     // Without the alias, a table named `excluded` would be ambiguous.
     let insert =
         format!("INSERT INTO {table} AS stored ({columns}) OVERRIDING SYSTEM VALUE {rows}");
@@ -110,7 +113,8 @@ fn update(shape: &StatementShape, rows: &str) -> String {
     );
     // The dot keeps these names from shadowing the target table, whose name has a dot only if it is
     // qualified with a schema.
-    let (given, updated) = (quote("rows.given"), quote("rows.updated"));
+    let given = quote("rows.given");
+    let updated = quote("rows.updated");
     let mut statement = format!("WITH {given} AS ({rows})");
     if !others.is_empty() {
         statement += &format!(

@@ -122,7 +122,8 @@ impl<'a> TableCache<'a> {
     }
 
     async fn change_table(&self, row: &Row<'_>, has_rows: bool) -> Result<(), WriteError> {
-        let (table, no_columns) = (&row.table, Columns::new());
+        let table = &row.table;
+        let no_columns = Columns::new();
         let existing = self.columns(table);
         let columns = existing.unwrap_or(&no_columns);
         if !row.unchanged.iter().all(|name| columns.contains_key(name)) {
@@ -130,6 +131,7 @@ impl<'a> TableCache<'a> {
         }
         let added = Vec::from_iter(new_columns(row, columns));
         self.check_change(table, &added)?;
+
         let mut definitions = Vec::new();
         for (name, data, column_type) in &added {
             let definition = format!("{} {column_type}", quote(name));
@@ -153,12 +155,14 @@ impl<'a> TableCache<'a> {
                 Backfill::Null | Backfill::Unknown(_) => definitions.push(definition),
             }
         }
+
         if existing.is_some() {
             let additions = definitions.join(", ADD IF NOT EXISTS ");
             let ddl = format!("ALTER TABLE {table} ADD IF NOT EXISTS {additions}");
             tracing::info!(ddl, "changing a table");
             return Ok(self.database.execute_exclusively(table, &ddl).await?);
         }
+
         let key = &row.fields[..row.key_columns];
         if !key.is_empty() {
             let key = Vec::from_iter(key.iter().map(|(name, _)| quote(name)));
@@ -228,6 +232,7 @@ impl<'a> TableCache<'a> {
             ..
         } = row;
         let columns = self.known[&table].as_ref().expect("the row fits");
+
         // Drop generated columns, and nulls for which no column exists yet.
         let mut index = 0;
         fields.retain(|(name, _)| {
@@ -237,6 +242,8 @@ impl<'a> TableCache<'a> {
         if fields.is_empty() {
             return Err("the record has no fields".to_owned());
         }
+
+        // Reuse the previous row's statement shape if it is the same.
         let names = || fields.iter().map(|(name, _)| name);
         let is_same = |shape: &Rc<StatementShape>| {
             (&shape.table, shape.operation, shape.key_columns) == (&table, operation, key_columns)
@@ -257,15 +264,18 @@ impl<'a> TableCache<'a> {
             }),
         };
         self.last_shape = Some(shape.clone());
-        let (mut json, mut key_bytes) = (Vec::with_capacity(origin.payload_bytes().min(256)), 0);
+
+        // Write the row as a JSON object that starts with the key columns.
+        let mut json = Vec::with_capacity(origin.payload_bytes().min(256));
+        let mut key_bytes = 0;
         let mut digits = DigitBudget::default();
         for (index, (name, data)) in fields.into_iter().enumerate() {
             json.push(if index == 0 { b'{' } else { b',' });
             serde_json::to_writer(&mut json, &name).map_err(|error| error.to_string())?;
             json.push(b':');
-            let precision = columns[&name].precision;
-            let precision =
-                precision.filter(|limit| !self.allows_rounding && limit.may_round(&data));
+            let precision = columns[&name]
+                .precision
+                .filter(|limit| !self.allows_rounding && limit.may_round(&data));
             let start = json.len();
             values::write_value(data, shape.types[index], &mut digits, &mut json)
                 .and_then(|()| precision.map_or(Ok(()), |limit| limit.check(&json[start..])))
@@ -275,6 +285,7 @@ impl<'a> TableCache<'a> {
             }
         }
         json.push(b'}');
+
         Ok(Change {
             origin,
             shape,

@@ -171,8 +171,10 @@ fn schema_type(schema: &Schema, source: &str) -> Option<String> {
         },
         (None, Type::Bytes) => "bytea",
         (None, Type::Array) => {
-            let items = schema.items.as_deref();
-            let items = items.filter(|items| items.kind != Type::Array)?;
+            let items = schema
+                .items
+                .as_deref()
+                .filter(|items| items.kind != Type::Array)?;
             return Some(format!("{}[]", schema_type(items, source)?));
         }
         (None, Type::Struct) if source == "point" => "point",

@@ -83,7 +83,8 @@ impl<'a> BatchWriter<'a> {
     }
 
     async fn truncate(&mut self, row: &Row<'_>) -> Result<(), WriteError> {
-        let (table, mapping) = (&row.table, &self.sink.mapping);
+        let table = &row.table;
+        let mapping = &self.sink.mapping;
         self.write_before(row.origin).await?;
         let exists = self.tables.exists(table).await?;
         let is_ordered = self.sink.config.boolean("allow.unordered.truncate")
@@ -106,7 +107,8 @@ impl<'a> BatchWriter<'a> {
             )));
         }
         if exists && mapping.truncates == Some(true) {
-            let (end, statement) = (self.position(row.origin, 1), format!("TRUNCATE {table}"));
+            let end = self.position(row.origin, 1);
+            let statement = format!("TRUNCATE {table}");
             self.begin(&end).await?;
             self.database.execute_exclusively(table, &statement).await?;
             self.commit(end).await?;
@@ -208,7 +210,8 @@ impl<'a> BatchWriter<'a> {
     async fn apply_all(&self, changes: &[Change<'_>]) -> Result<(), WriteError> {
         for run in changes.chunk_by(Change::has_same_statement) {
             let shape = &run[0].shape;
-            let (statement, rows) = (sql::statement(shape), sql::parameter(run));
+            let statement = sql::statement(shape);
+            let rows = sql::parameter(run);
             match self.database.execute(&statement, &rows).await {
                 Ok(1..) if !shape.unchanged.is_empty() => {
                     return Err(placeholder::incomplete_update(&shape.unchanged));

@@ -14,6 +14,7 @@ use super::PluginDescription;
 use super::render::{self, ON_EMBEDDED_SEPARATOR};
 use crate::data::Record;
 use crate::error::{Error, Result, describe};
+use crate::file_access::FileAccess;
 use crate::settings::{Config, SettingError, fixed, without_vendor_package};
 use crate::sink::{Batch, Batching, BegunRange, Offsets, Partitions, Range, Sink, SinkRecord};
 use async_trait::async_trait;
@@ -59,7 +60,7 @@ impl Sink for S3Sink {
         }
     }
 
-    fn new(config: &Config) -> Result<S3Sink, SettingError> {
+    fn new(config: &Config, _files: &FileAccess) -> Result<S3Sink, SettingError> {
         let is_json = match without_vendor_package(config.text("format.class")) {
             "JsonFormat" => true,
             "ByteArrayFormat" => false,
@@ -70,6 +71,7 @@ impl Sink for S3Sink {
                 ));
             }
         };
+
         if config.optional("store.url").is_some_and(|url| {
             !reqwest::Url::parse(url).is_ok_and(|url| url.scheme().starts_with("http"))
         }) {
@@ -78,6 +80,7 @@ impl Sink for S3Sink {
                 "expected a URL such as https://s3.example.com",
             ));
         }
+
         let names = [
             "format.bytearray.separator",
             "format.bytearray.extension",
@@ -87,14 +90,19 @@ impl Sink for S3Sink {
         config.forbid_unless(is_json, &["json.logical.types"], "format.class=JsonFormat")?;
         config.forbid_without("aws.access.key.id", "aws.secret.access.key")?;
         config.forbid_without("aws.secret.access.key", "aws.access.key.id")?;
-        let separator = config.text(names[0]).replace("\\n", "\n");
-        let separator = separator.replace("\\r", "\r").replace("\\t", "\t");
+
+        let separator = config
+            .text(names[0])
+            .replace("\\n", "\n")
+            .replace("\\r", "\r")
+            .replace("\\t", "\t");
         if separator.contains('\\') {
             return Err(SettingError::new(
                 names[0],
                 r"the only escapes are \n, \r and \t",
             ));
         }
+
         Ok(S3Sink {
             separator,
             // An object with one value need not be split.
@@ -247,6 +255,7 @@ impl S3Sink {
                 _ => Err(reason.to_owned()),
             };
         }
+
         let directory = self
             .partitioner
             .directory(&self.config, &record, partition)?;
@@ -255,13 +264,16 @@ impl S3Sink {
         } else {
             render::decode(record.value)?
         };
+
         if self.is_json {
             let content = directories.entry(directory).or_default();
             value.write_json(content);
             content.push(b'\n');
             return Ok(());
         }
-        let (bytes, separator) = (value.to_bytes(), self.separator.as_bytes());
+
+        let bytes = value.to_bytes();
+        let separator = self.separator.as_bytes();
         if self.rejects_separator && render::is_split_by(&bytes, separator) {
             let reason = "the value contains format.bytearray.separator; set another separator, \
                           format.class=JsonFormat or behavior.on.embedded.separator=write";

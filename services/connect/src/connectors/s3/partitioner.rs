@@ -28,6 +28,7 @@ impl Partitioner {
             };
             TimeFormat::new("path.format", pattern, zone).map(Partitioner::Time)
         };
+
         let class = without_vendor_package(config.text("partitioner.class"));
         let partitioner = match class {
             "DefaultPartitioner" => Ok(Partitioner::KafkaPartition),
@@ -47,6 +48,7 @@ impl Partitioner {
                  HourlyPartitioner or DailyPartitioner",
             )),
         }?;
+
         for (name, user) in [
             ("partition.field.name", "FieldPartitioner"),
             ("path.format", "TimeBasedPartitioner"),

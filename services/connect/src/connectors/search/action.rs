@@ -56,6 +56,7 @@ impl SearchSink {
                 "the key must have 1 to {MAX_ID_BYTES} bytes to be a document's ID"
             ));
         }
+
         let is_upsert = has_key && self.config.text("write.method") == "upsert";
         let (name, document) = if record.value.is_null() {
             if !self.tombstone_deletes(has_key)? {
@@ -67,6 +68,7 @@ impl SearchSink {
         } else {
             ("index", Some(to_document(record.value)?))
         };
+
         // The update API has no external versions.
         let version = if !has_key {
             Some(version::of_only_record(topic_id, origin.timestamp_ms))
@@ -85,6 +87,7 @@ impl SearchSink {
             version,
             document: 0..0,
         };
+
         action.write_header(body);
         let start = body.len();
         if let Some(document) = document {

@@ -48,8 +48,10 @@ impl SearchSink {
                 return Ok(());
             }
             let results = self.send(body, actions.len()).await?;
+
             let mut resolver = ConflictResolver::new(batch, keeps_later_document);
-            let (mut next_body, mut resent) = (Vec::new(), HashSet::new());
+            let mut next_body = Vec::new();
+            let mut resent = HashSet::new();
             for (mut action, result) in std::mem::take(&mut actions).into_iter().zip(results) {
                 // A resent action must not replace what a later action of this request has written.
                 let mut must_resend = result.error.is_none()
@@ -67,6 +69,7 @@ impl SearchSink {
             }
             body = next_body.into();
         }
+
         actions.first().map_or(Ok(()), |action| {
             Err(Error::retriable(format!(
                 "document {} keeps changing",

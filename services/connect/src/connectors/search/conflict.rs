@@ -58,7 +58,9 @@ impl<'a> ConflictResolver<'a> {
             action.id = format!("{}+{}", action.id, action.topic_id.simple());
             return Ok(true);
         }
-        let (origin, current) = (action.origin, Version(current));
+
+        let origin = action.origin;
+        let current = Version(current);
         let partition = TopicPartition::new(origin.topic.clone(), origin.partition);
         let failure = |problem: &str| {
             Error::fatal(format!(
@@ -68,6 +70,7 @@ impl<'a> ConflictResolver<'a> {
                 origin.offset, action.id, action.index
             ))
         };
+
         if let Some(offset) = self.offset_in(current, &partition, action.topic_id).await? {
             if offset >= origin.offset {
                 return Ok(false);
@@ -81,6 +84,7 @@ impl<'a> ConflictResolver<'a> {
                  behavior.on.version.conflict=ignore to keep such documents"
             )));
         }
+
         let version = Version(own).above(current).ok_or_else(|| {
             failure("the document has changed its partition or topic too often. Use a new index")
         })?;
@@ -163,12 +167,11 @@ impl<'a> ConflictResolver<'a> {
 
     async fn list_offset(&self, partition: &TopicPartition, spec: OffsetSpec) -> Result<i64> {
         let request = [(partition.clone(), spec)];
-        let mut found = self
+        let found = self
             .batch
             .client()
             .list_offsets(&request, Isolation::ReadUncommitted)
-            .await?;
-        let found = found
+            .await?
             .remove(partition)
             .ok_or_else(|| Error::retriable(format!("no offset was returned for {partition}")))?;
         Ok(found?.offset)

@@ -13,11 +13,13 @@ mod version;
 
 use super::{PluginDescription, tls_config};
 use crate::error::{Error, Result};
+use crate::file_access::FileAccess;
 use crate::settings::{Config, SettingError, fixed};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
 use bulk::{failure, unreachable};
-use reqwest::{Client, StatusCode, Url};
+use millrace_admin::http::client_builder;
+use reqwest::{Client, StatusCode, Url, redirect};
 use settings::SETTINGS;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -47,7 +49,7 @@ impl Sink for SearchSink {
         }
     }
 
-    fn new(config: &Config) -> Result<SearchSink, SettingError> {
+    fn new(config: &Config, _files: &FileAccess) -> Result<SearchSink, SettingError> {
         let urls = config.list("connection.url").into_iter().map(|url| {
             let url = Url::parse(&format!(
                 "{}/_bulk?filter_path=items.*.status,items.*.error",
@@ -101,9 +103,8 @@ impl Sink for SearchSink {
                     .optional(&format!("elastic.https.ssl.truststore.{name}"))
             };
             let tls = tls_config(truststore("location"), truststore("password"), true)?;
-            let client = Client::builder()
-                .tls_backend_preconfigured((*tls).clone())
-                .timeout(REQUEST_TIMEOUT)
+            let client = client_builder(&tls, REQUEST_TIMEOUT)
+                .redirect(redirect::Policy::default())
                 .build();
             let url =
                 self.urls[CONNECTIONS.fetch_add(1, Ordering::Relaxed) % self.urls.len()].clone();
@@ -139,7 +140,8 @@ impl Sink for SearchSink {
     }
 
     async fn write(&mut self, batch: &Batch<'_>) -> Result<()> {
-        let (mut body, mut actions) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut actions = Vec::new();
         for range in batch.ranges {
             let topic_id = self
                 .partitions

@@ -89,8 +89,9 @@ mod tests {
             topic: u128, partition in 0..100_000, offset in 0..1i64 << 50, current in 0..1u64 << 62,
         ) {
             let topic = Uuid::from_u128(topic);
-            let version = Version::of(topic, partition, offset).above(Version(current));
-            let version = version.expect("takeovers are left");
+            let version = Version::of(topic, partition, offset)
+                .above(Version(current))
+                .expect("takeovers are left");
             prop_assert!(current < version.0 && version.0 < 9_200_000_000_000_000_000);
             prop_assert_eq!(version.offset_in(topic, partition), Some(offset));
         }

@@ -16,8 +16,10 @@ struct BranchField {
 
 impl BranchFields {
     pub fn new(avro: &AvroSchema) -> BranchFields {
-        let (types, mut all) = (avro.types(), BranchFields::default());
-        let (mut pending, mut seen) = (vec![avro.root()], HashSet::new());
+        let types = avro.types();
+        let mut all = BranchFields::default();
+        let mut pending = vec![avro.root()];
+        let mut seen = HashSet::new();
         while let Some(id) = pending.pop() {
             match &types[id].kind {
                 _ if !seen.insert(id) => {}

@@ -27,8 +27,9 @@ pub fn value(
         reader: Reader::new(avro.types(), payload),
         digits: DigitBudget::default(),
     };
-    let value = decoder.read(avro.root(), Some(schema), 0);
-    let value = value.and_then(|value| decoder.reader.finish().map(|()| value));
+    let value = decoder
+        .read(avro.root(), Some(schema), 0)
+        .and_then(|value| decoder.reader.finish().map(|()| value));
     // `Reader` does not track field names, so decode again for an error that names the field.
     value.map_err(|error| avro.decode(payload).err().unwrap_or(error).0)
 }
@@ -43,8 +44,12 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn read(&mut self, id: TypeId, schema: Option<&Schema>, depth: usize) -> Result<Value, Error> {
-        let (types, token, depth) = (self.types, self.reader.read(id, depth)?, depth + 1);
-        let (avro_type, schema) = (&types[id], schema.filter(|own| !mapping::is_untyped(own)));
+        let types = self.types;
+        let token = self.reader.read(id, depth)?;
+        let depth = depth + 1;
+        let avro_type = &types[id];
+        let schema = schema.filter(|own| !mapping::is_untyped(own));
+
         match (token, &avro_type.kind) {
             (Token::Branch(branch), Kind::Union(all))
                 if without_null(types, all).nth(1).is_some() =>
@@ -73,7 +78,8 @@ impl Decoder<'_> {
             }
             (Token::Array(item), _) => {
                 let schema = schema.and_then(|schema| schema.items.as_deref());
-                let (mut items, mut left_in_block) = (Vec::new(), 0);
+                let mut items = Vec::new();
+                let mut left_in_block = 0;
                 while self.reader.has_item(&mut left_in_block)? {
                     items.push(self.read(item, schema, depth)?);
                 }
@@ -81,7 +87,8 @@ impl Decoder<'_> {
             }
             (Token::Map(value), _) => {
                 let schema = schema.and_then(|schema| schema.values.as_deref());
-                let (mut entries, mut left_in_block) = (Vec::new(), 0);
+                let mut entries = Vec::new();
+                let mut left_in_block = 0;
                 while self.reader.has_item(&mut left_in_block)? {
                     let key = self.reader.text()?.to_owned();
                     entries.push((key, self.read(value, schema, depth)?));

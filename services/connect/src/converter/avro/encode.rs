@@ -75,8 +75,9 @@ impl Encoder<'_> {
         for (name, input) in entries {
             let field = (record.field(name))
                 .ok_or_else(|| mapping::unknown_field(record.full_name(), name))?;
-            let json = self.value(field.type_id, input);
-            let json = json.map_err(|error| format!("field {name}: {error}"))?;
+            let json = self
+                .value(field.type_id, input)
+                .map_err(|error| format!("field {name}: {error}"))?;
             fields.insert(name.to_owned(), json);
         }
         let mut required = (record.fields().iter()).filter(|field| field.default.is_none());
@@ -182,6 +183,7 @@ fn scalar(avro_type: &avro::Type, input: DataRef<'_>) -> Result<Json, String> {
         Kind::Fixed(size) => Some(size),
         _ => None,
     };
+
     let bytes = match (&avro_type.kind, avro_type.logical) {
         (Kind::Null, _) if input.is_null() => return Ok(Json::Null),
         (Kind::Null, _) => return Err(input.mismatch("null")),
@@ -211,6 +213,7 @@ fn scalar(avro_type: &avro::Type, input: DataRef<'_>) -> Result<Json, String> {
         }
         _ => input.binary()?.into(),
     };
+
     match size {
         Some(size) if size != bytes.len() => {
             Err(format!("expected {size} bytes, but found {}", bytes.len()))
@@ -235,7 +238,8 @@ mod tests {
     #[test]
     fn ranking_a_union_takes_one_step_for_each_branch() {
         let avro = AvroSchema::parse(r#"["int","long","string","boolean"]"#, &[]).expect("valid");
-        let (names, value) = (BranchFields::new(&avro), Value::Integer(1));
+        let names = BranchFields::new(&avro);
+        let value = Value::Integer(1);
         let fits = |steps_left: usize| {
             let mut encoder = Encoder {
                 types: avro.types(),

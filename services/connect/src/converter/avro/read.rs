@@ -20,8 +20,10 @@ pub fn schema(avro: &AvroSchema, names: &BranchFields) -> Schema {
 }
 
 pub fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<Item = TypeId> {
-    let branches = branches.iter().copied();
-    branches.filter(|id| !matches!(types[*id].kind, Kind::Null))
+    branches
+        .iter()
+        .copied()
+        .filter(|id| !matches!(types[*id].kind, Kind::Null))
 }
 
 /// Confluent's converter uses custom properties for the types that Avro cannot express, such as
@@ -71,6 +73,7 @@ fn expand(
             .collect(),
         _ => return scalar(avro_type),
     };
+
     if !expansion.enter(id, members.iter().map(|(name, _)| *name)) {
         return mapping::untyped();
     }
@@ -79,11 +82,15 @@ fn expand(
         .map(|(name, member)| (*name, convert(types, names, *member, expansion)));
     let mut schemas = Vec::from_iter(schemas);
     expansion.leave();
+
     for ((_, schema), field) in schemas.iter_mut().zip(avro_type.fields()) {
-        let default = field.default.as_ref();
-        let default = default.and_then(|json| default_value(types, field.type_id, json));
+        let default = field
+            .default
+            .as_ref()
+            .and_then(|json| default_value(types, field.type_id, json));
         schema.default = default.map(|default| expansion.charge_default(default));
     }
+
     let schema = match (&avro_type.kind, schemas.len()) {
         (Kind::Array(_), _) => mapping::array(schemas.remove(0).1),
         (Kind::Map(_), _) => mapping::map(schemas.remove(0).1),

@@ -46,6 +46,7 @@ fn convert(schema: &Schema, names: &mut StructNames) -> Result<Json, String> {
             json!({"type": "record", "name": name, "fields": fields})
         }
     };
+
     // A repeated record name gets a numeric suffix. `connect.name` keeps the original name, which
     // may identify a logical type.
     if let Some(name) = schema.name.as_ref().filter(|name| avro["name"] != **name) {
@@ -58,12 +59,14 @@ fn convert(schema: &Schema, names: &mut StructNames) -> Result<Json, String> {
         avro["logicalType"] = json!(logical);
         if logical == "decimal" {
             let scale = mapping::scale(schema);
-            let precision = avro["connect.parameters"][PRECISION_PARAMETER].as_str();
-            let precision = precision.and_then(|precision| precision.parse().ok());
+            let precision = avro["connect.parameters"][PRECISION_PARAMETER]
+                .as_str()
+                .and_then(|precision| precision.parse().ok());
             let precision = scale.max(precision.unwrap_or(DEFAULT_PRECISION));
             (avro["scale"], avro["precision"]) = (json!(scale), json!(precision));
         }
     }
+
     Ok(if schema.optional {
         json!(["null", avro])
     } else {

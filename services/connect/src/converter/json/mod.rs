@@ -87,8 +87,9 @@ impl JsonConverter {
                  converter's schemas.enable=false"
             )
         })?;
-        let schema = self.parse_schema(envelope.schema.get());
-        let schema = schema.map_err(|error| format!("invalid schema: {error}"))?;
+        let schema = self
+            .parse_schema(envelope.schema.get())
+            .map_err(|error| format!("invalid schema: {error}"))?;
         let value = match &schema {
             Some(schema) => {
                 payload::read(schema, envelope.payload, self.replaces_null, bytes.len())

@@ -123,8 +123,9 @@ impl PayloadReader<'_> {
             if index < fields.len() || early.contains_key(&index) {
                 return Err(repeated_field(&name));
             }
-            let value = self.value(Some(&schemas[index]));
-            let value = value.map_err(|error| format!("field {name}: {error}"))?;
+            let value = self
+                .value(Some(&schemas[index]))
+                .map_err(|error| format!("field {name}: {error}"))?;
             if index == fields.len() {
                 fields.push((name.into_owned(), value));
             } else {

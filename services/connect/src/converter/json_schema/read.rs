@@ -99,14 +99,19 @@ impl<'a> SchemaConverter<'a> {
             [] if is_text_enum => Some("string"),
             _ => None,
         };
+
         let names = node["properties"]
             .as_object()
             .into_iter()
             .flat_map(|properties| properties.keys());
         // The default is charged to the budget before recursing, because a `$ref` can point into
         // the default and cause further copies.
-        let default = self.defaults.get(&std::ptr::from_ref(node)).copied();
-        let default = default.map(|default| self.expansion.charge_default(default.clone()));
+        let default = self
+            .defaults
+            .get(&std::ptr::from_ref(node))
+            .copied()
+            .map(|default| self.expansion.charge_default(default.clone()));
+
         let mut schema = match keyword {
             Some(keyword @ ("string" | "integer" | "number" | "boolean")) => {
                 scalar(keyword, node, self.purpose)
@@ -130,6 +135,7 @@ impl<'a> SchemaConverter<'a> {
                 schema.unwrap_or_else(mapping::untyped)
             }
         };
+
         self.expansion
             .add_parameters(&mut schema, node.get("connect.parameters"));
         schema.default = default.or(schema.default);

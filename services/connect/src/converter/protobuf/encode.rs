@@ -19,7 +19,8 @@ pub fn payload(message: &MessageDescriptor, input: DataRef<'_>) -> Result<Vec<u8
         && input.kind() != Some(Type::Map)
         && input.logical() != Some(Logical::Decimal);
     // A single zero stands for the indexes of the first message.
-    let (mut output, mut fields) = (vec![0], message.fields());
+    let mut output = vec![0];
+    let mut fields = message.fields();
     match (fields.next(), fields.next()) {
         (Some(only), None) if !is_struct => write_field(&only, input, &mut output)?,
         _ => write_message(message, input, &mut output)?,
@@ -137,12 +138,14 @@ fn write_field(
     input: DataRef<'_>,
     output: &mut Vec<u8>,
 ) -> Result<(), String> {
-    let (kind, mut content) = (field.kind(), Vec::new());
+    let kind = field.kind();
+    let mut content = Vec::new();
     if input.is_null() && (kind.as_message().is_none() || field.is_list() || field.is_map()) {
         let reason = "Protobuf would turn this null into zero or an empty value; declare a single \
             field as optional, or use AvroConverter";
         return Err(reason.to_owned());
     }
+
     if let Some(entry) = kind.as_message().filter(|_| field.is_map()) {
         for (key, value) in input.entries().ok_or_else(|| input.mismatch("a map"))? {
             write_entry(entry, key, value, &mut content)?;
@@ -226,8 +229,9 @@ fn write_content(kind: &Kind, input: DataRef<'_>, output: &mut Vec<u8>) -> Resul
         Kind::Bytes => output.extend(input.binary()?),
         Kind::Bool => output.push(input.boolean()?.into()),
         Kind::Enum(symbols) => {
-            let symbol = (input.text().ok()).and_then(|name| symbols.get_value_by_name(&name));
-            let symbol = symbol.map_or_else(|| number.integer(), |symbol| Ok(symbol.number()));
+            let symbol = (input.text().ok())
+                .and_then(|name| symbols.get_value_by_name(&name))
+                .map_or_else(|| number.integer(), |symbol| Ok(symbol.number()));
             let mismatch = |_| input.mismatch(&format!("a value of {}", symbols.full_name()));
             signed(symbol.map_err(mismatch)?.into(), output);
         }

@@ -116,9 +116,9 @@ fn read_message(
 ) -> Result<Value, String> {
     let descriptor = message.descriptor();
     if let Some(known) = WellKnownType::of_message(&descriptor) {
-        let value = known.read(message);
-        let mut value =
-            value.ok_or_else(|| format!("the {} is out of range", descriptor.name()))?;
+        let mut value = known
+            .read(message)
+            .ok_or_else(|| format!("the {} is out of range", descriptor.name()))?;
         if schema.is_none() {
             logical::decode(&known.schema(), &mut value)?;
             budget.spend(mapping::size_bytes(&value))?;

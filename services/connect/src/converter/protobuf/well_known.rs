@@ -32,8 +32,9 @@ pub fn is_wrapper(message: &MessageDescriptor) -> bool {
 impl WellKnownType {
     pub fn of_message(message: &MessageDescriptor) -> Option<WellKnownType> {
         use WellKnownType::{Date, Decimal, TimeOfDay, Timestamp};
-        let mut all = [Timestamp, Date, TimeOfDay, Decimal].into_iter();
-        all.find(|known| known.name_and_file().0 == message.full_name())
+        [Timestamp, Date, TimeOfDay, Decimal]
+            .into_iter()
+            .find(|known| known.name_and_file().0 == message.full_name())
     }
 
     pub fn of_schema(schema: &Schema) -> Option<WellKnownType> {
@@ -113,6 +114,7 @@ impl WellKnownType {
             let name = self.name_and_file().0;
             time.ok_or_else(|| format!("{name} has only the years 1 to 9999; use AvroConverter"))
         };
+
         let fields: &[(&str, i128)] = match self {
             WellKnownType::Timestamp => {
                 let nanos = input.nanos(Logical::Timestamp(MILLISECOND))?;
@@ -131,8 +133,9 @@ impl WellKnownType {
                 ]
             }
             WellKnownType::TimeOfDay => {
-                let nanos = Some(input.nanos(Logical::Time(MILLISECOND))?).filter(is_time_of_day);
-                let nanos = nanos.ok_or_else(|| input.mismatch("a time of at most 24 hours"))?;
+                let nanos = Some(input.nanos(Logical::Time(MILLISECOND))?)
+                    .filter(is_time_of_day)
+                    .ok_or_else(|| input.mismatch("a time of at most 24 hours"))?;
                 let seconds = nanos / NANOS_PER_SECOND;
                 &[
                     ("hours", seconds / 3600),
@@ -146,6 +149,7 @@ impl WellKnownType {
                 return Ok(mapping::from_variable_decimal(unscaled, scale.into()));
             }
         };
+
         // The checks of the ranges make each number fit.
         let field =
             |(name, number): &(&str, i128)| ((*name).into(), Value::Integer(*number as i64));

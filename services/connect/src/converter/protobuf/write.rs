@@ -44,7 +44,8 @@ impl ProtoFile {
             Some(name) => self.names.next(simple_name(name)),
             None => self.names.next_numbered(DEFAULT_NAME_PREFIX),
         };
-        let (position, mut body) = (self.messages.len(), String::new());
+        let position = self.messages.len();
+        let mut body = String::new();
         for (number, (name, field)) in (1..).zip(mapping::fields(schema)) {
             let declared = match field.kind {
                 Type::Array => format!("repeated {}", self.type_name(mapping::contents(field)?)?),

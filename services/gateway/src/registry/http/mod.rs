@@ -222,10 +222,12 @@ async fn formatted(
             }
         }
     }
+
     if let (TextFormat::Serialized, Format::Protobuf) | (TextFormat::Resolved, Format::Avro) =
         (query.format, stored.definition.format)
     {
-        let (subject, number) = (stored.subject.clone(), VersionRef::Number(stored.version));
+        let subject = stored.subject.clone();
+        let number = VersionRef::Number(stored.version);
         let convert =
             Registry::of(caller)?.analyze(
                 caller,

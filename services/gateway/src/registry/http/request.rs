@@ -70,12 +70,15 @@ impl RegistryPath {
     /// Whether a query parameter is acceptable. One that selects by name must be read by the route,
     /// or agree with the path. Otherwise the request would cover more than its sender means.
     fn accepts(&self, parts: &Parts, name: &str, value: &str) -> bool {
-        let route = parts.extensions.get::<MatchedPath>();
-        let route = route.map_or("", MatchedPath::as_str);
+        let route = parts
+            .extensions
+            .get::<MatchedPath>()
+            .map_or("", MatchedPath::as_str);
         let is_read = [Method::GET, Method::HEAD].contains(&parts.method);
         let reads = |ends: &[&str]| is_read && ends.iter().any(|end| route.ends_with(end));
         let lists_subjects = || reads(&["/subjects", "/schemas", "/{id}/versions"]);
-        let (own, named) = (self.subject(), context::qualify(self.context(), value));
+        let own = self.subject();
+        let named = context::qualify(self.context(), value);
         match name {
             _ if value.is_empty() => true,
             "subject" if self.has_subject() => {

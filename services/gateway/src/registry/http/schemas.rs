@@ -108,6 +108,7 @@ async fn list(
             "a list has only stored references",
         ));
     }
+
     let has_prefix = query.subject_filter(&path);
     let state = snapshot(&caller).await?;
     let mut versions = Vec::from_iter(
@@ -122,6 +123,7 @@ async fn list(
             .collect();
     }
     access::retain_readable(&caller, &mut versions, |version| &version.subject).await?;
+
     let V1(page) = query.page(
         versions
             .into_iter()
@@ -139,8 +141,9 @@ async fn list(
 impl IdQuery {
     /// Returns the context, unless it depends on which one has the subject.
     fn context<'a>(&'a self, path: &'a RegistryPath) -> Option<&'a str> {
-        let named = context::split(&self.subject).0;
-        let named = named.or(path.named_context.as_deref());
+        let named = context::split(&self.subject)
+            .0
+            .or(path.named_context.as_deref());
         named.or(self.subject.is_empty().then_some(context::DEFAULT))
     }
 
@@ -153,7 +156,8 @@ impl IdQuery {
 
     /// Returns a state in which [`IdQuery::find`] gives the final answer, or else an outage.
     async fn state(&self, registry: &Registry, path: &RegistryPath) -> Result<Arc<State>> {
-        let (id, local) = (path.id()?, registry.local_state()?);
+        let id = path.id()?;
+        let local = registry.local_state()?;
         match self.context(path) {
             Some(context) => registry.state_with(context, id).await,
             None if local.has_id(&self.subject, id) => Ok(local),

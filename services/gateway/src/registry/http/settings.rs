@@ -14,10 +14,8 @@ use serde::{Deserialize, Serialize};
 
 pub fn add_routes(routes: &mut Routes, prefix: &str) {
     for (suffix, owner) in [("", "the context's"), ("/{subject}", "a subject's")] {
-        let (config, mode) = (
-            format!("{prefix}/config{suffix}"),
-            format!("{prefix}/mode{suffix}"),
-        );
+        let config = format!("{prefix}/config{suffix}");
+        let mode = format!("{prefix}/mode{suffix}");
         routes.get(&config, get_config, &format!("Get {owner} settings"));
         routes.put(&config, set_config, &format!("Change {owner} settings"));
         routes.delete(&config, delete_config, &format!("Reset {owner} settings"));
@@ -192,8 +190,8 @@ async fn set_mode(
     Body(update): Body<ModeUpdate>,
 ) -> Result<V1<CurrentMode>> {
     update.other.reject(ApiError::InvalidField)?;
-    let mode = serde_json::from_value(update.mode.to_ascii_uppercase().into());
-    let mode = mode.map_err(|error| ApiError::InvalidMode(format!("mode: {error}")))?;
+    let mode = serde_json::from_value(update.mode.to_ascii_uppercase().into())
+        .map_err(|error| ApiError::InvalidMode(format!("mode: {error}")))?;
     let command = Command::SetMode {
         subject: owner(&path),
         mode: Some(mode),

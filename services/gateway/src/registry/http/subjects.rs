@@ -32,6 +32,7 @@ pub fn add_routes(routes: &mut Routes, prefix: &str) {
         delete_subject,
         "Delete a subject",
     );
+
     routes.get(
         &at("/subjects/{subject}/versions"),
         list_versions,
@@ -58,6 +59,7 @@ pub fn add_routes(routes: &mut Routes, prefix: &str) {
         referrers,
         "List the ids that refer to it",
     );
+
     let path = "/compatibility/subjects/{subject}/versions";
     routes.post(&at(path), check, "Check a schema as registering it would");
     routes.post(
@@ -122,7 +124,8 @@ impl SchemaRequest {
 
 /// Returns the registry and the subject that the path names, if the caller may read it.
 async fn readable<'a>(caller: &'a Caller, path: &RegistryPath) -> Result<(&'a Registry, String)> {
-    let (registry, subject) = (Registry::of(caller)?, path.subject());
+    let registry = Registry::of(caller)?;
+    let subject = path.subject();
     access::require_read(caller, &subject).await?;
     Ok((registry, subject))
 }
@@ -132,7 +135,8 @@ async fn list_subjects(
     path: RegistryPath,
     Query(query): Query<ListQuery>,
 ) -> Result<V1<Vec<String>>> {
-    let (state, has_prefix) = (snapshot(&caller).await?, query.subject_filter(&path));
+    let state = snapshot(&caller).await?;
+    let has_prefix = query.subject_filter(&path);
     let mut subjects = Vec::from_iter(
         state
             .all(true)
@@ -211,7 +215,8 @@ async fn look_up(
     Body(request): Body<SchemaRequest>,
 ) -> Result<V1<SubjectVersion>> {
     let (registry, _) = readable(&caller, &path).await?;
-    let (registration, with_deleted) = (request.registration(&path, &query)?, query.deleted.0);
+    let registration = request.registration(&path, &query)?;
+    let with_deleted = query.deleted.0;
     access::require_references(&caller, &registration).await?;
     let (state, outage) = match registry.current_state().await {
         Ok(state) => (state, None),

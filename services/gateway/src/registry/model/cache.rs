@@ -55,7 +55,8 @@ impl SchemaCache {
     ) -> bool {
         // Freeing a large schema is slow, so this list is dropped after the lock.
         let mut evicted = Vec::new();
-        let (mut entries, bytes) = (self.0.lock(), bytes + ENTRY_OVERHEAD_BYTES);
+        let mut entries = self.0.lock();
+        let bytes = bytes + ENTRY_OVERHEAD_BYTES;
         if entries.schemas.contains_key(&key) {
             return true;
         }

@@ -74,8 +74,10 @@ pub fn violations(
         Some(version) => vec![version],
         None => state.versions(subject, false).rev().take(count).collect(),
     };
+
     for version in versions {
-        let (old, mut found) = (parser.get_or_parse(state, version)?, Vec::new());
+        let old = parser.get_or_parse(state, version)?;
+        let mut found = Vec::new();
         let old_name = format!("version {}", version.version);
         for (is_checked, reader, writer, reader_name, writer_name) in [
             (
@@ -96,6 +98,7 @@ pub fn violations(
                 |problem| format!("{reader_name} cannot read records of {writer_name}: {problem}");
             found.extend(problems.iter().take(MAX_REPORTED_VIOLATIONS).map(describe));
         }
+
         if !found.is_empty() {
             return Ok(found);
         }

@@ -63,7 +63,8 @@ pub fn check_context(context: &str) -> Result<()> {
 
 /// Checks a subject that is about to be stored, with versions or else with settings.
 pub fn check_subject(subject: &str, has_versions: bool) -> Result<()> {
-    let (context, name) = (of(subject), split(subject).1);
+    let context = of(subject);
+    let name = split(subject).1;
     check_context(context)?;
     let rule = if subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control) {
         format!("at most {MAX_SUBJECT_BYTES} bytes, without control characters")

@@ -18,6 +18,8 @@ pub fn plan(
     state.require_subject(subject, true)?;
     require_writable(state, Some(subject))?;
     let targets = select(state, subject, version, is_permanent)?;
+
+    // Reject the deletion if another version refers to one of the targets.
     let is_selected = |name: &str, version| {
         name == subject
             && targets
@@ -40,6 +42,7 @@ pub fn plan(
             )));
         }
     }
+
     let mut changes = Vec::from_iter(targets.iter().map(|&target| {
         if is_permanent {
             Change::RemoveVersion(subject.to_owned(), target.version)
@@ -57,13 +60,15 @@ pub fn plan(
             Some(state.max_id(context)),
         ));
     }
+
     // The subject's settings are deleted with its last version, except in the middle of an import.
     if state
         .versions(subject, is_permanent || is_import)
         .all(is_target)
         && (is_permanent || !is_import)
     {
-        let (name, owned) = (Some(subject), || Some(subject.to_owned()));
+        let name = Some(subject);
+        let owned = || Some(subject.to_owned());
         changes.extend(
             state
                 .own_config(name)
@@ -71,6 +76,7 @@ pub fn plan(
         );
         changes.extend(state.own_mode(name).map(|_| Change::Mode(owned(), None)));
     }
+
     let versions = targets.iter().map(|target| target.version).collect();
     Ok(Plan {
         changes,

@@ -52,12 +52,12 @@ fn inputs(registration: &Registration, state: &State) -> impl PartialEq + use<> 
         .definition
         .references
         .iter()
-        .take(millrace_schema::MAX_DEPENDENCIES);
-    let references = references.map(|reference| {
-        resolve(state, subject, reference, reference.version > 0)
-            .ok()
-            .map(identity)
-    });
+        .take(millrace_schema::MAX_DEPENDENCIES)
+        .map(|reference| {
+            resolve(state, subject, reference, reference.version > 0)
+                .ok()
+                .map(identity)
+        });
     (
         state.topic_id,
         state.config(Some(subject)),

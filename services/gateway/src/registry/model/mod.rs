@@ -194,6 +194,7 @@ impl Command {
         if let Some(subject) = self.subject() {
             context::check_subject(subject, matches!(self, Command::Register(_)))?;
         }
+
         let change = match self {
             Command::Register(registration) => return registration.plan(state, parser),
             Command::Delete {
@@ -239,6 +240,7 @@ impl Command {
                 Change::Mode(subject.clone(), *mode)
             }
         };
+
         Ok(Plan {
             changes: vec![change],
             ..Plan::default()

@@ -105,9 +105,16 @@ fn dependencies(
     budget: &WorkBudget,
 ) -> Result<Vec<Dependency>> {
     const REFERENCE_UNITS: usize = 64;
-    let direct = root.references.iter().rev().map(|own| (&own.name, own));
-    let direct: HashMap<_, _> = direct.collect();
-    let (mut ordered, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
+    let direct: HashMap<_, _> = root
+        .references
+        .iter()
+        .rev()
+        .map(|own| (&own.name, own))
+        .collect();
+    let mut ordered = Vec::new();
+    let mut seen = HashSet::new();
+    let mut bytes = 0;
+
     // A reference is visited twice: to add its own references, and then to add itself.
     let mut pending = Vec::from_iter(
         root.references
@@ -120,6 +127,7 @@ fn dependencies(
         if !is_expanded && !seen.insert(&reference.name) {
             continue;
         }
+
         let stored = match direct.get(&reference.name) {
             Some(own) => resolve(state, subject, own, true)?,
             None => resolve(state, referrer, reference, true)?,
@@ -132,6 +140,7 @@ fn dependencies(
             });
             continue;
         }
+
         bytes += target.text.len() + reference.name.len();
         if seen.len() > MAX_DEPENDENCIES || bytes > MAX_DEPENDENCY_BYTES {
             let limits = format!("{MAX_DEPENDENCIES} schemas or {MAX_DEPENDENCY_BYTES} bytes");
@@ -143,6 +152,7 @@ fn dependencies(
                 reference.name, target.format
             )));
         }
+
         pending.push((referrer, reference, true));
         pending.extend(
             target

@@ -65,6 +65,7 @@ impl Change {
             version,
             magic: 1,
         };
+
         let (key, value) = match self.clone() {
             Change::Version(stored) => (
                 schema_key(&stored.subject, stored.version),
@@ -98,6 +99,7 @@ impl Change {
                 )
             }
         };
+
         Ok((
             serde_json::to_vec(&key)?,
             value.map(|json| json.to_string().into_bytes()),

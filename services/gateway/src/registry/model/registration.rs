@@ -73,6 +73,7 @@ impl Registration {
         {
             return Err(invalid("its id and version must be positive"));
         }
+
         let mut definition = self.definition.clone();
         if definition.references.len() > MAX_DEPENDENCIES {
             return Err(invalid(format!(
@@ -85,6 +86,7 @@ impl Registration {
             reference.version =
                 parser::resolve(state, &self.subject, reference, with_deleted)?.version;
         }
+
         let schema = parser.parse(state, &self.subject, &definition)?;
         let is_normalized = self
             .normalize
@@ -98,6 +100,7 @@ impl Registration {
         if is_normalized {
             definition.references.sort();
         }
+
         Ok(Candidate {
             schema,
             definition,
@@ -219,23 +222,27 @@ impl Registration {
     }
 
     pub fn plan(&self, state: &State, parser: &SchemaParser) -> Result<Plan> {
-        let (subject, mut candidate) = (&self.subject, self.candidate(state, parser)?);
+        let subject = &self.subject;
+        let mut candidate = self.candidate(state, parser)?;
         if let Some(outcome) = self.existing(state, parser, &candidate) {
             return Ok(Plan {
                 changes: Vec::new(),
                 outcome,
             });
         }
+
         // A search for an existing version that ran out of budget may have missed it.
         parser.budget.spend(1)?;
         self.check_new(state, parser, &candidate)?;
         require_writable(state, Some(subject))?;
+
         let last = state
             .versions(subject, true)
             .next_back()
             .map_or(0, |last| last.version);
         let exhausted = || not_permitted("no higher id or version is available");
         let version = self.version.or(last.checked_add(1)).ok_or_else(exhausted)?;
+
         let id = match (state.mode(Some(subject)), self.id) {
             (Mode::Import, Some(id)) => {
                 self.check_import(state, parser, &candidate, id)?;
@@ -262,10 +269,12 @@ impl Registration {
                 state.id_for(context::of(subject), &candidate.definition)?
             }
         };
+
         // Readers parse the stored text, which can be more expensive than the submitted one.
         if candidate.definition != self.definition {
             parser.parse(state, subject, &candidate.definition)?;
         }
+
         let change = Change::Version(SubjectVersion {
             subject: subject.clone(),
             version,
@@ -311,8 +320,7 @@ impl Registration {
 impl Candidate {
     fn is_equivalent(&self, state: &State, parser: &SchemaParser, stored: &SubjectVersion) -> bool {
         let targets = |definition: &Definition| {
-            let references = definition.references.iter();
-            let mut targets = Vec::from_iter(references.map(|reference| {
+            let mut targets = Vec::from_iter(definition.references.iter().map(|reference| {
                 (
                     reference.name.clone(),
                     reference.target(&stored.subject),

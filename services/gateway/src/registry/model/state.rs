@@ -75,9 +75,12 @@ impl State {
         match change {
             Change::Version(mut version) => {
                 version.offset = offset;
-                let (subject, number, id) = (version.subject.clone(), version.version, version.id);
+                let subject = version.subject.clone();
+                let number = version.version;
+                let id = version.id;
                 self.remove(&subject, number);
                 self.raise_max_id(context::of(&subject), id);
+
                 let (id_key, name_key) = id_keys(&version);
                 let version = Arc::new(version);
                 self.by_id.insert_mut(id_key, version.clone());
@@ -203,8 +206,9 @@ impl State {
 
     pub fn by_id(&self, context: &str, id: i32) -> Result<&SubjectVersion> {
         self.versions_of_id(context, id).next().ok_or_else(|| {
-            let place = (context != context::DEFAULT).then(|| format!(" in context {context}"));
-            let place = place.unwrap_or_default();
+            let place = (context != context::DEFAULT)
+                .then(|| format!(" in context {context}"))
+                .unwrap_or_default();
             ApiError::SchemaNotFound(format!("schema {id} does not exist{place}"))
         })
     }
@@ -264,8 +268,7 @@ impl State {
         with_deleted: bool,
     ) -> impl Iterator<Item = &'a SubjectVersion> {
         self.all(with_deleted).filter(|version| {
-            let mut references = version.definition.references.iter();
-            references.any(|reference| {
+            version.definition.references.iter().any(|reference| {
                 reference.version == target.version
                     && reference.target(&version.subject) == target.subject
             })

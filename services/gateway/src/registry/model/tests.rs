@@ -24,8 +24,9 @@ impl Fixture {
     }
 
     fn run(&mut self, command: Command) -> Result<Outcome, u32> {
-        let plan = command.plan(&self.state(), &parser());
-        let plan = plan.map_err(|error| error.code())?;
+        let plan = command
+            .plan(&self.state(), &parser())
+            .map_err(|error| error.code())?;
         self.log.extend(
             plan.changes
                 .iter()
@@ -173,7 +174,8 @@ fn referenced_version_cannot_be_deleted() {
         .register("id", r#"{"type": "fixed", "name": "Id", "size": 4}"#)
         .expect("valid");
     let mut definition = Definition::new(Format::Avro, r#"{"type": "array", "items": "Id"}"#);
-    let (name, subject) = ("Id".to_owned(), "id".to_owned());
+    let name = "Id".to_owned();
+    let subject = "id".to_owned();
     definition.references.push(Reference {
         name,
         subject,
@@ -250,7 +252,9 @@ fn failed_protobuf_lookup_pays_for_each_version_that_it_prints() {
     let costs = ["A", "B"].map(|name| {
         let command = Command::Register(message(name));
         registry.run(command).expect("valid");
-        let (state, parser, wanted) = (registry.state(), parser(), message("Other"));
+        let state = registry.state();
+        let parser = parser();
+        let wanted = message("Other");
         for stored in state.all(true) {
             parser.get_or_parse(&state, stored).expect("valid");
         }

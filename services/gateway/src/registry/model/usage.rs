@@ -95,9 +95,11 @@ fn entry(change: &Change) -> Option<(EntryKey, usize)> {
     let setting = |subject: &Option<String>| overhead(subject.as_deref().unwrap_or_default());
     Some(match change {
         Change::Version(stored) => {
-            let references = stored.definition.references.iter();
-            let references =
-                references.map(|other| size_of_val(other) + other.name.len() + other.subject.len());
+            let references = stored
+                .definition
+                .references
+                .iter()
+                .map(|other| size_of_val(other) + other.name.len() + other.subject.len());
             // A version outside the default context is in one more map.
             let is_qualified = context::split(&stored.subject).0.is_some();
             let bytes = overhead(&stored.subject) * (1 + usize::from(is_qualified))

@@ -137,7 +137,8 @@ pub async fn create(
 ) -> Result<V2<CreatedInstance>> {
     let properties = request.properties();
     let invalid = |error| ApiError::InvalidConsumerConfig(format!("{error}"));
-    let (mut config, mut group) = (consumer_config(), GroupConfig::new(path.text("group")));
+    let mut config = consumer_config();
+    let mut group = GroupConfig::new(path.text("group"));
     config.shared_pools = Some(caller.consumer_pools());
     config.apply(&properties).map_err(invalid)?;
     group.session_timeout = SESSION_TIMEOUT;
@@ -145,6 +146,7 @@ pub async fn create(
     if properties.boolean("auto.commit.enable").map_err(invalid)? == Some(false) {
         group.auto_commit = None;
     }
+
     let timeout_ms = properties
         .number("consumer.request.timeout.ms")
         .map_err(invalid)?;
@@ -153,6 +155,7 @@ pub async fn create(
     if format.schema_format().is_some() {
         Registry::of(&caller)?;
     }
+
     if let (Some(Name(name)), Some(Name(id))) = (&request.name, &request.id)
         && name != id
     {
@@ -165,10 +168,12 @@ pub async fn create(
         Some(Name(name)) => name,
         None => format!("rest-consumer-{}", &random_text()?[..22]),
     };
-    let (gateway, key) = (&caller.gateway, instance_key(&caller, &group.group, &name));
+    let gateway = &caller.gateway;
+    let key = instance_key(&caller, &group.group, &name);
     if peers::find_owner(gateway, &key).await.is_some() {
         return Err(name_is_taken());
     }
+
     let base_url = &caller.context.base_url;
     let base_uri = format!(
         "{base_url}/consumers/{}/instances/{}",

@@ -100,7 +100,8 @@ impl Instance {
         if let TopicSubscription::Named(topics) = &subscription {
             self.topics = topics.clone();
         }
-        let (client, config) = (self.client.clone(), self.config.clone());
+        let client = self.client.clone();
+        let config = self.config.clone();
         let consumer = GroupConsumer::new(client, config, self.group.clone(), subscription);
         self.memory = Some(memory);
         self.mode = Mode::Subscribed(Box::new(consumer));
@@ -124,6 +125,7 @@ impl Instance {
             Mode::Assigned(consumer) => consumer.consumed_offsets(),
             Mode::Idle => BTreeMap::new(),
         };
+
         let group = &self.group.group;
         let committed = self
             .client
@@ -144,6 +146,7 @@ impl Instance {
             Ok((tp, start))
         });
         let starts = starts.collect::<Result<Vec<_>>>()?;
+
         self.unsubscribe().await;
         if !starts.is_empty() {
             let mut consumer = Consumer::new(self.client.clone(), self.config.clone());
@@ -278,12 +281,11 @@ impl Instance {
         let mut offsets = match &self.mode {
             Mode::Idle => BTreeMap::new(),
             Mode::Subscribed(consumer) => consumer.offsets_to_commit(),
-            Mode::Assigned(consumer) => {
-                let positions = consumer.consumed_offsets().into_iter();
-                positions
-                    .map(|(tp, offset)| (tp, CommittedOffset::at(offset)))
-                    .collect()
-            }
+            Mode::Assigned(consumer) => consumer
+                .consumed_offsets()
+                .into_iter()
+                .map(|(tp, offset)| (tp, CommittedOffset::at(offset)))
+                .collect(),
         };
         for (partition, first_offset) in self
             .delivery

@@ -28,8 +28,10 @@ use tokio::sync::OwnedMutexGuard;
 pub fn add_routes(routes: &mut Routes) {
     use handlers::*;
     use offsets::*;
+
     routes.section("REST Proxy v2: consumers", "/consumers/{group}");
     routes.post("", create, "Create a consumer instance");
+
     routes.section(
         "REST Proxy v2: consumers",
         "/consumers/{group}/instances/{instance}",
@@ -56,6 +58,7 @@ pub fn add_routes(routes: &mut Routes) {
         assign,
         "Assign partitions without joining the group",
     );
+
     routes.post("/positions", seek, "Seek to offsets or times");
     routes.post(
         "/positions/beginning",
@@ -63,6 +66,7 @@ pub fn add_routes(routes: &mut Routes) {
         "Seek to the first offsets",
     );
     routes.post("/positions/end", seek_to_end, "Seek to the end offsets");
+
     routes.get("/offsets", get_offsets, "Get the group's committed offsets");
     routes.post(
         "/offsets",
@@ -117,10 +121,8 @@ impl ConsumerInstances {
         if instances.contains_key(&key) {
             return Err(name_is_taken());
         }
-        let (pool, holder) = (
-            &caller.gateway.pools.consumer_instances,
-            caller.holder().clone(),
-        );
+        let pool = &caller.gateway.pools.consumer_instances;
+        let holder = caller.holder().clone();
         let entry = InstanceEntry {
             _place: pools::reserve(pool, &holder, 1, "instances (consumer.instances.max)")?,
             used_at: Instant::now(),

@@ -132,7 +132,8 @@ pub async fn seek(mut request: InstanceRequest<SeekRequest>) -> Result<NoContent
     let partitions = Vec::from_iter(targets.partitions);
     request.instance.check_assigned(&partitions)?;
     // With `read_committed`, the broker would not find a record behind an open transaction.
-    let (kafka, isolation) = (request.caller.kafka(), Isolation::ReadUncommitted);
+    let kafka = request.caller.kafka();
+    let isolation = Isolation::ReadUncommitted;
     let found = millrace_admin::offsets::at_times(kafka, targets.times_ms, isolation).await?;
     targets.offsets.extend(found.offsets);
     for (partition, offset) in targets.offsets {
@@ -193,7 +194,8 @@ pub async fn commit(
 pub async fn get_offsets(request: InstanceRequest<OffsetLookup>) -> Result<V2<Offsets>> {
     let names = request.body.partitions.as_ref();
     let partitions = names.map(|names| Vec::from_iter(names.iter().map(TopicPartition::from)));
-    let (kafka, group) = (request.caller.kafka(), &request.instance.group.group);
+    let kafka = request.caller.kafka();
+    let group = &request.instance.group.group;
     let committed = match partitions.as_deref() {
         Some([]) => BTreeMap::new(),
         partitions => kafka.list_group_offsets(group, partitions).await?,

@@ -95,7 +95,8 @@ pub async fn fetch(
     Query(query): Query<FetchQuery>,
     mut request: InstanceRequest,
 ) -> Result<FetchResponse> {
-    let (instance, gateway) = (&mut request.instance, &request.caller.gateway);
+    let instance = &mut request.instance;
+    let gateway = &request.caller.gateway;
     if request.parts.method == axum::http::Method::HEAD {
         return Err(ApiError::MethodNotAllowed(
             "HEAD would discard the fetched records".into(),
@@ -107,14 +108,18 @@ pub async fn fetch(
         let message = format!("Accept: the instance returns {}", format.media_type());
         return Err(ApiError::FormatNotAcceptable(message));
     }
+
     let timeout_ms = query.timeout.and_then(|ms| u64::try_from(ms).ok());
     let timeout = timeout_ms.map_or(instance.poll_timeout, Duration::from_millis);
     let deadline = Instant::now() + timeout.clamp(MIN_TIMEOUT, MAX_TIMEOUT);
-    let max_bytes = query.max_bytes.filter(|bytes| *bytes > 0);
-    let max_bytes = max_bytes
+    let max_bytes = query
+        .max_bytes
+        .filter(|bytes| *bytes > 0)
         .map_or(usize::MAX, |bytes| bytes as usize)
         .min(MAX_RESPONSE_BYTES);
-    let (schemas, mut has_caught_up) = (gateway.registry.as_deref(), false);
+
+    let schemas = gateway.registry.as_deref();
+    let mut has_caught_up = false;
     loop {
         let wait = deadline.saturating_duration_since(Instant::now());
         let Some(polled) = gateway.stop.run_until_cancelled(instance.poll(wait)).await else {
@@ -128,13 +133,16 @@ pub async fn fetch(
             records: polled?,
             instance,
         };
-        let (caller, copies) = (request.caller.clone(), polled.records.clone());
+
+        let caller = request.caller.clone();
+        let copies = polled.records.clone();
         let convert = move || {
             let (records, failure) = convert_some(&caller, &copies, format, max_bytes);
             (records.len(), serde_json::to_vec(&records), failure)
         };
         let (count, json, failure) = request.caller.work(convert).await;
         let json = json.map_err(|error| ApiError::Internal(error.to_string()))?;
+
         // The records count as consumed only once the response is certain to have its memory.
         let memory =
             ResponseMemory::reserve_consumed(gateway, &request.caller.context, json.len()).await?;
@@ -142,6 +150,7 @@ pub async fn fetch(
         let receipt = (count > 0).then(|| polled.instance.start_delivery(&polled.records[..count]));
         polled.records.drain(..count);
         drop(polled);
+
         match (failure.filter(|_| count == 0), schemas) {
             // The schema may have been registered a moment ago, on another replica.
             (Some(_), Some(schemas)) if format.schema_format().is_some() && !has_caught_up => {
@@ -180,21 +189,27 @@ fn convert_some(
     format: EmbeddedFormat,
     max_bytes: usize,
 ) -> (Vec<FetchedRecord>, Option<ApiError>) {
-    let (mut records, mut total_bytes, mut json_bytes) = (Vec::new(), 0, 0);
+    let mut records = Vec::new();
+    let mut total_bytes = 0;
+    let mut json_bytes = 0;
     // A record that finds the budget used up is the first of the next fetch.
     let budget = WorkBudget::new(2 * MAX_OPERATION_UNITS);
     let schemas = RecordSchemas::new(caller, &budget);
+
     for record in polled {
         total_bytes += record.payload_bytes();
         if (total_bytes > max_bytes || json_bytes > MAX_RESPONSE_BYTES) && !records.is_empty() {
             break;
         }
+
         let embed = |part: &str, bytes: Option<&[u8]>| {
             bytes
                 .map(|bytes| embed(bytes, &record.topic, part, format, &schemas, &budget))
                 .transpose()
         };
-        let (topic, partition, offset) = (record.topic.clone(), record.partition, record.offset);
+        let topic = record.topic.clone();
+        let partition = record.partition;
+        let offset = record.offset;
         match (
             embed("key", record.key.as_deref()),
             embed("value", record.value.as_deref()),
@@ -247,8 +262,9 @@ fn embed(
         EmbeddedFormat::Json => serde_json::from_slice(bytes),
         _ => {
             let (id, payload) = framing::split(bytes).ok_or("it has no schema id")?;
-            let schema = schemas.get_for_decoding(id, topic, part);
-            let schema = schema.ok_or_else(|| format!("schema {id} does not exist"))?;
+            let schema = schemas
+                .get_for_decoding(id, topic, part)
+                .ok_or_else(|| format!("schema {id} does not exist"))?;
             let decoded = schema
                 .map_err(|error| error.to_string())?
                 .decode(payload, budget);

@@ -36,21 +36,25 @@ pub async fn to_pattern(
     caller: &Caller,
     source: String,
 ) -> Result<(TopicSubscription, Reservation)> {
-    let (work, holder) = (caller.gateway.work.clone(), caller.holder().clone());
+    let work = caller.gateway.work.clone();
+    let holder = caller.holder().clone();
     let pattern = caller
         .work(move || Pattern::new(&source, Syntax::Java))
-        .await;
-    let pattern = pattern.map_err(|error| ApiError::invalid("topic_pattern", error))?;
+        .await
+        .map_err(|error| ApiError::invalid("topic_pattern", error))?;
     let memory = reserve(caller, pattern.memory_bytes())?;
     let subscription = TopicSubscription::Selected(Box::new(move |topics| {
-        let (work, holder, pattern) = (work.clone(), holder.clone(), pattern.clone());
+        let work = work.clone();
+        let holder = holder.clone();
+        let pattern = pattern.clone();
         Box::pin(async move { work.run(&holder, move || select(&pattern, topics)).await.0 })
     }));
     Ok((subscription, memory))
 }
 
 fn select(pattern: &Pattern, topics: Vec<String>) -> Result<Vec<String>, Error> {
-    let (budget, mut selected) = (WorkBudget::new(Pattern::SCAN_STEPS), Vec::new());
+    let budget = WorkBudget::new(Pattern::SCAN_STEPS);
+    let mut selected = Vec::new();
     let too_slow = |_| Error::Invalid("topic_pattern: it is too complex for so many topics".into());
     for topic in topics {
         if pattern.matches(&topic, &budget).map_err(too_slow)? {

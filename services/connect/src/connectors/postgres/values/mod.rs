@@ -115,6 +115,7 @@ fn convert(
         }
         _ => return Ok(()),
     };
+
     *value = Value::Text(text);
     Ok(())
 }

@@ -9,7 +9,8 @@ fn encode(schema: &serde_json::Value, value: &str, base: BaseType) -> Result<Str
         schema: serde_json::from_value(schema.clone()).expect("a schema"),
         value: Value::from_json(value.as_bytes()).expect("JSON"),
     };
-    let (is_array, mut output) = (false, Vec::new());
+    let is_array = false;
+    let mut output = Vec::new();
     write_value(
         data,
         ColumnType { base, is_array },

@@ -1,4 +1,4 @@
-//! The status of a KafkaTopic claims only a topic that the object manages.
+//! The status of a KafkaTopic records ownership only of a topic that the object manages.
 
 use crate::harness::{CLUSTER, Harness};
 use crate::topic::{TOPIC, partitions, topic_id, with_ready_topic};
@@ -26,7 +26,7 @@ async fn delete_in_kafka(harness: &Harness) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn returning_grant_restores_a_claim_unless_another_object_has_adopted_the_topic() {
+async fn returning_grant_restores_ownership_unless_another_object_has_adopted_the_topic() {
     let harness = with_shared_cluster_and_topic(TENANT_TOPIC).await;
     for (is_adopted, reason) in [(false, "Ready"), (true, "Taken")] {
         harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": null }));
@@ -47,7 +47,7 @@ async fn returning_grant_restores_a_claim_unless_another_object_has_adopted_the_
 }
 
 #[tokio::test(start_paused = true)]
-async fn replacement_that_is_not_adopted_is_reported_but_not_claimed() {
+async fn replacement_that_is_not_adopted_is_reported_but_not_owned() {
     for (path, reason) in [(TENANT_TOPIC, "AdoptionNotAllowed"), (TOPIC, "Rejected")] {
         let harness = with_shared_cluster_and_topic(path).await;
         let id = json!(topic_id(&harness).await);

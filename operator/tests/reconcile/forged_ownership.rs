@@ -90,7 +90,7 @@ async fn forged_username_does_not_keep_the_owner_from_its_user() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn withdrawn_grant_revokes_a_user_whose_object_no_longer_claims_it() {
+async fn withdrawn_grant_revokes_a_user_whose_object_no_longer_records_it() {
     let evasions: [fn(&Harness); 3] = [
         |harness| abandon(harness, TENANT_USER),
         |harness| harness.patch_spec(TENANT_USER, json!({ "quotas": "unreadable" })),
@@ -109,7 +109,7 @@ async fn withdrawn_grant_revokes_a_user_whose_object_no_longer_claims_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_from_before_the_upgrade_is_kept() {
+async fn ownership_from_before_the_upgrade_is_kept() {
     let mut harness = with_ready_user(TENANT_USER).await;
     let metadata = json!({ "creationTimestamp": "2020-01-01T00:00:00Z" });
     harness.patch(TENANT_USER, json!({ "metadata": metadata }));
@@ -122,19 +122,17 @@ async fn claim_from_before_the_upgrade_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_that_is_newer_than_a_restored_backup_is_kept() {
+async fn ownership_that_is_newer_than_a_restored_backup_is_kept() {
     let harness = with_ready_user(TENANT_USER).await;
-    let (spec, claims) = (
-        harness.get(CLUSTER)["spec"].take(),
-        harness.get(LEDGER)["data"].take(),
-    );
+    let spec = harness.get(CLUSTER)["spec"].take();
+    let owners = harness.get(LEDGER)["data"].take();
     harness.delete(CLUSTER);
     harness.wait_for_reason(TENANT_USER, "NoCluster").await;
     harness.patch(LEDGER, ledger_with("{}"));
     harness.create(CLUSTER, spec);
     harness.run_for_secs(20).await;
     assert_eq!(harness.get(TENANT_USER)["status"]["username"], "billing");
-    assert_eq!(harness.get(LEDGER)["data"], claims);
+    assert_eq!(harness.get(LEDGER)["data"], owners);
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,7 +162,7 @@ async fn forged_topic_id_neither_adopts_nor_deletes_a_topic() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_of_an_earlier_object_neither_adopts_nor_revokes_a_user() {
+async fn ownership_of_an_earlier_object_neither_adopts_nor_revokes_a_user() {
     let harness = with_ready_user(TENANT_USER).await;
     abandon(&harness, TENANT_USER);
     harness.create_dependent(TENANT_USER, json!({}));
@@ -181,7 +179,7 @@ async fn claim_of_an_earlier_object_neither_adopts_nor_revokes_a_user() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_on_a_replaced_cluster_neither_adopts_nor_revokes_a_user() {
+async fn ownership_on_a_replaced_cluster_neither_adopts_nor_revokes_a_user() {
     let harness = with_ready_user(TENANT_USER).await;
     replace_cluster_id(&harness, json!(OTHER_CLUSTER_ID)).await;
     harness
@@ -193,7 +191,7 @@ async fn claim_on_a_replaced_cluster_neither_adopts_nor_revokes_a_user() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_holds_again_when_the_original_volumes_are_restored() {
+async fn ownership_holds_again_when_the_original_volumes_are_restored() {
     let mut harness = with_ready_user(TENANT_USER).await;
     let original = replace_cluster_id(&harness, Value::Null).await;
     harness
@@ -244,10 +242,10 @@ async fn config_map_that_a_jobs_pod_creates_revokes_no_user() {
     create_user_in_kafka(&harness).await;
     let id = harness.get(CLUSTER)["status"]["clusterId"].take();
     let key = format!("{}/billing", id.as_str().expect("an ID"));
-    let claims = json!({ "billing": "shop", key: "shop/uid" }).to_string();
+    let owners = json!({ "billing": "shop", key: "shop/uid" }).to_string();
     harness.create_object(
         "configmaps/events-kafkausers-claims",
-        json!({ "data": { "claims.json": claims } }),
+        json!({ "data": { "claims.json": owners } }),
     );
     harness.restart_operator().await;
     harness.run_for_secs(20).await;
@@ -299,7 +297,8 @@ async fn changes_to_a_large_ledger_are_written_together() {
     }
     for path in &paths {
         harness.wait_for_reason(path, "Ready").await;
-        let (ledger, topic) = (harness.get(TOPIC_LEDGER), harness.get(path));
+        let ledger = harness.get(TOPIC_LEDGER);
+        let topic = harness.get(path);
         let encoded = ledger["data"]["claims.json"].as_str().expect("text");
         let stored = String::from_utf8(BASE64_STANDARD.decode(encoded).expect("base64"));
         let id = topic["status"]["topicId"].as_str().expect("an ID");

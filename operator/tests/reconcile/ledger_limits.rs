@@ -1,6 +1,6 @@
-//! A tenant's claims cost a bounded amount, and its users can always be revoked.
+//! A tenant's ledger entries cost a bounded amount, and its users can always be revoked.
 
-use crate::forged_claims::{LEDGER, TENANT_USER, abandon, ledger_with, with_ready_user};
+use crate::forged_ownership::{LEDGER, TENANT_USER, abandon, ledger_with, with_ready_user};
 use crate::harness::{CLUSTER, Fault, Harness, SERVER_ERROR};
 use crate::job_names::{TENANT_STREAM, start_tenant_job};
 use crate::user::{USER, passwords_and_acls, with_user};
@@ -101,10 +101,10 @@ async fn acls_of_a_namespace_have_a_share_even_if_their_objects_are_gone() {
 async fn ledgers_of_a_namespace_have_a_share_that_deleted_clusters_release() {
     let mut harness = Harness::without_broker();
     harness.allow_warning("share of the operator's memory");
-    let claims = Value::from_iter((0..60_000).map(|id| (format!("{id:x}"), ""))).to_string();
+    let owners = Value::from_iter((0..60_000).map(|id| (format!("{id:x}"), ""))).to_string();
     let create = |namespace: &str, name: &str| {
         let ledger = format!("{namespace}:secrets/{name}-kafkatopics-claims");
-        harness.create_object(&ledger, ledger_with(&claims));
+        harness.create_object(&ledger, ledger_with(&owners));
         harness.create(&format!("{namespace}:kafkaclusters/{name}"), json!({}));
         let topic = format!("{namespace}:kafkatopics/{name}");
         harness.create(&topic, json!({ "clusterRef": { "name": name } }));
@@ -155,7 +155,7 @@ async fn removals_from_a_large_ledger_are_written_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn claim_of_a_deleted_stream_is_removed() {
+async fn ownership_of_a_deleted_stream_is_removed() {
     const STREAM_LEDGER: &str = "secrets/events-kafkastreams-claims";
     let harness = with_cluster().await;
     harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": ["shop"] }));
@@ -168,7 +168,7 @@ async fn claim_of_a_deleted_stream_is_removed() {
     );
     harness.delete(TENANT_STREAM);
     let is_removed = || entries(&harness, STREAM_LEDGER).is_empty();
-    harness.wait_until("the claim's removal", is_removed).await;
+    harness.wait_until("the entry's removal", is_removed).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -197,7 +197,7 @@ async fn abandoned_user_is_revoked_when_its_name_becomes_a_super_user() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_deletion_of_an_earlier_object_keeps_the_claim_of_a_later_one() {
+async fn slow_deletion_of_an_earlier_object_keeps_the_ownership_of_a_later_one() {
     let harness = with_ready_user(USER).await;
     let (earlier, later) = ("shop:kafkausers/earlier", "shop:kafkausers/bills");
     let authentication = json!({ "type": "tls-external" });
