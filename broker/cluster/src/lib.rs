@@ -162,6 +162,7 @@ impl Cluster {
             stop: stop.clone(),
             tasks: tasks.clone(),
         });
+
         let discovery = Arc::new(Discovery::new(
             context.clone(),
             settings.controllers,
@@ -178,6 +179,7 @@ impl Cluster {
             stop.clone(),
             tasks,
         );
+
         let components = Arc::new(Components {
             quorum: quorum.clone(),
             isr: Arc::new(IsrManager::new(
@@ -198,6 +200,7 @@ impl Cluster {
             discovery,
             leadership,
         });
+
         let dispatcher = Arc::new(Dispatcher {
             cluster: components.clone(),
             runtime: tokio::runtime::Handle::current(),
@@ -205,6 +208,7 @@ impl Cluster {
         let peers = Peers::start(settings.peers, Vec::new(), dispatcher, stop, tasks);
         // This cell is set only here.
         let _ = components.context.peers.set(peers);
+
         Cluster {
             components,
             started_at: Instant::now(),
@@ -260,7 +264,8 @@ impl Cluster {
     /// Spawns the tasks that run until shutdown: following the metadata, announcing leaders, and
     /// monitoring the ISR, the quorum, disks and corrupt replicas.
     pub fn spawn_tasks(&self, metadata: &MetadataHandle) {
-        let (cluster, mut images) = (self.clone(), metadata.watch());
+        let cluster = self.clone();
+        let mut images = metadata.watch();
         let stop = self.context().stop.clone();
         self.context().tasks.spawn(async move {
             let mut dialed = None;

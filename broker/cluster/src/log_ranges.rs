@@ -49,8 +49,9 @@ impl Cluster {
             }
         }
         by_leader.retain(|leader, _| *leader != self.me() && self.is_up(*leader));
-        let lookups = by_leader.into_iter();
-        let lookups = lookups.map(|(leader, groups)| self.request_log_ranges(leader, groups));
+        let lookups = by_leader
+            .into_iter()
+            .map(|(leader, groups)| self.request_log_ranges(leader, groups));
         join_all(lookups).await.into_iter().flatten().collect()
     }
 
@@ -59,7 +60,8 @@ impl Cluster {
         leader: BrokerId,
         groups: Vec<GroupId>,
     ) -> Vec<(GroupId, LogRange)> {
-        let (deadline, mut ranges) = (Instant::now() + LOOKUP_TIMEOUT, Vec::new());
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        let mut ranges = Vec::new();
         for chunk in groups.chunks(MAX_PARTITIONS_PER_REQUEST) {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let request = self
@@ -78,10 +80,10 @@ pub(crate) fn led_log_ranges(context: &Context, groups: Vec<GroupId>) -> Vec<(Gr
     let Some(engine) = context.engine() else {
         return Vec::new();
     };
-    let replicas = groups
+    groups
         .into_iter()
-        .filter_map(|group| engine.partition(group));
-    let led = replicas.filter(|replica| replica.positions().is_serving_leader());
-    led.map(|replica| (replica.group(), LogRange::of(&replica)))
+        .filter_map(|group| engine.partition(group))
+        .filter(|replica| replica.positions().is_serving_leader())
+        .map(|replica| (replica.group(), LogRange::of(&replica)))
         .collect()
 }

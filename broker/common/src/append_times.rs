@@ -130,15 +130,17 @@ mod tests {
 
     #[test]
     fn merged_ranges_stay_bounded_and_enclose_every_append_time() {
-        let (appends, interval_ms) = (5000, 60_000);
+        let appends = 5000;
+        let interval_ms = 60_000;
         let mut append_times = AppendTimes::default();
         for offset in 0..appends {
             append_times.record(Offset(offset), Offset(offset + 1), offset * interval_ms);
         }
         assert_eq!(append_times.ranges().len(), MAX_RANGES);
         for offset in 0..appends {
-            let times = append_times.between(Offset(offset), Offset(offset + 1));
-            let times = times.expect("every append is in a range");
+            let times = append_times
+                .between(Offset(offset), Offset(offset + 1))
+                .expect("every append is in a range");
             assert!((times.oldest_ms..=times.newest_ms).contains(&(offset * interval_ms)));
             assert!(times.width_ms() <= (appends - offset) * interval_ms / 5);
         }

@@ -112,7 +112,9 @@ impl EntryHeader {
             bytes: context.len(),
         };
         let mut number = || varint::get(&mut rest).ok_or(malformed);
-        let (base, offsets, timestamp) = (number()?, number()?, number()?);
+        let base = number()?;
+        let offsets = number()?;
+        let timestamp = number()?;
         let offsets = u32::try_from(offsets).map_err(|_| malformed)?;
         let append_time = if rest.is_empty() {
             None

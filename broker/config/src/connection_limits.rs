@@ -26,10 +26,12 @@ impl BrokerConfig {
         if ignore_all || self.max_connection_creation_rate < 1 {
             self.max_connection_creation_rate = static_config.max_connection_creation_rate;
         }
-        let overrides = self.max_connections_by_address.values();
-        let highest = overrides.fold(self.max_connections_per_ip.into(), |highest: i64, max| {
-            highest.max((*max).into())
-        });
+        let highest = self
+            .max_connections_by_address
+            .values()
+            .fold(self.max_connections_per_ip.into(), |highest: i64, max| {
+                highest.max((*max).into())
+            });
         if ignore_all || highest < MIN_CONNECTIONS {
             self.max_connections_per_ip = static_config.max_connections_per_ip;
             self.max_connections_by_address = static_config.max_connections_by_address.clone();

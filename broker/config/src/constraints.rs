@@ -57,6 +57,7 @@ pub(super) fn check(reader: &mut SettingsReader<'_>) {
             reader.report_invalid(setting_to_blame(reader, low, high), message);
         }
     }
+
     for (low, high) in STRICTLY_LESS {
         let (low_value, high_value) = (reader.number(low), reader.number(high));
         if low_value >= high_value {
@@ -64,6 +65,7 @@ pub(super) fn check(reader: &mut SettingsReader<'_>) {
             reader.report_invalid(setting_to_blame(reader, low, high), message);
         }
     }
+
     for name in [
         "log.retention.ms",
         "log.retention.minutes",
@@ -75,7 +77,9 @@ pub(super) fn check(reader: &mut SettingsReader<'_>) {
             reader.report_invalid(name, message);
         }
     }
-    let (queued, largest) = ("queued.max.request.bytes", "socket.request.max.bytes");
+
+    let queued = "queued.max.request.bytes";
+    let largest = "socket.request.max.bytes";
     if reader.number(queued) > 0 && reader.number(queued) < reader.number(largest) {
         let message = format!(
             "must be large enough for one request of {} bytes ({largest})",
@@ -83,6 +87,7 @@ pub(super) fn check(reader: &mut SettingsReader<'_>) {
         );
         reader.report_invalid(queued, message);
     }
+
     quorum::check_peer_timeout(reader);
     check_group_settings(reader);
     tiering::check_broker(reader);

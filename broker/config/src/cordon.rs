@@ -8,8 +8,9 @@ const ALL: &str = "*";
 
 impl BrokerConfig {
     pub fn is_cordoned(&self, log_dir: &Path) -> bool {
-        let mut cordoned = self.cordoned_log_dirs.iter();
-        cordoned.any(|entry| entry == ALL || is_same(entry, log_dir))
+        self.cordoned_log_dirs
+            .iter()
+            .any(|entry| entry == ALL || is_same(entry, log_dir))
     }
 
     pub fn are_all_log_dirs_cordoned(&self) -> bool {

@@ -70,10 +70,9 @@ fn node_id(layers: &mut Layers, errors: &mut ConfigErrors) -> i32 {
         errors,
         warnings: &mut Vec::new(),
     };
-    let (node, broker) = (
-        reader.static_value("node.id"),
-        reader.static_value("broker.id"),
-    );
+    let node = reader.static_value("node.id");
+    let broker = reader.static_value("broker.id");
+
     match (node, broker) {
         (Some(node), Some(broker)) if node.value != broker.value => {
             let message = format!("conflicts with node.id={}; remove broker.id", node.value);
@@ -86,6 +85,7 @@ fn node_id(layers: &mut Layers, errors: &mut ConfigErrors) -> i32 {
         }
         _ => {}
     }
+
     let Some(given) = node.or(broker).cloned() else {
         // An invalid value has already been reported.
         if !reader
@@ -101,6 +101,7 @@ fn node_id(layers: &mut Layers, errors: &mut ConfigErrors) -> i32 {
         }
         return 0;
     };
+
     match given.value {
         Value::Number(id) if (0..=i64::from(i32::MAX)).contains(&id) => {
             layers.static_values.insert("node.id", given.clone());
@@ -207,6 +208,7 @@ impl<'a> SettingsReader<'a> {
             Ok(map) => map,
             Err(message) => return self.report_invalid(MAP, message),
         };
+
         let (mut peers, client): (Vec<Listener>, Vec<Listener>) = self
             .listener_list("listeners", &map)
             .into_iter()
@@ -217,6 +219,7 @@ impl<'a> SettingsReader<'a> {
         {
             self.report_invalid("listeners", message);
         }
+
         let is_broker = !derived.is_dedicated_controller;
         if !is_broker && (peers.is_empty() || !client.is_empty()) {
             let message = "a dedicated controller serves no clients; list only the listeners in \
@@ -235,6 +238,7 @@ impl<'a> SettingsReader<'a> {
             }
             return;
         }
+
         let protocol = map.peer_protocol();
         // A broker without a peer listener uses that listener's settings for its own connections.
         let outbound = controllers.first().map(|name| Listener {
@@ -251,6 +255,7 @@ impl<'a> SettingsReader<'a> {
             };
             derived.peer_tls = tls::for_peers(&mut reader, protocol);
         }
+
         for listener in &client {
             let settings = per_listener::derive(self, listener);
             derived
@@ -258,6 +263,7 @@ impl<'a> SettingsReader<'a> {
                 .insert(listener.name.clone(), settings);
         }
         per_listener::warn_about_unused(self, &[all, Vec::from_iter(outbound)].concat());
+
         let position =
             |listener: &Listener| controllers.iter().position(|name| *name == listener.name);
         peers.sort_by_key(position);

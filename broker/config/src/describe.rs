@@ -186,8 +186,7 @@ impl BrokerConfig {
     }
 
     fn is_set(&self, row: &Setting) -> bool {
-        let mut sources = ConfigSource::BROKER_SOURCES.iter();
-        sources.any(|source| {
+        ConfigSource::BROKER_SOURCES.iter().any(|source| {
             *source != ConfigSource::Default && self.layers.value_at(*source, row).is_some()
         })
     }

@@ -159,6 +159,7 @@ impl DynamicSettings {
             self.0.delete(name);
             return Ok(());
         }
+
         if let Some((_, row)) = ListenerKey::parse(name) {
             return Err(DynamicConfigError::ListenerSetting { name: row.name });
         }
@@ -173,6 +174,7 @@ impl DynamicSettings {
                 },
             });
         };
+
         if !row.scope.is_dynamic() {
             return Err(DynamicConfigError::ReadOnly { name: row.name });
         }
@@ -183,6 +185,7 @@ impl DynamicSettings {
         if is_security && row.support == Support::Supported {
             return Err(DynamicConfigError::ListenerSetting { name: row.name });
         }
+
         let changed = match change {
             ConfigChange::Delete => None,
             ConfigChange::Set(text) => Some(self.0.set(row, text)),
@@ -196,6 +199,8 @@ impl DynamicSettings {
             },
             name: name.to_owned(),
         })??;
+
+        // Check the new value.
         if row.name == CONNECTION_OVERRIDES
             && let Some(value) = self.0.get(row)
         {

@@ -174,7 +174,8 @@ impl GroupSettings {
                 return Err(GroupConfigError::OutOfRange { name, min, max });
             }
         }
-        let (session, heartbeat) = (self.number(SESSION), self.number(HEARTBEAT));
+        let session = self.number(SESSION);
+        let heartbeat = self.number(HEARTBEAT);
         let is_set = session.is_some() || heartbeat.is_some();
         let session =
             session.unwrap_or_else(|| broker_number(broker, "group.consumer.session.timeout.ms"));

@@ -54,8 +54,9 @@ impl Layers {
     }
 
     fn effective_with_source(&self, row: &Setting) -> Option<(ConfigSource, Value)> {
-        let mut sources = ConfigSource::BROKER_SOURCES.into_iter();
-        sources.find_map(|source| Some((source, self.value_at(source, row)?)))
+        ConfigSource::BROKER_SOURCES
+            .into_iter()
+            .find_map(|source| Some((source, self.value_at(source, row)?)))
     }
 
     /// Returns the value in a single layer.

@@ -62,9 +62,9 @@ impl ListenerKey {
     pub fn name_of_variable(variable: &str) -> Option<String> {
         let as_suffix = |name: &str| format!("_{}", name.replace(['.', '-'], "_").to_uppercase());
         let rest = variable.strip_prefix("MILLRACE_LISTENER_NAME_")?;
-        let rows = table::broker_settings().filter(|row| is_per_listener(row.name));
-        let rows =
-            rows.filter_map(|row| Some((rest.strip_suffix(&as_suffix(row.name))?, row.name)));
+        let rows = table::broker_settings()
+            .filter(|row| is_per_listener(row.name))
+            .filter_map(|row| Some((rest.strip_suffix(&as_suffix(row.name))?, row.name)));
         let (scope, setting) = rows.max_by_key(|(_, setting)| setting.len())?;
         let mechanism = Mechanism::ALL
             .iter()
@@ -225,11 +225,12 @@ pub(super) fn derive(reader: &mut SettingsReader<'_>, listener: &Listener) -> Li
 
 fn super_users(reader: &mut ListenerReader<'_, '_>) -> Vec<String> {
     let text = reader.text(SUPER_USERS).unwrap_or_default();
-    let users = text
+    let users: Vec<String> = text
         .split(';')
         .map(str::trim)
-        .filter(|user| !user.is_empty());
-    let users: Vec<String> = users.map(str::to_owned).collect();
+        .filter(|user| !user.is_empty())
+        .map(str::to_owned)
+        .collect();
     if let Some(invalid) = users.iter().find(|user| !user.contains(':')) {
         let message = format!("{invalid:?} has no principal type; write User:{invalid}");
         reader.report_invalid(SUPER_USERS, message);

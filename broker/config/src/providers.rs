@@ -61,17 +61,17 @@ pub(super) struct Providers<'a> {
 
 impl<'a> Providers<'a> {
     pub fn new(file: &'a Properties, environment: &'a [(String, String)]) -> Providers<'a> {
-        let aliases = file
+        let providers = file
             .get("config.providers")
             .unwrap_or_default()
             .split(',')
-            .map(str::trim);
-        let providers = aliases.filter_map(|alias| {
-            Some((
-                alias,
-                ProviderKind::from_class(file.get(&format!("{PREFIX}{alias}.class"))?)?,
-            ))
-        });
+            .map(str::trim)
+            .filter_map(|alias| {
+                Some((
+                    alias,
+                    ProviderKind::from_class(file.get(&format!("{PREFIX}{alias}.class"))?)?,
+                ))
+            });
         Providers {
             by_alias: providers.collect(),
             environment,

@@ -224,12 +224,14 @@ fn check_consistency(reader: &mut SettingsReader<'_>, derived: &DerivedConfig) {
         );
         reader.report_invalid(VOTERS, message);
     }
+
     if !is_controller && quorum_voters.is_empty() && derived.quorum_bootstrap.is_empty() {
         let message = "a node with only the broker role needs controllers; list them in \
              controller.quorum.bootstrap.servers or controller.quorum.voters, or use \
              broker,controller";
         reader.report_invalid(ROLES, message.to_owned());
     }
+
     let has_others = quorum_voters.iter().any(|voter| voter.id != *node_id);
     // Invalid listeners have already been reported.
     let has_listeners = !derived.listeners.is_empty();
@@ -250,8 +252,10 @@ fn check_consistency(reader: &mut SettingsReader<'_>, derived: &DerivedConfig) {
 /// address, or else its bind address. An empty host means this machine's hostname.
 pub(super) fn peer_address(peers: &[Listener], advertised: &[Listener]) -> Option<HostPort> {
     let first = peers.first()?;
-    let listener = advertised.iter().find(|other| other.name == first.name);
-    let listener = listener.unwrap_or(first);
+    let listener = advertised
+        .iter()
+        .find(|other| other.name == first.name)
+        .unwrap_or(first);
     Some(HostPort {
         host: if is_wildcard(&listener.host) {
             String::new()
@@ -266,7 +270,8 @@ pub(super) fn peer_address(peers: &[Listener], advertised: &[Listener]) -> Optio
 pub(super) const MIN_KEEPALIVES_PER_TIMEOUT: i64 = 4;
 
 pub(super) fn check_peer_timeout(reader: &mut SettingsReader<'_>) {
-    let (keepalive, timeout) = ("millrace.peer.keepalive.ms", "millrace.peer.timeout.ms");
+    let keepalive = "millrace.peer.keepalive.ms";
+    let timeout = "millrace.peer.timeout.ms";
     let min_timeout = MIN_KEEPALIVES_PER_TIMEOUT * reader.number(keepalive);
     if reader.number(timeout) < min_timeout {
         let message = format!(

@@ -46,6 +46,7 @@ fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_fallback:
          |{fallback_or_dynamic} Support |\n{rule}---|\n"
     )
     .expect("writing to a String cannot fail");
+
     for row in rows {
         let fallback_or_dynamic = if has_broker_fallback {
             let names: Vec<String> = row
@@ -57,7 +58,8 @@ fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_fallback:
         } else {
             dynamic(row.scope).to_owned()
         };
-        let (name, doc) = (row.name, row.doc);
+        let name = row.name;
+        let doc = row.doc;
         let kind = row.kind.name().to_lowercase();
         let default = match row.default {
             None => "none".to_owned(),

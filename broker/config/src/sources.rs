@@ -240,6 +240,7 @@ impl ParsedSources {
         if text.trim().is_empty() && row.default.is_none() && !is_list {
             return None;
         }
+
         let problem = |message: String| {
             let shown = if row.is_sensitive() { "[hidden]" } else { text };
             ConfigProblem {
@@ -248,6 +249,7 @@ impl ParsedSources {
                 message,
             }
         };
+
         let value = match row.parse(text) {
             Ok(value) => value,
             Err(invalid) => {
@@ -260,6 +262,7 @@ impl ParsedSources {
                 return None;
             }
         };
+
         if let Support::Rejected(reason) = row.support
             && Some(&value) != row.default_value().as_ref()
         {

@@ -76,6 +76,7 @@ pub(super) fn check_topic(
     if !tiering.is_enabled {
         return Ok(());
     }
+
     let reject = |reason: String| Err(TopicConfigError::Tiering(reason));
     if !is_system_enabled {
         return reject(format!(
@@ -90,6 +91,7 @@ pub(super) fn check_topic(
                 .to_owned(),
         );
     }
+
     let unsigned = |ms: Option<i64>| ms.map(i64::unsigned_abs);
     let limits = [
         (
@@ -107,7 +109,8 @@ pub(super) fn check_topic(
     ];
     for (unit, total, local, lag) in limits {
         let show = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
-        let (total_text, local_text) = (show(total), show(local));
+        let total_text = show(total);
+        let local_text = show(local);
         if local.unwrap_or(u64::MAX) > total.unwrap_or(u64::MAX) {
             return reject(format!(
                 "local.retention.{unit} ({local_text}) must not exceed retention.{unit} \

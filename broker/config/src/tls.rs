@@ -68,7 +68,8 @@ pub(super) fn principal_mapping_rules(
 }
 
 fn protocols(reader: &mut ListenerReader<'_, '_>) -> Option<TlsProtocols> {
-    let (versions, suites) = (reader.items(VERSIONS), reader.items(CIPHER_SUITES));
+    let versions = reader.items(VERSIONS);
+    let suites = reader.items(CIPHER_SUITES);
     match TlsProtocols::parse(&versions, &suites) {
         Ok((protocols, skipped)) => {
             for (setting, names) in [(VERSIONS, versions), (CIPHER_SUITES, suites)] {

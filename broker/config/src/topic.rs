@@ -249,6 +249,7 @@ impl TopicConfig {
             other => unreachable!("{name} is a number in the table, not {other}"),
         };
         let text = |name: &str| value(name).to_string();
+
         let policy = text("cleanup.policy");
         let mut policies = policy.split(',');
         TopicConfig {

@@ -92,10 +92,15 @@ fn add_partitions(
     adoption: &Adoption,
 ) -> Result<ChangeKind, MetadataRejection> {
     let topic = image.topic_by_id(&adoption.topic_id);
-    let known = topic.into_iter().flat_map(|topic| &topic.partitions);
-    let known: Vec<GroupId> = known.map(|partition| partition.group).collect();
-    let missing = adoption.groups.strip_prefix(known.as_slice());
-    let missing = missing.unwrap_or_default();
+    let known: Vec<GroupId> = topic
+        .into_iter()
+        .flat_map(|topic| &topic.partitions)
+        .map(|partition| partition.group)
+        .collect();
+    let missing = adoption
+        .groups
+        .strip_prefix(known.as_slice())
+        .unwrap_or_default();
     let is_name_taken = image.topics.contains_key(&adoption.topic)
         || image.topics.colliding(&adoption.topic).is_some();
     if !missing.contains(&adoption.group)
@@ -108,6 +113,7 @@ fn add_partitions(
             adoption.topic
         )));
     }
+
     // The groups' earlier peer IDs are unknown, but they belong to lower log indexes.
     let peer = (image.version + 1) * IDS_PER_INDEX;
     let mut partitions = Vec::new();
@@ -128,6 +134,7 @@ fn add_partitions(
         }
         partitions.push(partition.record());
     }
+
     let id = adoption.topic_id.as_bytes().to_vec();
     Ok(match topic {
         Some(_) => ChangeKind::PartitionsAdded(PartitionsAdded {

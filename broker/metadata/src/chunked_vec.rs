@@ -42,8 +42,9 @@ impl<T> ChunkedVec<T> {
     where
         T: PartialEq,
     {
-        let chunks = self.0.iter().enumerate();
-        chunks
+        self.0
+            .iter()
+            .enumerate()
             .filter(|(at, chunk)| before.0.get(*at).is_none_or(|it| !Arc::ptr_eq(it, chunk)))
             .flat_map(|(at, chunk)| at * CHUNK_LEN..at * CHUNK_LEN + chunk.len())
             .filter(|index| self.get(*index) != before.get(*index))

@@ -10,20 +10,28 @@ use millrace_wire::features::find;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
 
 pub use millrace_wire::features::{
     Feature, GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION, MillraceVersion, SUPPORTED,
     TRANSACTION_VERSION,
 };
 
-/// A level of `millrace.version` that exists only in this crate's unit tests, so that they can test
-/// an upgrade however many real levels there are.
-#[cfg(test)]
+/// A level of `millrace.version` that stands in for the next release, so that one build can test
+/// upgrades and rollbacks. A new cluster does not start at it.
 pub(crate) const TEST_LEVEL: i16 = MILLRACE_VERSION.max + 1;
 
-/// The record that creates a topic of this name requires [`TEST_LEVEL`].
-#[cfg(test)]
+/// Whether this build contains [`TEST_LEVEL`]. Released programs do not.
+pub(crate) const HAS_TEST_LEVEL: bool = cfg!(any(test, debug_assertions));
+
+/// If the build contains [`TEST_LEVEL`], the record that creates this topic requires that level.
 pub(crate) const TEST_LEVEL_TOPIC: &str = "requires-test-level";
+
+/// Whether this process supports [`TEST_LEVEL`]. This crate's unit tests always do.
+static SUPPORTS_TEST_LEVEL: LazyLock<bool> = LazyLock::new(|| {
+    let is_requested = std::env::var_os("MILLRACE_TEST_LEVEL").is_some_and(|value| value == "1");
+    HAS_TEST_LEVEL && (is_requested || cfg!(test))
+});
 
 /// The levels of one feature that a broker supports.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
@@ -60,15 +68,18 @@ impl fmt::Display for LevelRange {
     }
 }
 
-/// Returns the levels that this release supports.
+/// Returns the highest level of `feature` that this process supports.
+pub fn max_level(feature: Feature) -> i16 {
+    if feature == MILLRACE_VERSION && *SUPPORTS_TEST_LEVEL {
+        TEST_LEVEL
+    } else {
+        feature.max
+    }
+}
+
+/// Returns the levels that this process supports.
 pub fn supported() -> SupportedFeatures {
-    let range = |feature: Feature| {
-        #[cfg(test)]
-        if feature == MILLRACE_VERSION {
-            return LevelRange::new(feature.min, TEST_LEVEL);
-        }
-        LevelRange::new(feature.min, feature.max)
-    };
+    let range = |feature: Feature| LevelRange::new(feature.min, max_level(feature));
     SUPPORTED
         .map(|feature| (feature.name.to_owned(), range(feature)))
         .into()
@@ -88,8 +99,10 @@ pub(super) fn check_release(levels: &BTreeMap<String, i32>) -> Result<(), String
 
 /// Checks that `broker` supports the cluster's finalized levels.
 pub(super) fn check_broker(image: &MetadataImage, broker: &Broker) -> Result<(), String> {
-    let levels = image.features.iter();
-    let levels = levels.map(|(name, level)| (name.as_str(), (*level).into()));
+    let levels = image
+        .features
+        .iter()
+        .map(|(name, level)| (name.as_str(), (*level).into()));
     check(&format!("broker {}", broker.id), &broker.features, levels)
 }
 
@@ -129,8 +142,11 @@ pub enum Direction {
 /// Returns the levels for a new cluster: those given to `format`, and otherwise the highest.
 pub fn bootstrap_levels(formatted: &BTreeMap<String, i16>) -> BTreeMap<String, i32> {
     let highest = SUPPORTED.map(|feature| (feature.name.to_owned(), feature.max));
-    let levels = highest.into_iter().chain(formatted.clone());
-    levels.map(|(name, level)| (name, level.into())).collect()
+    highest
+        .into_iter()
+        .chain(formatted.clone())
+        .map(|(name, level)| (name, level.into()))
+        .collect()
 }
 
 /// Validates the updates and returns the levels that change. The first invalid update fails all of
@@ -149,6 +165,7 @@ pub(super) fn update(
                  {reason}"
             ))
         };
+
         let Some(direction) = update.direction else {
             return reject("The upgrade type is unknown.");
         };
@@ -165,6 +182,7 @@ pub(super) fn update(
                 "The levels supported by controller {controller} are {range}."
             ));
         }
+
         let current = image.level(feature);
         match direction {
             _ if *level < current && feature == MILLRACE_VERSION.name => {
@@ -186,6 +204,8 @@ pub(super) fn update(
         if *level == current {
             continue;
         }
+
+        // Every registered broker must support the new level.
         for broker in image.brokers.values() {
             let range = range_of(&broker.features, feature);
             if !range.contains((*level).into()) {

@@ -167,6 +167,7 @@ impl MetadataHandle {
                 ) => 0,
                 Err(error) => return self.resolve_rejection(&command, error, maybe_applied).await,
             };
+
             let Some(forward) = self.forward.get() else {
                 return Err(RaftError::NotLeader { leader });
             };
@@ -189,6 +190,7 @@ impl MetadataHandle {
                     }
                 }
             }
+
             tokio::time::sleep(RETRY_INTERVAL).await;
             if Instant::now() >= deadline.min(last_retry.unwrap_or(deadline)) {
                 return Err(RaftError::NotLeader { leader: 0 });

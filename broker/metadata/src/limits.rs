@@ -61,16 +61,14 @@ impl MetadataLimits {
     /// Returns the limit on the image. Every node holds it, so the smallest node decides.
     fn max_image_bytes(self, image: &MetadataImage) -> usize {
         self.image_bytes
-            .unwrap_or_else(|| smallest_plan(nodes(image)).max_metadata_bytes())
+            .unwrap_or_else(|| smallest_plan(image).max_metadata_bytes())
     }
 
-    /// Returns the limit on the replicas of `broker`. A broker whose memory is unknown counts as
-    /// the smallest broker. The size of a dedicated controller says nothing about it.
+    /// Returns the limit on the replicas of `broker`.
     pub fn max_replicas(self, image: &MetadataImage, broker: BrokerId) -> usize {
         self.replicas_per_broker.unwrap_or_else(|| {
             let plan = image.brokers.get(&broker).and_then(|node| plan_of(node));
-            let plan = plan.unwrap_or_else(|| smallest_plan(brokers(image)));
-            plan.max_replicas()
+            plan.unwrap_or(MemoryPlan::DEFAULT).max_replicas()
         })
     }
 
@@ -124,9 +122,12 @@ impl MetadataLimits {
         let (Some(tenant), Some(record)) = (change.tenant(), &change.kind) else {
             return Ok(());
         };
+
+        // Apply the change to a copy, to see what the tenant would then hold.
         let mut next = image.clone();
         let applied = next.apply(image.version + 1, change);
         debug_assert!(applied.is_ok(), "{applied:?}");
+
         let check = |held: usize, total: usize, capacity, unit: &str, setting: &str| {
             let share = self
                 .shares
@@ -139,9 +140,11 @@ impl MetadataLimits {
                  topics or configs, or raise that setting or millrace.principal.share.percent"
             )))
         };
+
         let held = next.owners.total(tenant);
         if next.usage.bytes() > image.usage.bytes() {
-            let (unit, setting) = ("bytes of metadata", "millrace.metadata.max.bytes");
+            let unit = "bytes of metadata";
+            let setting = "millrace.metadata.max.bytes";
             check(
                 held.bytes,
                 next.usage.bytes(),
@@ -150,8 +153,10 @@ impl MetadataLimits {
                 setting,
             )?;
         }
+
         for broker in added_replicas(image, record).into_keys() {
-            let (held, total) = (held.replicas(broker), next.usage.replicas(broker));
+            let held = held.replicas(broker);
+            let total = next.usage.replicas(broker);
             let unit = format!("replicas on broker {broker}");
             let setting = "millrace.max.replicas.per.broker";
             check(
@@ -168,7 +173,8 @@ impl MetadataLimits {
     /// Returns the label and the ledger of the image's bytes and of a broker's replicas, for
     /// metrics. They list only tenants.
     pub fn pools(self, image: &MetadataImage, broker: BrokerId) -> [(&'static str, Ledger); 2] {
-        let (mut bytes, mut replicas) = (Holdings::default(), Holdings::default());
+        let mut bytes = Holdings::default();
+        let mut replicas = Holdings::default();
         for (tenant, held) in image.owners.totals() {
             bytes.add(tenant, held.bytes);
             replicas.add(tenant, held.replicas(broker));
@@ -184,22 +190,14 @@ impl MetadataLimits {
     }
 }
 
-fn nodes(image: &MetadataImage) -> impl Iterator<Item = &Broker> {
-    image.brokers.values().map(|node| &**node)
-}
-
-fn brokers(image: &MetadataImage) -> impl Iterator<Item = &Broker> {
-    nodes(image).filter(|node| !node.is_dedicated_controller)
-}
-
 fn plan_of(node: &Broker) -> Option<MemoryPlan> {
     let total_bytes = usize::try_from(node.memory_bytes).ok()?;
     (total_bytes > 0).then_some(MemoryPlan { total_bytes })
 }
 
 /// Returns the plan of the node with the least memory, among those whose memory is known.
-fn smallest_plan<'a>(nodes: impl Iterator<Item = &'a Broker>) -> MemoryPlan {
-    let plans = nodes.filter_map(plan_of);
+fn smallest_plan(image: &MetadataImage) -> MemoryPlan {
+    let plans = image.brokers.values().filter_map(|node| plan_of(node));
     let smallest = plans.min_by_key(|plan| plan.total_bytes);
     smallest.unwrap_or(MemoryPlan::DEFAULT)
 }

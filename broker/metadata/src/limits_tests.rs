@@ -66,7 +66,7 @@ fn full_image_rejects_growth_and_accepts_other_changes() {
     let restored = decode(&controller.machine.snapshot().unwrap()).unwrap();
     assert_eq!(restored.usage, controller.image().usage);
 
-    // The image is now over the limit, as it may be after an upgrade.
+    // The image is now over the limit, as it may be after the setting was lowered.
     controller.machine.limits.image_bytes = Some(1);
     for growth in [
         create("u", 1),
@@ -127,8 +127,9 @@ fn command_is_measured_as_it_is_forwarded_and_as_it_is_logged() {
 
 #[test]
 fn any_number_of_replicas_is_reported_in_commands_within_the_limit() {
-    let topics = (0..110_000).map(|n| (Uuid::from_u128(n), vec![u32::MAX]));
-    let topics: BTreeMap<Uuid, Vec<u32>> = topics.collect();
+    let topics: BTreeMap<Uuid, Vec<u32>> = (0..110_000)
+        .map(|n| (Uuid::from_u128(n), vec![u32::MAX]))
+        .collect();
     let command = MetadataCommand::MarkCreated {
         broker: 0,
         topics: topics.clone(),
@@ -194,23 +195,4 @@ fn small_dedicated_controller_limits_the_metadata_but_not_the_replicas() {
     assert_eq!(capacities(&with_memory(&[2048], 2048), 0), (128, 104_857));
     let controller = with_memory(&[2048], 64);
     assert_eq!(capacities(&controller, 0), (32, 104_857));
-}
-
-#[test]
-fn broker_with_unknown_memory_counts_as_the_smallest_broker() {
-    let controller = with_memory(&[0, 1024, 2048], 64);
-    assert_eq!(capacities(&controller, 0), (32, 52_428));
-    // A rolling upgrade has reached only the dedicated controllers.
-    assert_eq!(capacities(&with_memory(&[0], 64), 0), (32, 26_214));
-    assert_eq!(capacities(&with_memory(&[0], 0), 0), (32, 26_214));
-}
-
-#[test]
-fn registration_from_an_older_release_has_no_memory() {
-    let mut json = serde_json::to_value(broker(0)).unwrap();
-    json.as_object_mut()
-        .unwrap()
-        .remove("memory_bytes")
-        .unwrap();
-    assert_eq!(serde_json::from_value::<Broker>(json).unwrap(), broker(0));
 }

@@ -67,11 +67,14 @@ impl Owners {
 
     /// Returns the IDs of the groups whose configs a tenant owns.
     pub fn configured_groups<'a>(&'a self, principal: &'a str) -> impl Iterator<Item = &'a str> {
-        let objects = self.by_object.iter();
-        objects.filter_map(move |(object, owner)| match object {
-            OwnedObject::Configs(ConfigResource::Group(id)) if **owner == *principal => Some(&**id),
-            _ => None,
-        })
+        self.by_object
+            .iter()
+            .filter_map(move |(object, owner)| match object {
+                OwnedObject::Configs(ConfigResource::Group(id)) if **owner == *principal => {
+                    Some(&**id)
+                }
+                _ => None,
+            })
     }
 
     fn charge(&mut self, object: OwnedObject, owner: &str, usage: &OwnedUsage) {

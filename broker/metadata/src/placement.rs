@@ -44,13 +44,15 @@ pub fn place(
             .brokers
             .values()
             .filter(|it| !it.is_dedicated_controller);
-        let (wanted, brokers) = (replicas, all.len());
+        let wanted = replicas;
+        let brokers = all.len();
         return Err(if registered.count() == brokers {
             PlacementRejection::TooFewBrokers { wanted, brokers }
         } else {
             PlacementRejection::TooFewUncordoned { wanted, brokers }
         });
     }
+
     let is_down = |(id, _): &(BrokerId, _)| down.contains(id);
     let (spare, order): (Vec<_>, Vec<_>) = all.into_iter().partition(is_down);
     // The requesting broker is alive, so all brokers can only be down if it has been unregistered.
@@ -62,6 +64,7 @@ pub fn place(
     let brokers = order.len();
     let rack_count = BTreeSet::from_iter(order.iter().map(|(_, rack)| rack)).len();
     let start = (seed % brokers as u64) as usize;
+
     let place_one = |partition: usize| {
         let leader = (start + partition) % brokers;
         // Shift the followers by one after each full round of leaders, so that a failed broker's
@@ -69,6 +72,7 @@ pub fn place(
         let shift = partition / brokers;
         let mut chosen = vec![order[leader].0];
         let mut racks = BTreeSet::from([&order[leader].1]);
+
         let others = (0..brokers - 1).map(|n| (leader + 1 + (n + shift) % (brokers - 1)) % brokers);
         for (require_new_rack, wanted) in [(true, replicas.min(rack_count)), (false, replicas)] {
             for (id, rack) in others.clone().map(|at| &order[at]) {
@@ -80,6 +84,8 @@ pub fn place(
                 }
             }
         }
+
+        // Fill the remaining places with brokers that are down.
         let missing = replicas - chosen.len();
         let spare = spare.iter().cycle().skip(partition).take(missing);
         chosen.extend(spare.map(|(id, _)| *id));
@@ -110,6 +116,7 @@ pub fn check(
                 brokers.len()
             ));
         }
+
         let mut sorted = brokers.clone();
         sorted.sort_unstable();
         let mut previous = None;
@@ -127,6 +134,7 @@ pub fn check(
             }
             previous = Some(id);
         }
+
         if let Some(wanted) = wanted.filter(|wanted| *wanted != brokers.len()) {
             return reject(format!(
                 "invalid replica assignment: a partition has {} replica(s), but the other \

@@ -130,8 +130,9 @@ pub struct PartitionsRestored {
 impl RemoteStorageState {
     /// Returns true if `directory` belongs to a deleted topic, so that its objects may be deleted.
     pub fn is_deleted(&self, directory: &str) -> bool {
-        let mut deleted = self.deleted_topics.iter();
-        deleted.any(|topic| topic.directory == directory)
+        self.deleted_topics
+            .iter()
+            .any(|topic| topic.directory == directory)
     }
 
     /// Returns the directory that a topic of this cluster gets.
@@ -211,8 +212,11 @@ pub(crate) fn check_tenant(
     change: &ChangeKind,
     tenant: &str,
 ) -> Result<(), MetadataRejection> {
-    let deleted = image.remote.deleted_topics.iter();
-    let deleted = deleted.filter(|topic| topic.tenant == tenant);
+    let deleted = image
+        .remote
+        .deleted_topics
+        .iter()
+        .filter(|topic| topic.tenant == tenant);
     if change.enables_tiering() && deleted.count() >= MAX_DELETED_PER_TENANT {
         return Err(MetadataRejection::LimitExceeded(format!(
             "the objects of {MAX_DELETED_PER_TENANT} topics that {tenant} deleted are still in the \

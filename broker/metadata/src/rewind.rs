@@ -68,8 +68,10 @@ impl MetadataImage {
             FALLBACK_SKIP,
         );
         let skip_ids = |used| skip(used, index * IDS_PER_INDEX, FALLBACK_SKIP * IDS_PER_INDEX);
-        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
-        let known_term = partitions
+        let known_term = self
+            .topics
+            .values()
+            .flat_map(|topic| &topic.partitions)
             .filter_map(|partition| partition.unclean_election)
             .map(|election| election.term)
             .fold(self.last_rewind.term, u64::max);
@@ -134,8 +136,10 @@ fn skip(used: u64, from_clock: u64, fallback: u64) -> u64 {
 /// Resets a partition to a new raft group, so that leftovers of the old group are never mistaken
 /// for it.
 fn recreate(partition: &mut Partition, group: GroupId) {
-    let brokers = partition.target_members().map(|(_, broker)| broker);
-    let replicas: Vec<BrokerId> = brokers.collect();
+    let replicas: Vec<BrokerId> = partition
+        .target_members()
+        .map(|(_, broker)| broker)
+        .collect();
     *partition = Partition {
         group,
         peers: (1..=replicas.len() as u64).collect(),

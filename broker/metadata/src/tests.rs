@@ -461,7 +461,8 @@ fn a_partition_is_found_by_its_group() {
     controller.submit(create("a", 3)).unwrap();
     controller.submit(create("b", 2)).unwrap();
     let id = controller.image().topic("a").unwrap().id;
-    let (total, placement) = (5, Placement::automatic(1, 0));
+    let total = 5;
+    let placement = Placement::automatic(1, 0);
     let add = MetadataCommand::AddPartitions {
         id,
         total,
@@ -474,8 +475,8 @@ fn a_partition_is_found_by_its_group() {
         for partition in topics.flat_map(|topic| &topic.partitions) {
             assert_eq!(image.partition_of(partition.group), Some(partition));
         }
-        let groups = (0..10).map(GroupId);
-        groups
+        (0..10)
+            .map(GroupId)
             .filter(|group| image.partition_of(*group).is_some())
             .count()
     };

@@ -78,11 +78,10 @@ impl Topics {
 
     /// Returns the partitions that are being reassigned.
     pub fn reassigning(&self) -> impl Iterator<Item = &Partition> {
-        let located = self
-            .reassigning
+        self.reassigning
             .iter()
-            .filter_map(|group| self.locate(*group));
-        located.map(|(topic, index)| &topic.partitions[index])
+            .filter_map(|group| self.locate(*group))
+            .map(|(topic, index)| &topic.partitions[index])
     }
 
     /// Returns the IDs of the topics that were created, changed or deleted after log index

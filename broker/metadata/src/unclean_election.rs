@@ -53,22 +53,27 @@ pub(super) fn decide(
     {
         return Ok(None);
     }
+
     let is_later = current
         .unclean_election
         .is_none_or(|before| before.term < term);
     if current != surveyed || !current.created.contains(&survivor) || !is_later {
         return Err(MetadataRejection::PartitionChanged);
     }
+
     let mut last_peer = election.peer;
-    let peers = current.replicas.iter().map(|broker| {
-        if *broker == survivor {
-            election.peer
-        } else {
-            last_peer += 1;
-            last_peer
-        }
-    });
-    let peers = peers.collect();
+    let peers = current
+        .replicas
+        .iter()
+        .map(|broker| {
+            if *broker == survivor {
+                election.peer
+            } else {
+                last_peer += 1;
+                last_peer
+            }
+        })
+        .collect();
     Ok(Some(Partition {
         peers,
         last_peer,

@@ -102,8 +102,9 @@ pub(super) fn resource_bytes(
         ConfigResource::Broker(_) | ConfigResource::AllBrokers => OBJECT_BYTES,
         ConfigResource::Group(name) => OBJECT_BYTES + 2 * name.len(),
         ConfigResource::ClientMetrics(name) => {
-            let patterns = configs.get("match");
-            let patterns = patterns.map_or(0, |list| list.matches('=').count());
+            let patterns = configs
+                .get("match")
+                .map_or(0, |list| list.matches('=').count());
             OBJECT_BYTES + 2 * name.len() + patterns * PATTERN_BYTES
         }
     };
@@ -115,9 +116,12 @@ pub(super) fn quota_bytes(entity: &QuotaEntity, values: &QuotaValues) -> usize {
     if values.is_empty() {
         return 0;
     }
-    let names = [&entity.user, &entity.client_id, &entity.ip].into_iter();
-    let names = names.flatten().filter_map(QuotaName::name);
-    let name_bytes: usize = names.map(str::len).sum();
+    let name_bytes: usize = [&entity.user, &entity.client_id, &entity.ip]
+        .into_iter()
+        .flatten()
+        .filter_map(QuotaName::name)
+        .map(str::len)
+        .sum();
     OBJECT_BYTES + name_bytes + values.len() * (name_bytes + VALUE_BYTES)
 }
 

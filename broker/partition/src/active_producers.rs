@@ -113,8 +113,10 @@ mod tests {
 
     #[test]
     fn flood_displaces_its_own_and_idle_producers_only() {
-        let (mut active, now) = (ActiveProducers::default(), Instant::now());
-        let (alice, mallory) = (Holder::tenant("alice"), Holder::tenant("mallory"));
+        let mut active = ActiveProducers::default();
+        let now = Instant::now();
+        let alice = Holder::tenant("alice");
+        let mallory = Holder::tenant("mallory");
         assert!((1..=2 * FULL).all(|id| active.admit(&mallory, id, now)));
         assert!(active.admit(&alice, 0, now));
         assert!((1..=SHARE).all(|id| active.admit(&mallory, id, now)));
@@ -125,7 +127,8 @@ mod tests {
 
     #[test]
     fn flood_leaves_room_for_other_tenants_behind_an_idle_producer() {
-        let (mut active, now) = (ActiveProducers::default(), Instant::now());
+        let mut active = ActiveProducers::default();
+        let now = Instant::now();
         assert!(active.admit(&Holder::tenant("alice"), 0, now));
         for id in 1..=FULL {
             active.admit(&Holder::tenant("mallory"), id, now);

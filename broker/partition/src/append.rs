@@ -27,6 +27,7 @@ impl Append {
         let mut max_timestamp_ms = -1;
         let mut lacks_timestamp = false;
         let mut position = 0;
+
         for batch in split(batches.clone()) {
             let batch = batch.map_err(|at| PartitionRejection::CorruptBatch {
                 position: at.position,
@@ -39,6 +40,7 @@ impl Append {
                 position,
                 reason: error.to_string(),
             })?);
+
             max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
             lacks_timestamp |= header.max_timestamp_ms < 0;
             // Cannot overflow: a record count fits in 32 bits, and no buffer holds enough batches
@@ -46,6 +48,7 @@ impl Append {
             next = next + i64::from(header.record_count);
             position += header.size_bytes;
         }
+
         if effects.is_empty() {
             return Err(invalid(0, "the request contains no batch".to_owned()));
         }

@@ -76,6 +76,7 @@ pub(super) fn effect_of(
             is_transactional: header.attributes.is_transactional(),
         }));
     }
+
     let record = batch
         .records(MAX_CONTROL_BATCH_BYTES)?
         .next()

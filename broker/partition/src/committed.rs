@@ -191,8 +191,7 @@ pub(super) struct CommittedState {
 
 const VERSION: u8 = 1;
 
-/// The version of a snapshot that has a manifest. Other partitions keep the version that older
-/// releases can read.
+/// Replaces [`VERSION`] to mark a snapshot that has a manifest.
 const TIERED_VERSION: u8 = 2;
 
 impl CommittedState {
@@ -248,6 +247,7 @@ impl CommittedState {
         let epoch = leader_epoch(entry)?;
         let content = EntryContent::read(entry)?;
         self.check(entry.index, &content)?;
+
         let mut changes = AppliedChanges {
             is_new_epoch: self.epochs.assign(epoch, self.high_watermark),
             ..AppliedChanges::default()
@@ -353,7 +353,8 @@ impl CommittedState {
             log_start: self.local_start,
         }
         .encode();
-        let (mut version, mut body) = (VERSION, BytesMut::new());
+        let mut version = VERSION;
+        let mut body = BytesMut::new();
         if let Some(manifest) = &self.manifest {
             version = TIERED_VERSION;
             encode_tiered(self.log_start, manifest, &mut body);
@@ -375,6 +376,7 @@ impl CommittedState {
         let mut reader = Reader::new(bytes);
         let high_watermark = Offset(reader.i64("high watermark")?);
         let local_start = Offset(reader.i64("log start")?);
+
         let is_tiered = reader.rest().first() == Some(&TIERED_VERSION);
         let version = if is_tiered { TIERED_VERSION } else { VERSION };
         reader.version("partition state", version)?;
@@ -383,6 +385,7 @@ impl CommittedState {
         if stored != computed {
             return Err(DecodeError::Checksum { stored, computed });
         }
+
         let (log_start, manifest) = if is_tiered {
             let (log_start, manifest) = decode_tiered(&mut reader)?;
             (log_start, Some(Arc::new(manifest)))
@@ -408,6 +411,8 @@ impl CommittedState {
             append_times: append_times::decode(&mut reader)?,
         };
         reader.expect_end()?;
+
+        // The producers' offsets must agree with the high watermark.
         let producer_offsets = [
             committed.producers.first_unstable(),
             committed.producers.last_offset(),

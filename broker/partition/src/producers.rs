@@ -137,6 +137,7 @@ impl ProducerStates {
         reader.version("producers", VERSION)?;
         let count = reader.count("number of producers", PRODUCER_LEN)?;
         let mut producers = ProducerStates::default();
+
         for _ in 0..count {
             let producer_id = reader.i64("producer id")?;
             let producer = Producer {
@@ -150,6 +151,7 @@ impl ProducerStates {
                 last_offset: Offset(reader.i64("last offset of a producer")?),
                 recent: decode_recent(reader)?,
             };
+
             if producers
                 .by_id
                 .iter()
@@ -182,6 +184,7 @@ impl ProducerStates {
                     "must not be negative or shared with another transaction",
                 ));
             }
+
             producers.put(producer_id, producer);
         }
         Ok(producers)
@@ -335,12 +338,12 @@ mod tests {
     }
 
     proptest! {
-        /// Releases at level 1 count open transactions toward the limit.
         #[test]
         fn replicas_with_different_eviction_rules_agree_on_transactions(
             steps in prop::collection::vec((0i64..8, any::<bool>(), any::<bool>()), 0..100),
         ) {
-            let (mut older, mut newer) = (ProducerStates::default(), ProducerStates::default());
+            let mut older = ProducerStates::default();
+            let mut newer = ProducerStates::default();
             for (offset, (id, is_marker, is_transactional)) in (0..).zip(steps) {
                 if is_marker {
                     let marker = marker(id, offset);

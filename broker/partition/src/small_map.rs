@@ -108,7 +108,8 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_a_tree(steps in prop::collection::vec((0..14u8, any::<bool>()), 0..200)) {
-            let (mut map, mut model) = (SmallMap::default(), BTreeMap::new());
+            let mut map = SmallMap::default();
+            let mut model = BTreeMap::new();
             for (value, (key, is_insert)) in steps.into_iter().enumerate() {
                 if is_insert {
                     map.insert(key, value);

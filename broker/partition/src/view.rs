@@ -47,10 +47,13 @@ type DeferredProducers = BTreeMap<(i64, i16), (i32, Instant)>;
 impl RetryOrderGuard {
     /// Returns true if `batch` must be rejected so that an earlier batch is retried first.
     fn defer(&mut self, batch: &ProducerBatch, holder: Option<&Holder>, now: Instant) -> bool {
-        let (producer, first_sequence) = ((batch.producer_id, batch.epoch), batch.first_sequence);
+        let producer = (batch.producer_id, batch.epoch);
+        let first_sequence = batch.first_sequence;
         let is_recent = |at: &Instant| now.saturating_duration_since(*at) < RETRY_WINDOW;
-        let tenant = holder.filter(|holder| !holder.is_administrator());
-        let tenant = tenant.map(|tenant| tenant.name().clone());
+        let tenant = holder
+            .filter(|holder| !holder.is_administrator())
+            .map(|tenant| tenant.name().clone());
+
         if let Some(deferred) = self.deferred.get(&tenant)
             && let Some((first, at)) = deferred.get(&producer)
             && is_recent(at)
@@ -59,6 +62,7 @@ impl RetryOrderGuard {
             // This applies even if the partition's retry window expired between the two batches.
             return true;
         }
+
         let own_rejection = holder.and_then(|holder| self.tenant_rejections.get(holder.name()));
         if !self
             .last_rejection
@@ -71,6 +75,7 @@ impl RetryOrderGuard {
             }
             return false;
         }
+
         if !self.deferred.contains_key(&tenant) {
             let is_in_use = |other: &DeferredProducers| other.values().any(|(_, at)| is_recent(at));
             self.deferred.retain(|_, other| is_in_use(other));
@@ -401,12 +406,15 @@ impl PartitionView {
     /// Returns the leader epochs in the form that an object's footer stores.
     pub fn epoch_records(&self) -> Vec<EpochRecord> {
         let history = self.shared.history.lock();
-        let epochs = history.epochs.entries().iter();
-        let records = epochs.map(|entry| EpochRecord {
-            epoch: entry.epoch,
-            start_offset: entry.start.0,
-        });
-        records.collect()
+        history
+            .epochs
+            .entries()
+            .iter()
+            .map(|entry| EpochRecord {
+                epoch: entry.epoch,
+                start_offset: entry.start.0,
+            })
+            .collect()
     }
 
     /// Returns the committed manifest. It is at least as recent as any positions read before.

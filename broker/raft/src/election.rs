@@ -113,7 +113,8 @@ impl ElectionTimer {
         let before = self.leadership.replace(leadership);
         self.leadership_changes += 1;
         node.quiescence.wake();
-        let (group, raft) = (node.group(), &mut node.raft);
+        let group = node.group();
+        let raft = &mut node.raft;
         // Raft draws its election timeout from the thread's random generator. Override it with a
         // seeded value so that simulations are repeatable.
         let span = raft.election_timeout() as u64;

@@ -141,7 +141,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.propose_prepared()?;
         self.writes.tick(&self.node, transport);
         if !self.node.is_leader() {
-            let (node, liveness) = (&mut self.node, &mut self.liveness);
+            let node = &mut self.node;
+            let liveness = &mut self.liveness;
             self.election
                 .tick(node, elapsed, &self.writes, liveness, transport);
             return Ok(false);
@@ -295,7 +296,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if !is_acceptable(&self.node, &self.writes, &message) {
             return Ok(false);
         }
-        let (sender, kind) = (message.from, message.get_msg_type());
+
+        let sender = message.from;
+        let kind = message.get_msg_type();
         if kind == liveness::UNAVAILABLE {
             return self.peer_unavailable(&message).map(|()| true);
         }
@@ -304,6 +307,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             self.answer_probe(&message, transport);
             return Ok(true);
         }
+
         if yields_to(&self.node, &message) {
             self.node.forget_leader();
         }
@@ -311,6 +315,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if !is_quiesce_request && !quiescence::is_idle_response(&self.node, &message) {
             self.node.quiescence.wake();
         }
+
         let Some(message) = self.inbox.admit(&self.node, &self.writes, message)? else {
             return Ok(true);
         };
@@ -321,6 +326,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         let _ = self.node.step(message);
         self.check_state_change()?;
         self.proposals.waiters.complete(&self.node);
+
         if kind == MessageType::MsgRequestPreVote {
             // The sender does not know this leader, which may not get another tick for a while.
             self.node.send_heartbeat(sender);
@@ -512,7 +518,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if !self.election.observe(&mut self.node) {
             return Ok(());
         }
-        let (term, leader) = (self.node.raft.term, self.node.raft.leader_id);
+        let term = self.node.raft.term;
+        let leader = self.node.raft.leader_id;
         self.liveness = PeerLiveness::default();
         self.waiting_followers = WaitingFollowers::default();
         // Waiters also fail if this replica is the leader again in a later term, because entries
@@ -560,7 +567,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
 
     /// Releases unused memory. Called when the group quiesces.
     pub(super) fn shrink(&mut self) {
-        let (node, machine) = (&mut self.node, &mut self.machine);
+        let node = &mut self.node;
+        let machine = &mut self.machine;
         super::shrink::release_buffers(node, machine, &mut self.proposals, &mut self.writes);
     }
 

@@ -63,12 +63,14 @@ impl<L: GroupLog> GuardedLog<L> {
                 last,
             });
         }
+
         let last_term = log.term(last)?;
         let hard_state = &mut start;
         if *hard_state == HardState::default() {
             // The log was just bootstrapped at an index above 0, so no vote was cast in its term.
             hard_state.term = last_term;
         }
+
         // A change of only the commit index is not synced, so the state machine or the membership
         // may be ahead of it. Anything applied was committed. Without this, a replica demoted by a
         // change that it no longer knows to be committed would neither campaign nor tell the others
@@ -86,6 +88,7 @@ impl<L: GroupLog> GuardedLog<L> {
                 last_term,
             });
         }
+
         Ok(GuardedLog {
             log,
             start,

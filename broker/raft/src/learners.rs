@@ -35,7 +35,8 @@ pub(super) fn tick_leader(node: &mut Node<impl GroupLog>) {
         return;
     }
     let mut messages = node.raft.msgs.split_off(earlier);
-    let (members, last) = (node.raft.prs(), node.raft.raft_log.last_index());
+    let members = node.raft.prs();
+    let last = node.raft.raft_log.last_index();
     let is_idle_heartbeat = |message: &Message| {
         let progress = members.get(message.to);
         message.get_msg_type() == MessageType::MsgHeartbeat

@@ -23,7 +23,7 @@ use super::learners::expects_heartbeats;
 use super::node::Node;
 use millrace_common::ports::{GroupLog, PeerId, Transport};
 
-/// Raft uses these two types only locally, so a release that does not know them drops them.
+/// Raft uses these two types only locally, so they are free for other uses between peers.
 pub(super) const PROBE: MessageType = MessageType::MsgBeat;
 pub(super) const UNAVAILABLE: MessageType = MessageType::MsgUnreachable;
 
@@ -69,7 +69,8 @@ impl PeerLiveness {
         ticks: usize,
         transport: &mut impl Transport,
     ) -> bool {
-        let (raft, leader) = (&node.raft, node.raft.leader_id);
+        let raft = &node.raft;
+        let leader = node.raft.leader_id;
         if raft.election_elapsed == 0 {
             self.silent_ticks = 0;
         }
@@ -135,16 +136,6 @@ impl PeerLiveness {
         transport: &mut impl Transport,
     ) {
         self.is_resigning = node.is_leader() && !node.is_sole_voter();
-        if self.is_resigning {
-            // Followers of an earlier release drop the notice. A heartbeat without the quiesce
-            // marker wakes them, so that their election timeouts run.
-            send_to(
-                node,
-                MessageType::MsgHeartbeat,
-                node.other_peers(),
-                transport,
-            );
-        }
         if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
             self.repeats_left = FOLLOWER_NOTICE_REPEATS;
         }

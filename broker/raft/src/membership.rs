@@ -127,6 +127,7 @@ impl Membership {
         if entry.index <= self.index {
             return Ok(());
         }
+
         let applied = if entry.get_entry_type() == EntryType::EntryConfChange {
             let change: ConfChange = parse(entry)?;
             node.apply_conf_change(&change)
@@ -134,6 +135,7 @@ impl Membership {
             let change: ConfChangeV2 = parse(entry)?;
             node.apply_conf_change(&change)
         };
+
         match applied {
             Ok(conf_state) => {
                 self.store(node, entry.index, &conf_state);

@@ -94,6 +94,7 @@ pub(super) fn is_acceptable(
     if message.to != peer || message.from == peer || message.from == 0 || message.term == 0 {
         return false;
     }
+
     match message.get_msg_type() {
         MessageType::MsgHup
         | MessageType::MsgSnapStatus

@@ -88,10 +88,13 @@ impl<L: GroupLog> Node<L> {
 
     /// Returns whether this replica and the peers for which `counts` holds are a majority.
     pub(super) fn has_majority(&self, counts: impl Fn(PeerId, &Progress) -> bool) -> bool {
-        let members = self.raft.prs().iter();
-        let counted =
-            members.filter(|(peer, progress)| **peer == self.peer() || counts(**peer, progress));
-        let counted = counted.map(|(peer, _)| *peer).collect();
+        let counted = self
+            .raft
+            .prs()
+            .iter()
+            .filter(|(peer, progress)| **peer == self.peer() || counts(**peer, progress))
+            .map(|(peer, _)| *peer)
+            .collect();
         self.raft.prs().has_quorum(&counted)
     }
 

@@ -105,6 +105,7 @@ impl<S: StateMachine> Proposals<S> {
             reply.send(Err(RaftError::Overloaded));
             return Ok(());
         }
+
         let term = node.raft.term;
         let command = match &mut self.prepared {
             None => command,
@@ -127,10 +128,12 @@ impl<S: StateMachine> Proposals<S> {
                 MergeResult::Separate(command) => command,
             },
         };
+
         if let Err(fault) = self.propose_prepared(node, machine) {
             reply.send(Err(RaftError::Faulty(fault.0.clone())));
             return Err(fault);
         }
+
         match machine.prepare(term, command) {
             Err(rejection) => {
                 // The rejection may depend on an uncommitted entry, which could still be lost.
@@ -184,13 +187,16 @@ impl<S: StateMachine> Proposals<S> {
             data: concatenated(std::mem::take(&mut proposal.data), &proposal.merged),
             ..Entry::default()
         };
+
         // One entry is always admitted, whatever its size, and so is an entry without data.
-        let (uncommitted_bytes, bytes) = (node.raft.uncommitted_size(), entry.data.len());
+        let uncommitted_bytes = node.raft.uncommitted_size();
+        let bytes = entry.data.len();
         let max_bytes = limit_for(proposal.bypasses_backpressure, self.max_uncommitted_bytes);
         if uncommitted_bytes > 0 && bytes > 0 && uncommitted_bytes + bytes > max_bytes {
             proposal.fail(|| RaftError::Overloaded);
             return Ok(());
         }
+
         match node.propose(entry) {
             Ok(Some(index)) => {
                 machine.proposed(term, index);

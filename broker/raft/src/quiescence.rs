@@ -83,7 +83,8 @@ fn lacks_commit_index(node: &Node<impl GroupLog>, transport: &impl Transport) ->
 /// Replaces the quorum check, which does not run while quiesced. A broker may return without its
 /// replica, so a follower that was down must respond again before it counts as active.
 fn mark_down_peers_inactive(node: &mut Node<impl GroupLog>, transport: &impl Transport) {
-    let (group, leader) = (node.group(), node.peer());
+    let group = node.group();
+    let leader = node.peer();
     for (peer, progress) in node.raft.mut_prs().iter_mut() {
         progress.recent_active &= *peer == leader || transport.is_up(group, *peer);
     }
@@ -102,7 +103,7 @@ pub(super) fn recheck(
         mark_down_peers_inactive(node, transport);
         can_quiesce(node, liveness, transport)
     } else {
-        !transport.is_stalled(node.group(), node.raft.leader_id)
+        transport.is_responsive(node.group(), node.raft.leader_id)
     };
     if !stays_quiesced {
         node.quiescence.wake();
@@ -133,7 +134,8 @@ fn can_quiesce(
     liveness: &PeerLiveness,
     transport: &impl Transport,
 ) -> bool {
-    let (raft, log) = (&node.raft, &node.raft.raft_log);
+    let raft = &node.raft;
+    let log = &node.raft.raft_log;
     let last = log.last_index();
     let is_up = |peer| transport.is_up(node.group(), peer);
     let needs_attention = |peer: PeerId, progress: &Progress| {

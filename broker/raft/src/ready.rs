@@ -80,7 +80,8 @@ impl WritePipeline {
     /// Returns whether the next write must include the hard state. A change of only the commit
     /// index need not be durable, unless it may commit a membership change.
     fn must_write_hard_state(&self) -> bool {
-        let (now, written) = (&self.hard_state, &self.written_hard_state);
+        let now = &self.hard_state;
+        let written = &self.written_hard_state;
         let commits_membership =
             written.commit < self.last_change_index && now.commit > written.commit;
         (now.term, now.vote) != (written.term, written.vote) || commits_membership
@@ -138,7 +139,8 @@ impl WritePipeline {
         }
         node.advance_append_async(ready);
 
-        let (group, term) = (node.group(), self.durable_term);
+        let group = node.group();
+        let term = self.durable_term;
         self.slow_write
             .send_read_index_responses(group, term, &mut when_durable, transport);
         match self.unsynced.back_mut() {
@@ -201,7 +203,8 @@ impl WritePipeline {
             return;
         }
         let mut responses = std::mem::take(&mut node.raft.msgs);
-        let (group, term) = (node.group(), self.durable_term);
+        let group = node.group();
+        let term = self.durable_term;
         self.slow_write
             .send_read_index_responses(group, term, &mut responses, transport);
         if let Some(last) = self.unsynced.back_mut() {
@@ -219,7 +222,8 @@ impl WritePipeline {
         if !self.slow_write.tick() {
             return;
         }
-        let (term, durable) = (node.raft.term, self.durable_term);
+        let term = node.raft.term;
+        let durable = self.durable_term;
         let is_due = |message: &mut Message| {
             is_heartbeat_response(message) && message.term == term && term <= durable
         };

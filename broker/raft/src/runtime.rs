@@ -121,8 +121,9 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
     }
 
     pub fn message(&self, group: GroupId, message: Message) -> Result<(), QueueFull> {
-        let entries = message.entries.iter();
-        let bytes: usize = entries
+        let bytes: usize = message
+            .entries
+            .iter()
             .map(|entry| size_of_val(entry) + entry.data.len())
             .sum();
         let is_small = bytes <= SMALL_MESSAGE_BYTES && !message.has_snapshot();
@@ -239,7 +240,9 @@ where
         let handle = WorkerHandle {
             events: queue.clone(),
         };
-        let (worker_handle, reader, tick) = (handle.clone(), QueueReader(queue), settings.tick);
+        let worker_handle = handle.clone();
+        let reader = QueueReader(queue);
+        let tick = settings.tick;
         let timer = StepTimer::new(&settings.name);
         let thread_timer = timer.clone();
         let stats = Arc::<Mutex<WorkerStats>>::default();
@@ -309,6 +312,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
     let mut next_tick = Instant::now() + tick;
     let mut has_more = worker.run_ready();
     let mut events = VecDeque::new();
+
     loop {
         let until_tick = next_tick.saturating_duration_since(Instant::now());
         let (min_batch, timeout) = match (has_more, worker.is_log_busy()) {
@@ -318,6 +322,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
         };
         reader.take(&mut events, MAX_EVENTS_PER_RUN, min_batch, timeout);
         let _step = timer.start();
+
         while let Some(event) = events.pop_front() {
             match event {
                 Event::Stop => return,
@@ -341,6 +346,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
                 Event::Call(call) => call(&mut worker),
             }
         }
+
         // Tick after handling events, so that messages received while this thread was stalled count
         // before the elapsed time does. Missed ticks are skipped, because catching up would turn a
         // pause into an election.

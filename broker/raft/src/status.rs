@@ -68,6 +68,7 @@ impl RaftStatus {
             (None, StateRole::Follower) => RaftRole::Follower,
             (None, StateRole::Candidate | StateRole::PreCandidate) => RaftRole::Candidate,
         };
+
         let mut progress: Vec<PeerProgress> = Vec::new();
         let is_leader = role == RaftRole::Leader;
         if is_leader {
@@ -82,6 +83,7 @@ impl RaftStatus {
             }));
             progress.sort_unstable_by_key(|progress| progress.peer);
         }
+
         RaftStatus {
             peer: raft.id,
             leader: match role {

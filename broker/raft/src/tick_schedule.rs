@@ -54,11 +54,15 @@ impl TickSchedule {
 
     /// Returns the slots of the groups that are being ticked.
     pub(super) fn awake(&self) -> impl Iterator<Item = usize> + '_ {
-        let queues = self.queues.iter().zip(QUEUED_MODES);
-        queues.flat_map(move |(queue, mode)| {
-            let slots = queue.iter().copied();
-            slots.filter(move |slot| self.slots[*slot].mode == mode)
-        })
+        self.queues
+            .iter()
+            .zip(QUEUED_MODES)
+            .flat_map(move |(queue, mode)| {
+                queue
+                    .iter()
+                    .copied()
+                    .filter(move |slot| self.slots[*slot].mode == mode)
+            })
     }
 
     pub(super) fn set_mode(&mut self, slot: usize, mode: TickMode) {
@@ -86,7 +90,8 @@ impl TickSchedule {
         self.now += 1;
         let mut due = Vec::new();
         for (queue, mode) in self.queues.iter_mut().zip(QUEUED_MODES) {
-            let (mut unvisited, limit) = (queue.len(), due.len().saturating_add(budget));
+            let mut unvisited = queue.len();
+            let limit = due.len().saturating_add(budget);
             while unvisited > 0
                 && due.len() < limit
                 && let Some(slot) = queue.pop_front()

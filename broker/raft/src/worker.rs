@@ -1,8 +1,9 @@
 //! The deterministic core of the raft runtime: drives many groups on one thread and never blocks.
 //!
 //! Events arrive as method calls ([`Worker::command`], [`Worker::message`], [`Worker::tick`],
-//! [`Worker::persisted`]). After a series of events, [`Worker::run_ready`] processes raft's readies
-//! and submits the writes of all groups to the log as one batch.
+//! [`Worker::persisted`]). After a series of events, [`Worker::run_ready`] processes each group's
+//! `Ready`, in which the `raft` crate lists what to send, write and apply. It submits the writes of
+//! all groups to the log as one batch.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -93,6 +94,27 @@ struct ScheduledGroup<L: GroupLog, S: StateMachine> {
 }
 
 /// Owns a set of raft groups that share one log store and one transport.
+///
+/// # Example
+///
+/// This worker leads groups A and B, which have three voters each. Both receive a command whose
+/// caller waits for the commit. A group is *dirty* while it has work for [`Worker::run_ready`], and
+/// a *token* is the sequence number of a batch of writes.
+///
+/// ```text
+/// Call                          | Effect
+/// ------------------------------|--------------------------------------------------------------
+/// command(A, ..)                | A's state machine prepares an entry. A is dirty.
+/// command(B, ..)                | B's state machine prepares an entry. B is dirty.
+/// run_ready()                   | Sends both entries to their followers, and submits them to
+///                               | the log store as one batch, with token 7.
+/// persisted(7, Ok(()))          | Each entry is durable on one voter of three.
+/// message(A, MsgAppendResponse) | A's entry is durable on two voters, so it is committed.
+/// run_ready()                   | Applies A's entry and replies to its caller. B's still waits.
+/// ```
+///
+/// None of these calls waits for the disk or the network. Their results arrive as later calls, so a
+/// test can deliver them in any order that a real cluster could.
 pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     settings: RaftSettings,
     store: L,
@@ -159,6 +181,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         if self.groups.slot(config.group).is_some() {
             return Err(OpenError::Exists(config.group));
         }
+
         self.incarnations += 1;
         let node = Node::open(config, &self.settings, log)?;
         let group = ScheduledGroup {
@@ -234,11 +257,9 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Returns the number of quiesced groups.
     #[cfg(test)]
     pub(super) fn quiesced(&self) -> usize {
-        let online = self
-            .groups
+        self.groups
             .iter()
-            .filter(|group| group.replica.fault().is_none());
-        online
+            .filter(|group| group.replica.fault().is_none())
             .filter(|group| group.replica.node.quiescence.is_quiesced())
             .count()
     }
@@ -295,6 +316,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             self.after_event(slot, Ok(()));
             return Delivery::Dropped;
         }
+
         // Drop it as the network might. The leader will resend the entries.
         if !message.entries.is_empty() && self.is_full() {
             return Delivery::Dropped;
@@ -302,6 +324,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         if message.get_msg_type() == UNAVAILABLE {
             self.notified.insert(group);
         }
+
         let mut delivery = Delivery::Dropped;
         self.with_slot(slot, |group, transport| {
             if group.message(message, transport)? {
@@ -324,10 +347,12 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             }
             self.after_event(slot, result.map(|_| ()));
         }
+
         for slot in self.elections.expire(self.ticks.now()) {
             self.after_event(slot, Ok(()));
         }
         self.start_elections();
+
         self.summary.stats = self.stats();
         self.summary.log_if_due(self.ticks.now());
     }
@@ -350,8 +375,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     pub fn awake_leader_statuses(&mut self, quiesced: &[GroupId]) -> Vec<(GroupId, RaftStatus)> {
         let mut others = std::mem::take(&mut self.notified);
         others.extend(quiesced);
-        let others = others.iter().filter_map(|group| self.groups.slot(*group));
-        let others = others.filter(|slot| !self.ticks.is_awake(*slot));
+        let others = others
+            .iter()
+            .filter_map(|group| self.groups.slot(*group))
+            .filter(|slot| !self.ticks.is_awake(*slot));
         let statuses = self.ticks.awake().chain(others).filter_map(|slot| {
             let replica = &self.groups.at(slot)?.replica;
             let node = &replica.node;
@@ -489,6 +516,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         if let Err(error) = result {
             return self.go_offline(&format!("log write failed: {error}"));
         }
+
         self.dirty.append(&mut self.deferred);
         match self.in_flight.pop_front() {
             Some(batch) if batch.token == token => {
@@ -511,6 +539,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// caller should deliver pending events and call again.
     pub fn run_ready(&mut self) -> bool {
         self.recheck_some_groups();
+
         for _ in 0..MAX_PASSES {
             self.start_elections();
             if self.dirty.is_empty() {
@@ -530,6 +559,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
                 }
             }
         }
+
         self.submit();
         self.transport.flush();
         !self.dirty.is_empty() || self.rechecks_left > 0
@@ -573,6 +603,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
+
         // A sole replica's write would have to wait for the log anyway. Deferring it lets later
         // entries join the same write.
         let should_defer = is_log_busy || (is_worker_busy && group.replica.can_batch_more());
@@ -580,6 +611,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             self.deferred.push(slot);
             return;
         }
+
         group.is_dirty = false;
         if group.replica.fault().is_some() {
             return;
@@ -607,6 +639,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
                 Some((slot, self.groups.at(slot)?.incarnation))
             })
             .collect();
+
         self.unsynced_bytes += bytes;
         self.in_flight.push_back(InFlightBatch {
             token,
@@ -685,6 +718,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             group.is_dirty = true;
             self.dirty.push(slot);
         }
+
         let tick_mode = group.replica.required_tick_mode();
         if group.replica.node.quiescence.is_quiesced() && self.ticks.is_awake(slot) {
             group.replica.shrink();
@@ -704,6 +738,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.dirty.clear();
         self.deferred.clear();
         self.in_flight.clear();
+
         for slot in 0..self.groups.slot_count() {
             if let Some(group) = self.groups.at_mut(slot)
                 && group.replica.fault().is_none()
@@ -727,7 +762,8 @@ fn update_election_queue<L: GroupLog, S: StateMachine>(
     transport: &impl Transport,
 ) {
     let is_running = queue.is_running(slot) && replica.is_changing_leader();
-    let (node, priority) = (&replica.node, replica.election.priority);
+    let node = &replica.node;
+    let priority = replica.election.priority;
     if replica.election.requested.is_none() {
         if !is_running {
             queue.remove(slot);

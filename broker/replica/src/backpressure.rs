@@ -60,7 +60,8 @@ impl Backpressure {
     /// backpressure.
     pub fn resume_at(&self, now: impl FnOnce() -> Instant) -> Option<Instant> {
         let mut state = self.state.lock();
-        let (at, now) = (state.resume_at?, now());
+        let at = state.resume_at?;
+        let now = now();
         if at <= now {
             state.resume_at = None;
         }
@@ -94,7 +95,8 @@ mod tests {
 
     #[test]
     fn lowest_limit_applies_until_it_is_lifted_or_expires() {
-        let (backpressure, start) = (Backpressure::default(), Instant::now());
+        let backpressure = Backpressure::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let append = |seconds, bytes| {
             backpressure.charge(bytes, || at(seconds));

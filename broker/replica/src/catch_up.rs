@@ -205,7 +205,8 @@ impl PartitionHandle {
         if !self.config().cleanup_policy.is_compact() {
             return Ok(());
         }
-        let (group, until_ms) = (self.shared.group, clock::now_ms() + duration_ms);
+        let group = self.shared.group;
+        let until_ms = clock::now_ms() + duration_ms;
         self.shared
             .with_log_dir(|log_dir| purge::hold(log_dir, group, follower, from, until_ms))
     }
@@ -247,6 +248,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         return;
     }
     let _sealing = host.sealing.lock();
+
     loop {
         let next = host.imports.queue.lock().pop_front();
         let Some(QueuedImport {
@@ -264,6 +266,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         if reply.is_closed() {
             continue;
         }
+
         let _running = host.imports.running.lock();
         // After an unclean election, the old leader's records may not belong in the new log.
         let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
@@ -271,6 +274,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
             false if host.imports.is_held(group, peer) => Err(ImportError::ElectionPending),
             false => import_one(host, group, &header, source, import),
         };
+
         // Report only local storage failures. A deleted or moving replica is not a fault, and
         // invalid data from another broker says nothing about local data.
         if let Err(ImportError::Storage(error)) = &result

@@ -139,6 +139,7 @@ pub(crate) fn round_end(
     let from = cleaned_to.max(params.log_start);
     let sealed_to = runs.last().map_or(Offset(0), |run| run.next_offset);
     let upto = sealed_to.min(params.last_stable);
+
     if from < upto {
         let dirty = spans::between(log_dir, group, from, upto, &params.append_times)?;
         // Without a minimum lag, even records from the future are compacted.
@@ -148,6 +149,7 @@ pub(crate) fn round_end(
             Some(cutoff_ms) => dirty.end_of_old_prefix(cutoff_ms, None),
             None => dirty.sealed().last().map_or(from, |run| run.next_offset),
         };
+
         let has_waited = |span: Span| {
             span.bytes > 0 && exceeds_max_lag(times_of(&span).oldest_ms, config, params)
         };
@@ -157,6 +159,7 @@ pub(crate) fn round_end(
             || old_runs.any(has_waited)
             || (config.max_compaction_lag_ms < i64::MAX
                 && dirty.first_sealed_batch()?.is_some_and(has_waited));
+
         let round = &runs[..runs.partition_point(|run| run.next_offset <= runs_end)];
         let end = if is_overdue {
             cutoff_ms.map_or(upto, |cutoff_ms| {
@@ -171,6 +174,7 @@ pub(crate) fn round_end(
             return Ok(Some(end));
         }
     }
+
     // Without new records, only a round over the clean part removes expired tombstones.
     let has_clean_part = params.log_start < cleaned_to && cleaned_to <= upto;
     let is_due = has_clean_part && exceeds_max_lag(params.delete_horizon_ms, config, params);

@@ -88,6 +88,8 @@ pub fn compact(
     };
     let (mut round, cleaned_to) = log_dir.groups.sealed_runs(group)?;
     round.retain(|run| run.base_offset < end);
+
+    // Map each key in the dirty part of the log to its newest offset.
     let first = round.first().map_or(cleaned_to, |run| run.base_offset);
     let aborted: AbortedRanges = aborted(first, end)?
         .into_iter()
@@ -101,16 +103,19 @@ pub fn compact(
         from: from.0,
         limit_bytes: MAX_DECOMPRESSED_BATCH_BYTES,
     };
-    let dirty = round.iter().filter(|run| run.next_offset > cleaned_to);
-    let dirty = dirty.flat_map(|run| match read_batches(log_dir, group, run) {
-        Ok(batches) => batches.into_iter().map(|(_, batch)| Ok(batch)).collect(),
-        Err(error) => vec![Err(error)],
-    });
-    let dirty = dirty.take_while(|batch: &Result<Batch, Error>| match batch {
-        Ok(batch) => batch.header().next_offset() <= end.0,
-        Err(_) => true,
-    });
+    let dirty = round
+        .iter()
+        .filter(|run| run.next_offset > cleaned_to)
+        .flat_map(|run| match read_batches(log_dir, group, run) {
+            Ok(batches) => batches.into_iter().map(|(_, batch)| Ok(batch)).collect(),
+            Err(error) => vec![Err(error)],
+        })
+        .take_while(|batch: &Result<Batch, Error>| match batch {
+            Ok(batch) => batch.header().next_offset() <= end.0,
+            Err(_) => true,
+        });
     let map = OffsetMap::build(settings, &aborted, dirty)?;
+
     // Runs beyond the end of the map would not change.
     round.retain(|run| run.base_offset.0 < map.end());
     let policy = CleanerPolicy {
@@ -121,6 +126,7 @@ pub fn compact(
         limit_bytes: MAX_DECOMPRESSED_BATCH_BYTES,
     };
     let mut cleaner = Cleaner::new(&map, policy, &aborted, producers);
+
     let mut report = CompactionReport {
         bytes_before: 0,
         bytes_after: 0,
@@ -144,6 +150,7 @@ pub fn compact(
         if !step.iter().all(|run| current.contains(run)) {
             break;
         }
+
         let purge_limit = purge::limit(log_dir, group, params.now_ms)?;
         cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
         let (entries, is_changed) =
@@ -163,6 +170,7 @@ pub fn compact(
                 break;
             }
         }
+
         report.bytes_before += step.iter().map(|run| run.bytes).sum::<u64>();
         report.bytes_after += bytes_after;
         report.is_complete = is_last;
@@ -170,6 +178,7 @@ pub fn compact(
             break;
         }
     }
+
     report.delete_horizon_ms = cleaner.delete_horizon_ms();
     Ok((report.bytes_before > 0 || report.is_complete).then_some(report))
 }

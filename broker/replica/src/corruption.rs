@@ -30,10 +30,10 @@ impl CorruptReplicas {
 
     pub fn list(&self) -> Vec<(GroupId, Arc<str>)> {
         let replicas = self.0.lock();
-        let all = replicas
+        replicas
             .iter()
-            .map(|(group, reason)| (*group, reason.clone()));
-        all.collect()
+            .map(|(group, reason)| (*group, reason.clone()))
+            .collect()
     }
 }
 
@@ -47,13 +47,16 @@ impl Engine {
     }
 
     pub fn is_corrupt(&self, group: GroupId) -> bool {
-        let mut log_dirs = self.log_dirs.iter();
-        log_dirs.any(|dir| dir.host.corrupt.contains(group))
+        self.log_dirs
+            .iter()
+            .any(|dir| dir.host.corrupt.contains(group))
     }
 
     /// Returns the directories that have not failed.
     pub(super) fn healthy_log_dirs(&self) -> impl Iterator<Item = &Arc<LogDirHost>> {
-        let log_dirs = self.log_dirs.iter().map(|dir| &dir.host);
-        log_dirs.filter(|host| !host.log_thread.has_failed())
+        self.log_dirs
+            .iter()
+            .map(|dir| &dir.host)
+            .filter(|host| !host.log_thread.has_failed())
     }
 }

@@ -40,7 +40,8 @@ impl DeferredRead {
 
     /// Reads all remaining batches from wherever they are now. Blocks on disk I/O.
     pub fn read_rest(self) -> Result<Vec<Bytes>, DeferredReadError> {
-        let (mut from, mut remaining) = (self.planned.position(), self.planned.remaining_bytes());
+        let mut from = self.planned.position();
+        let mut remaining = self.planned.remaining_bytes();
         let mut parts = Vec::new();
         while from < self.end_offset() {
             let records = self.handle.read(from, self.isolation, remaining)?;
@@ -63,7 +64,8 @@ impl DeferredRead {
 
 /// Returns the offset after the last batch of `records`, or `from` if there is none.
 pub fn next_offset(records: &Bytes, from: Offset) -> Offset {
-    let batches = millrace_wire::batch::split(records.clone()).flatten();
-    let last = batches.last();
+    let last = millrace_wire::batch::split(records.clone())
+        .flatten()
+        .last();
     last.map_or(from, |batch| Offset(batch.header().next_offset()))
 }

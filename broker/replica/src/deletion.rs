@@ -22,6 +22,7 @@ impl Engine {
             Some(handle) => Some(handle.shared.host()?),
             None => dormant,
         };
+
         match host {
             Some(host) => host.delete(&BTreeSet::from([group])).inspect_err(|error| {
                 // Keep the replica registered so that the caller can retry, unless its
@@ -36,12 +37,12 @@ impl Engine {
             None => {
                 // The replica may have been found corrupt at startup and never started.
                 let mut log_dirs = self.log_dirs.iter().map(|dir| &dir.host);
-                let found =
-                    log_dirs.find(|host| host.log_dir.groups.corrupt().contains_key(&group));
-                let found = found.ok_or_else(|| Error::Group {
-                    group,
-                    reason: "the replica does not exist on this broker".to_owned(),
-                })?;
+                let found = log_dirs
+                    .find(|host| host.log_dir.groups.corrupt().contains_key(&group))
+                    .ok_or_else(|| Error::Group {
+                        group,
+                        reason: "the replica does not exist on this broker".to_owned(),
+                    })?;
                 found
                     .delete(&BTreeSet::from([group]))
                     .inspect_err(|error| {
@@ -51,6 +52,7 @@ impl Engine {
                     })?;
             }
         }
+
         self.discard_move_leftovers(group, origin)
     }
 
@@ -78,10 +80,10 @@ impl Engine {
             .iter()
             .map(|group| self.mover.block(*group))
             .collect();
-        let hosts = groups
+        let hosts: Option<Vec<Arc<LogDirHost>>> = groups
             .iter()
-            .map(|group| self.partition(*group)?.shared.host().ok());
-        let hosts: Option<Vec<Arc<LogDirHost>>> = hosts.collect();
+            .map(|group| self.partition(*group)?.shared.host().ok())
+            .collect();
         let hosts = hosts.unwrap_or_default();
         let Some(host) = hosts
             .first()
@@ -89,6 +91,7 @@ impl Engine {
         else {
             return BTreeSet::new();
         };
+
         for group in groups {
             self.handles.write().remove(group);
         }
@@ -106,6 +109,7 @@ impl Engine {
             let mut dormant = self.dormant.write();
             dormant.extend(left.map(|group| (*group, host.clone())));
         }
+
         for group in &deleted {
             if let Err(error) = self.discard_move_leftovers(*group, origins[group]) {
                 tracing::error!(

@@ -58,8 +58,11 @@ impl LogDirHost {
         let stored = groups
             .count()
             .saturating_sub(groups.get(metadata::GROUP).is_ok().into());
-        let corrupt = self.corrupt.list().into_iter();
-        let offline = corrupt.filter(|(group, _)| self.find(*group).is_some());
+        let offline = self
+            .corrupt
+            .list()
+            .into_iter()
+            .filter(|(group, _)| self.find(*group).is_some());
         let running = if self.log_thread.has_failed() {
             0
         } else {

@@ -258,34 +258,39 @@ impl Engine {
         let Some((path, host)) = self.metadata_host() else {
             return std::future::pending().await;
         };
-        let (path, failure) = (path.to_owned(), host.failure());
+        let path = path.to_owned();
+        let failure = host.failure();
         let reason = failure.wait().await;
         Error::MetadataFailed { path, reason }
     }
 
     /// Returns the step timers of all raft workers, for the liveness probe.
     pub fn worker_timers(&self) -> Vec<StepTimer> {
-        let log_dirs = self.log_dirs.iter();
-        log_dirs.flat_map(|dir| dir.host.worker_timers()).collect()
+        self.log_dirs
+            .iter()
+            .flat_map(|dir| dir.host.worker_timers())
+            .collect()
     }
 
     /// Returns true if all directories have enough free space to accept records.
     pub fn has_free_space(&self) -> bool {
-        let mut log_dirs = self.log_dirs.iter();
-        log_dirs.all(|dir| dir.host.log_dir.space.has_free_space())
+        self.log_dirs
+            .iter()
+            .all(|dir| dir.host.log_dir.space.has_free_space())
     }
 
     /// Returns the age of the oldest in-progress write across all directories.
     pub fn current_write_duration(&self) -> Duration {
-        let log_dirs = self.log_dirs.iter();
-        let longest = log_dirs.map(|dir| dir.host.log_thread.current_write_duration());
-        longest.max().unwrap_or_default()
+        self.log_dirs
+            .iter()
+            .map(|dir| dir.host.log_thread.current_write_duration())
+            .max()
+            .unwrap_or_default()
     }
 
     /// Returns the age of the in-progress write in the metadata directory.
     pub fn metadata_write_duration(&self) -> Duration {
-        let mut log_dirs = self.log_dirs.iter();
-        let dir = log_dirs.find(|dir| dir.host.metadata.is_some());
+        let dir = self.log_dirs.iter().find(|dir| dir.host.metadata.is_some());
         dir.map_or(Duration::ZERO, |dir| {
             dir.host.log_thread.current_write_duration()
         })

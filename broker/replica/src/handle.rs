@@ -208,6 +208,7 @@ impl PartitionHandle {
                 limit_bytes,
             }));
         }
+
         let log_dir = &self.shared.location().log_dir;
         let has_space = match origin {
             AppendOrigin::Client => log_dir.space.has_free_space(),
@@ -218,6 +219,7 @@ impl PartitionHandle {
             let min_free_bytes = log_dir.options().min_free_bytes;
             return callback(Err(AppendError::DiskFull { min_free_bytes }));
         }
+
         let append = match Append::new(batches, now_ms, origin, &self.config()) {
             Ok(append) => append,
             Err(rejection) => return callback(Err(RaftError::Rejected(rejection).into())),
@@ -341,7 +343,8 @@ impl PartitionHandle {
         from: Offset,
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        let (group, recent) = (self.shared.group, self.view().aborted_in(from, to));
+        let group = self.shared.group;
+        let recent = self.view().aborted_in(from, to);
         let found = self.shared.read_storage(|log_dir| {
             let found = aborted::in_range(log_dir, group, from, to, recent.clone())?;
             read::check_no_hole(log_dir, group, from).map(|()| found)
@@ -391,6 +394,7 @@ impl PartitionHandle {
         let positions = self.positions();
         let mut from = positions.local_start;
         let upto = positions.high_watermark;
+
         while from < upto {
             let range = ReadRange {
                 from,
@@ -416,6 +420,7 @@ impl PartitionHandle {
             if read.is_empty() {
                 return Ok(None);
             }
+
             for batch in millrace_wire::batch::split(read) {
                 // The batches were validated on append and checksummed on read.
                 let Ok(batch) = batch else { break };
@@ -540,7 +545,8 @@ impl PartitionHandle {
     /// Like [`PartitionHandle::size_bytes`], without the deleted records that wait for their space
     /// to be reclaimed. A partly deleted run counts in full, like a segment in Kafka.
     pub fn retained_bytes(&self) -> Result<u64, storage::Error> {
-        let (group, local_start) = (self.shared.group, self.positions().local_start);
+        let group = self.shared.group;
+        let local_start = self.positions().local_start;
         self.shared
             .with_log_dir(|log_dir| retention::group_bytes_from(log_dir, group, local_start))
     }

@@ -276,6 +276,7 @@ impl Engine {
         let role_changes = Arc::new(RoleChanges::default());
         let mut opened: Vec<Arc<LogDirHost>> = Vec::new();
         let mut failed = None;
+
         // Open the metadata directory last: new metadata may be created only if all other
         // directories are empty.
         let mut paths: Vec<&PathBuf> = options.directories.iter().collect();
@@ -295,6 +296,7 @@ impl Engine {
         if opened.is_empty() {
             return Err(failed.unwrap_or(Error::NoDirectory));
         }
+
         let excluded_by_dir = recover_moves(&mut opened, failed.is_none())?;
         let none_excluded = excluded_by_dir.iter().all(BTreeSet::is_empty);
         let mut dormant = BTreeMap::new();
@@ -314,6 +316,7 @@ impl Engine {
                 }
             }
         }
+
         let opened_count = log_dirs.len();
         let endpoints = log_dirs.iter().map(|dir| MoveEndpoint {
             host: dir.host.clone(),
@@ -323,6 +326,7 @@ impl Engine {
             path: "replica mover thread".to_owned(),
             reason: error.to_string(),
         })?;
+
         Ok(Engine {
             mover,
             log_dirs,
@@ -341,8 +345,10 @@ impl Engine {
             .map(|(group, _)| (*group, vec![SOLE_PEER]))
             .collect();
         self.create_replicas(&groups)?;
-        let specs = new.iter().cloned();
-        let specs = specs.map(|(group, config)| (group, ReplicaSpec::single_replica(config)));
+        let specs = new
+            .iter()
+            .cloned()
+            .map(|(group, config)| (group, ReplicaSpec::single_replica(config)));
         let started = self.start(specs.collect());
         started.into_iter().map(|(_, started)| started).collect()
     }
@@ -399,8 +405,9 @@ impl Engine {
         host.create_replicas(new)?;
         for (group, _) in new {
             // Clear any corruption record left by an earlier replica in a failed directory.
-            let all = self.log_dirs.iter();
-            all.for_each(|dir| dir.host.corrupt.remove(*group));
+            self.log_dirs
+                .iter()
+                .for_each(|dir| dir.host.corrupt.remove(*group));
         }
         let created = new.iter().map(|(group, _)| (*group, host.clone()));
         self.dormant.write().extend(created);
@@ -511,12 +518,14 @@ impl Engine {
             group,
             reason: reason.to_owned(),
         };
-        let handle = self.partition(group);
-        let handle =
-            handle.ok_or_else(|| group_error("the replica does not exist on this broker"))?;
-        let mut dirs = self.log_dirs.iter();
-        let to = dirs.position(|dir| dir.host.path == directory);
-        let to = to.ok_or_else(|| group_error("the target log directory does not exist"))?;
+        let handle = self
+            .partition(group)
+            .ok_or_else(|| group_error("the replica does not exist on this broker"))?;
+        let to = self
+            .log_dirs
+            .iter()
+            .position(|dir| dir.host.path == directory)
+            .ok_or_else(|| group_error("the target log directory does not exist"))?;
         let is_in_target = || Ok::<_, Error>(handle.shared.host()?.path == directory);
         if is_in_target()? {
             let _blocked = self.mover.block(group);
@@ -531,8 +540,9 @@ impl Engine {
 
     /// Returns the running move, followed by the queued moves.
     pub fn moves(&self) -> Vec<ReplicaMove> {
-        let queued = self.mover.list().into_iter();
-        queued
+        self.mover
+            .list()
+            .into_iter()
             .filter_map(|(group, to)| {
                 let positions = self.partition(group)?.positions();
                 let host = &self.log_dirs[to].host;
@@ -614,14 +624,6 @@ impl Engine {
         }
     }
 
-    /// Lets sealing create indexed runs. Call it once the cluster can no longer be rolled back to a
-    /// release that cannot read them.
-    pub fn allow_indexed_runs(&self) {
-        for dir in &self.log_dirs {
-            dir.host.log_dir.log.allow_indexing();
-        }
-    }
-
     /// Returns a number that changes when a shared log has grown enough that the records of its
     /// indexed runs should be uploaded, without waiting for the regular interval.
     pub fn log_growth_steps(&self) -> u64 {
@@ -653,7 +655,8 @@ fn recover_moves(
             Ok(settled) => {
                 let mut excluded_by_dir = vec![BTreeSet::new(); opened.len()];
                 for aside in settled {
-                    let (path, group) = (&opened[aside.log_dir].path, aside.group);
+                    let path = &opened[aside.log_dir].path;
+                    let group = aside.group;
                     tracing::error!(
                         path,
                         %group,

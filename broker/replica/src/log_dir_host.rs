@@ -165,6 +165,7 @@ impl LogDirHost {
             path: name.clone(),
             error,
         };
+
         std::fs::create_dir_all(path).map_err(io)?;
         let open_disk = || OsDisk::open(path.join("log")).map_err(io);
         let reserve_bytes = full_disk::reserve_bytes(&options.log_dir);
@@ -173,6 +174,7 @@ impl LogDirHost {
         let disk = open_disk()?;
         #[cfg(feature = "fault-injection")]
         let disk = storage::disk::VolatileCacheDisk(disk);
+
         let column_families = Arc::new(RocksColumnFamilies::open_with(
             path.join("families"),
             &options.column_families,
@@ -185,16 +187,20 @@ impl LogDirHost {
         )
         .map_err(storage_error)?;
         let log_dir = Arc::new(log_dir.with_reserve(reserve));
+
         // Any failed write in this directory counts as a metadata failure, because the next
         // metadata write would fail too.
         let failure = MetadataFailure::default();
         let log_failed = failure.clone();
         let log_failed = move |error: &storage::Error| log_failed.signal(&error.to_string());
         let log_thread = LogThread::spawn(log_dir.clone(), &name, log_failed).map_err(io)?;
+
         let corrupt = CorruptReplicas::default();
         for (group, error) in log_dir.groups.corrupt() {
             corrupt.insert(group, &error.to_string());
         }
+
+        // Start the raft workers.
         let mut workers = Vec::new();
         for n in 0..options.workers.max(1) {
             let runtime = RuntimeSettings {
@@ -202,7 +208,8 @@ impl LogDirHost {
                 tick: options.tick,
                 ..Default::default()
             };
-            let (settings, submitters) = (options.raft.clone(), log_thread.submitters());
+            let settings = options.raft.clone();
+            let submitters = log_thread.submitters();
             let transport = WorkerTransport::for_partitions(options);
             let faults = corrupt.clone();
             let new_worker = move |handle: RaftHandle| {
@@ -214,6 +221,7 @@ impl LogDirHost {
             };
             workers.push(WorkerThread::spawn(&runtime, new_worker, |_, _| ()).map_err(io)?);
         }
+
         let mark_failed = log_thread.failure_reporter();
         let handles: Vec<RaftHandle> = workers.iter().map(WorkerThread::handle).collect();
         column_families.on_failure(move |error| {
@@ -224,6 +232,7 @@ impl LogDirHost {
                 handle.persisted(0, Err(error));
             }
         });
+
         let metadata = if options.metadata_directory.as_deref() == Some(path) {
             Some(MetadataHost::open(
                 &name,
@@ -236,6 +245,7 @@ impl LogDirHost {
         } else {
             None
         };
+
         let max_entry_bytes = log_dir
             .log
             .max_entry_bytes()
@@ -307,6 +317,8 @@ impl LogDirHost {
         let mut views = BTreeMap::new();
         let mut failed = Vec::new();
         let mut shared_config = Arc::new(TopicConfig::default());
+
+        // Load each replica and hand it to its raft worker.
         for (group, spec) in new {
             let ReplicaSpec {
                 peer,
@@ -329,6 +341,7 @@ impl LogDirHost {
                     }
                     Ok((machine, config, log))
                 });
+
             match loaded {
                 Ok((machine, group_config, log)) => {
                     let parts = (machine.view(), machine.config().clone(), peer);
@@ -345,6 +358,8 @@ impl LogDirHost {
             }
         }
         drop(sender);
+
+        // Register each replica once its worker has added it.
         let mut started = failed;
         while let Ok((group, added)) = receiver.recv_timeout(WORKER_TIMEOUT) {
             let Some(((view, config, peer), members)) = views.remove(&group) else {
@@ -374,6 +389,7 @@ impl LogDirHost {
                     }),
             ));
         }
+
         let timed_out = |group| {
             (
                 group,
@@ -600,7 +616,8 @@ impl LogDirHost {
         report: &(impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static),
     ) {
         for runtime in &self.workers {
-            let (groups, mut report) = (groups.clone(), report.clone());
+            let groups = groups.clone();
+            let mut report = report.clone();
             let _ = runtime.handle().call(move |worker| {
                 for (group, include_quiesced) in &*groups {
                     if let Some(status) = worker.leader_status(*group, *include_quiesced) {
@@ -618,7 +635,8 @@ impl LogDirHost {
         report: &(impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static),
     ) {
         for runtime in &self.workers {
-            let (groups, mut report) = (groups.clone(), report.clone());
+            let groups = groups.clone();
+            let mut report = report.clone();
             let _ = runtime.handle().call(move |worker| {
                 for group in &*groups {
                     if let Some(status) = worker.status(*group) {

@@ -132,9 +132,11 @@ impl MaintenanceThread {
             threads: Vec::new(),
         };
         let thread = |name| std::thread::Builder::new().name(format!("{name} {}", host.path));
-        let (sealing_thread, maintenance_thread) = (thread("seal"), thread("keep"));
-        let (sealed_host, urgent, erase_delay) =
-            (host.clone(), spawned.urgent.clone(), options.erase_delay);
+        let sealing_thread = thread("seal");
+        let maintenance_thread = thread("keep");
+        let sealed_host = host.clone();
+        let urgent = spawned.urgent.clone();
+        let erase_delay = options.erase_delay;
         let seal = move || sealing::run(&sealed_host, erase_delay, &stop_sealing, &urgent);
         spawned.threads.push(sealing_thread.spawn(seal)?);
         let urgent = spawned.urgent.clone();
@@ -179,14 +181,18 @@ fn run(
     urgent: &AtomicBool,
 ) {
     let start = Instant::now();
-    let (mut retention_at, mut cleaner_at, mut producers_at) = (start, start, start);
-    let (mut checked_at, mut reclaimed_at) = (start, start);
+    let mut retention_at = start;
+    let mut cleaner_at = start;
+    let mut producers_at = start;
+    let mut checked_at = start;
+    let mut reclaimed_at = start;
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
     // The log's growth steps at the last retention round, once the initial delay has passed.
     let mut retention_growth = None;
     let mut wait = POLL_INTERVAL;
     let mut erasure = ErasureTask::new(host, options.erase_delay);
     let mut has_cleaner_backlog = false;
+
     loop {
         // Sealing logs its errors, and the sealing thread retries it.
         match requests.recv_timeout(std::mem::replace(&mut wait, POLL_INTERVAL)) {
@@ -211,10 +217,12 @@ fn run(
             Ok(MaintenanceRequest::SetOptions(changed)) => *options = changed,
             Ok(MaintenanceRequest::Import) | Err(RecvTimeoutError::Timeout) => {}
         }
+
         process_imports(host);
         if host.log_thread.has_failed() {
             continue;
         }
+
         if due(&mut checked_at, BACKGROUND_ERROR_CHECK_INTERVAL) {
             host.column_families.check_background_errors();
             seal_aborted(host, urgent);
@@ -223,6 +231,7 @@ fn run(
             reclaim_space(host, urgent);
             reclaimed_at = Instant::now();
         }
+
         let growth = host.sealing.growth_steps();
         let has_grown = retention_growth.is_some_and(|before| before != growth);
         if due(&mut retention_at, retention_wait) {
@@ -239,12 +248,14 @@ fn run(
             partitions.retain(|shared| host.log_dir.groups.has_indexed_runs(shared.group));
             enforce_retention(host, &partitions);
         }
+
         if due(&mut cleaner_at, options.cleaner_backoff) || has_cleaner_backlog {
             has_cleaner_backlog = compact(host, options, urgent);
         }
         if erasure.poll(host, urgent) {
             wait = Duration::ZERO;
         }
+
         if due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
             let ids = host.log_dir.groups.ids();
@@ -305,12 +316,15 @@ fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
         timeout = wait_for_log_starts(&applied, timeout);
     }
     let local_start = |shared: &SharedPartition| shared.view.positions().local_start;
-    let expired = partitions.iter().filter(|p| {
-        host.log_dir
-            .groups
-            .has_expired_runs(p.group, local_start(p))
-    });
-    let expired: Vec<GroupId> = expired.map(|shared| shared.group).collect();
+    let expired: Vec<GroupId> = partitions
+        .iter()
+        .filter(|p| {
+            host.log_dir
+                .groups
+                .has_expired_runs(p.group, local_start(p))
+        })
+        .map(|shared| shared.group)
+        .collect();
     for ids in expired.chunks(EXPIRE_STEP_GROUPS) {
         expire_all(host, ids.to_vec());
     }
@@ -341,8 +355,11 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>) {
                 .groups
                 .has_expired_runs(checkpoint.group, checkpoint.log_start())
         };
-        let left = checkpoints.iter().filter(|checkpoint| expired(checkpoint));
-        ids = left.map(|checkpoint| checkpoint.group).collect();
+        ids = checkpoints
+            .iter()
+            .filter(|checkpoint| expired(checkpoint))
+            .map(|checkpoint| checkpoint.group)
+            .collect();
         // Rotate, so that a partition that stays busy does not block the others.
         let next = 1.min(ids.len());
         ids.rotate_left(next);
@@ -443,6 +460,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
             continue;
         }
+
         let group = shared.group;
         // Query again, because the rounds of earlier partitions may have taken long.
         let Some(state) = host
@@ -452,6 +470,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
             continue;
         };
         let mut params = compaction_params(shared, state, options);
+
         // Ignore errors: a failure is already logged, or the partition was deleted. The runs that
         // are already sealed can still be compacted.
         let mut seal_run = || {
@@ -461,6 +480,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         params.is_overdue =
             cleanup_plan::seal_tail_if_due(&host.log_dir, group, &config, &params, &mut seal_run)
                 .unwrap_or(false);
+
         // Check for shutdown between steps, so that it need not wait for a large partition.
         let mut should_continue = || {
             process_imports(host);
@@ -469,6 +489,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         if !should_continue() {
             return false;
         }
+
         let Some(producers) = host.last_producer_batches(shared.group) else {
             continue;
         };
@@ -476,6 +497,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
             let recent = shared.view.aborted_in(from, to);
             aborted::in_range(&host.log_dir, shared.group, from, to, recent)
         };
+
         match compaction::compact(
             &host.log_dir,
             shared.group,

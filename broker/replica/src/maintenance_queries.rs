@@ -26,7 +26,8 @@ impl LogDirHost {
     ) -> Vec<T> {
         let mut results = Vec::new();
         for ids in ids.chunks(MAX_GROUPS_PER_VISIT) {
-            let ((sender, receiver), query) = (channel(), query.clone());
+            let (sender, receiver) = channel();
+            let query = query.clone();
             self.visit(ids.to_vec(), move |group, visit| {
                 let _ = sender.send(query(group, visit));
             });

@@ -61,6 +61,7 @@ impl MetadataHost {
                  another broker has the metadata, and otherwise `millrace metadata restore`",
             ));
         }
+
         let machine = if is_new {
             MetadataStateMachine::new()
         } else {
@@ -68,12 +69,14 @@ impl MetadataHost {
         };
         let machine = machine.with_limits(options.metadata_limits);
         let image = machine.watch();
+
         let settings = RuntimeSettings {
             name: format!("metadata {path}"),
             tick: options.tick,
             ..Default::default()
         };
-        let (raft, submitters) = (options.raft.clone(), log_thread.submitters());
+        let raft = options.raft.clone();
+        let submitters = log_thread.submitters();
         let faults = failure.clone();
         let transport = WorkerTransport::for_metadata(options);
         let new_worker =
@@ -89,6 +92,7 @@ impl MetadataHost {
                 path: path.to_owned(),
                 reason: error.to_string(),
             })?;
+
         let commands = runtime.handle();
         let submit = Arc::new(move |command, reply| {
             commands.command(GROUP, command, Ack::Committed { voters: 1 }, reply);
@@ -99,6 +103,7 @@ impl MetadataHost {
                 let _ = sender.send(worker.status(GROUP));
             });
         });
+
         let host = MetadataHost {
             handle: metadata::MetadataHandle::new(image, submit, query_status),
             runtime,
@@ -137,8 +142,11 @@ impl MetadataHost {
         let Some(mut machine) = unstarted.take() else {
             return Ok(());
         };
-        let start = self.log_dir.groups.start_state(GROUP);
-        let start = start.map_err(|error| storage_error(&self.path, error))?;
+        let start = self
+            .log_dir
+            .groups
+            .start_state(GROUP)
+            .map_err(|error| storage_error(&self.path, error))?;
         // The worker applies committed entries before it stores the new commit index, so the
         // observer has received the entries up to the stored one. That index is rarely written, so
         // the observer may also have received any later entry in the log.

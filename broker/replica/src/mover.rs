@@ -204,8 +204,10 @@ impl MoverState {
 
     /// Runs one move from start to finish.
     fn run_move(&self, group: GroupId, to: usize) {
-        let mut endpoints = self.endpoints.iter();
-        let found = endpoints.find_map(|endpoint| Some((endpoint, endpoint.host.find(group)?)));
+        let found = self
+            .endpoints
+            .iter()
+            .find_map(|endpoint| Some((endpoint, endpoint.host.find(group)?)));
         let Some((endpoint, shared)) = found else {
             return;
         };
@@ -213,11 +215,13 @@ impl MoverState {
         if Arc::ptr_eq(source, target) {
             return;
         }
+
         let started_at = Instant::now();
         let span = tracing::info_span!("move", %group, from = source.path, to = target.path);
         let _span = span.enter();
         let bytes = retention::group_bytes(&source.log_dir, group).unwrap_or(0);
         tracing::info!(bytes, "moving a replica to another directory");
+
         let move_id = MoveId(random_salt());
         let prepared = match check_free_space(&target.log_dir, bytes) {
             Ok(()) => moving::begin_incoming(&target.log_dir, group, move_id).map_err(move_error),
@@ -227,12 +231,14 @@ impl MoverState {
             log_failure(&failure);
             return;
         }
+
         let Err(failure) = self.copy_and_switch(endpoint, target, &shared) else {
             let seconds = started_at.elapsed().as_secs_f64();
             tracing::info!(seconds, "moved a replica to another directory");
             return;
         };
         log_failure(&failure);
+
         if let MoveError::OwnerUnknown(_) = failure {
             return;
         }
@@ -253,15 +259,18 @@ impl MoverState {
         target: &LogDirHost,
         shared: &Arc<SharedPartition>,
     ) -> Result<(), MoveError> {
-        let (source, group) = (&*endpoint.host, shared.group);
+        let source = &*endpoint.host;
+        let group = shared.group;
         let mut throttle = IoThrottle::new(&source.log_dir, &self.cancel, 0);
         let mut last_progress = Instant::now();
+
         loop {
             self.check(source, target, shared)?;
             if last_progress.elapsed() > NO_PROGRESS_TIMEOUT {
                 let reason = format!("no progress for {} s", NO_PROGRESS_TIMEOUT.as_secs());
                 return Err(MoveError::Failed(reason));
             }
+
             let copied = moving::copy_runs(&target.log_dir, &source.log_dir, group, &mut |bytes| {
                 throttle.pause(bytes)
             })
@@ -273,6 +282,8 @@ impl MoverState {
                 }
                 continue;
             }
+
+            // The sealed runs are copied. Switch if the rest is small, and otherwise seal more.
             let tail_bytes = source
                 .log_dir
                 .groups
@@ -411,6 +422,7 @@ fn switch(
         mut machine,
         status,
     } = released;
+
     let applied = status.applied;
     let taken_over = match machine.snapshot() {
         Ok(snapshot) => moving::take_over(
@@ -429,6 +441,7 @@ fn switch(
             reason: fault.to_string(),
         })),
     };
+
     match taken_over {
         Ok(start) => {
             source.unregister(group);

@@ -36,9 +36,12 @@ pub fn prune_and_import(
         .first()
         .map_or(import.next_offset, |run| run.base_offset);
     let purged_to = Some(source.mark.purged_to.min(upto)).filter(|offset| *offset > from);
+
+    // Remove the local records that the leader no longer has.
     if !step.is_empty() {
         let leader_batches = batches_by_offset(&import)?;
-        let (mut entries, mut is_changed) = (Vec::new(), false);
+        let mut entries = Vec::new();
+        let mut is_changed = false;
         for run in step {
             for (base, batch) in read_batches(log_dir, group, run)? {
                 let header = batch.header();
@@ -63,6 +66,7 @@ pub fn prune_and_import(
             return Err(storage::Error::Moving(group).into());
         }
     }
+
     if rest.is_empty() {
         import::import_run(log_dir, group, import, purged_to)?;
     }

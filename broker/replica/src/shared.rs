@@ -212,7 +212,8 @@ impl SharedPartition {
         &self,
         callback: impl FnOnce(Result<(), RaftError<PartitionRejection>>) + Send + 'static,
     ) {
-        let (group, reply) = (self.group, Reply::new(callback));
+        let group = self.group;
+        let reply = Reply::new(callback);
         // If the queue is full, the reply is dropped, which completes it with an error.
         let _ = self
             .location()
@@ -247,7 +248,8 @@ impl SharedPartition {
             return;
         }
         if let Ok(host) = self.host() {
-            let (group, reason) = (self.group, error.to_string());
+            let group = self.group;
+            let reason = error.to_string();
             let last_checkpoint = self.last_checkpoint.clone();
             host.call(group, move |worker| {
                 // After an earlier fault, the state machine cannot be trusted.

@@ -48,8 +48,11 @@ impl Engine {
 
     /// Durably labels replicas that are all in one directory, and cancels their directory moves.
     pub fn set_labels(&self, labels: Vec<(GroupId, ReplicaLabel)>) -> Result<(), Error> {
-        let groups = labels.iter().map(|(group, _)| *group);
-        let _blocked: Vec<_> = groups.map(|group| self.mover.block(group)).collect();
+        let _blocked: Vec<_> = labels
+            .iter()
+            .map(|(group, _)| *group)
+            .map(|group| self.mover.block(group))
+            .collect();
         let host = labels.first().and_then(|(group, _)| self.host_of(*group));
         // The replicas of a failed directory cannot change before the broker restarts.
         let Some(host) = host.filter(|host| !host.log_thread.has_failed()) else {
@@ -63,7 +66,8 @@ impl Engine {
     pub fn stored_log(&self, group: GroupId) -> Option<StoredLog> {
         let host = self.host_of(group).filter(|_| !self.is_corrupt(group))?;
         let start = host.log_dir.groups.start_state(group).ok()?;
-        let (log, last_index) = (&start.log, start.log.last_index());
+        let log = &start.log;
+        let last_index = start.log.last_index();
         let header = SnapshotHeader::decode(&start.state_machine);
         Some(StoredLog {
             term: log.hard_state().term,

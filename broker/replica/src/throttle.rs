@@ -135,7 +135,8 @@ struct ThrottleRates {
 
 impl ThrottleRates {
     fn new(bounds: LogBounds, segment_bytes: u64, used: u64, round_bytes: u64) -> ThrottleRates {
-        let (budget, limit) = (bounds.budget_bytes, bounds.limit_bytes);
+        let budget = bounds.budget_bytes;
+        let limit = bounds.limit_bytes;
         let headroom = limit.saturating_sub(used).max(segment_bytes);
         let unthrottled = budget.midpoint(limit).saturating_sub(used).min(headroom);
         let round = round_bytes.max(1) as f64;

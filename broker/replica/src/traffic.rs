@@ -63,8 +63,8 @@ mod tests {
     #[test]
     fn only_replicas_with_traffic_are_listed() {
         let dir = tempfile::tempdir().expect("dir");
-        let engine = Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default());
-        let engine = engine.expect("open");
+        let engine =
+            Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default()).expect("open");
         let groups = [1, 2, 3].map(|id| (GroupId(id), TopicConfig::default()));
         let handles = engine.create(&groups).expect("create");
         for _ in 0..2 {

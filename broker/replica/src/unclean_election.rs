@@ -40,7 +40,8 @@ impl Engine {
             .hold_for_election(group, handle.peer(), is_candidate);
         handle.shared.with_log_dir(|log_dir| {
             let start = log_dir.groups.start_state(group).ok()?;
-            let (log, last_index) = (&start.log, start.log.last_index());
+            let log = &start.log;
+            let last_index = start.log.last_index();
             let HardState { term, commit, .. } = log.hard_state();
             Some(LogSummary {
                 peer: handle.peer(),

@@ -27,8 +27,9 @@ impl LogDirHost {
         stored.aborted =
             Partition::aborted_in_snapshot_row(&stored.state_machine).unwrap_or_default();
         let shared = self.find(group);
-        let last = shared.and_then(|shared| shared.last_checkpoint.get().cloned());
-        let last = last.map(|last| *last);
+        let last = shared
+            .and_then(|shared| shared.last_checkpoint.get().cloned())
+            .map(|last| *last);
         let newer = last.filter(|last| last.applied >= stored.applied);
         Some(newer.unwrap_or(stored))
     }
@@ -45,7 +46,8 @@ impl LogDirHost {
             .map(|group| self.log_dir.groups.tail_bytes(*group));
         let mut throttle = IoThrottle::new(&self.log_dir, urgent, tails.flatten().sum());
         let report = relocate::tails(&self.log_dir, stuck, &mut |bytes| throttle.pause(bytes))?;
-        let (replicas, bytes) = (report.groups, report.bytes);
+        let replicas = report.groups;
+        let bytes = report.bytes;
         if replicas > 0 {
             tracing::info!(
                 path = self.path,

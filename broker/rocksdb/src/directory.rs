@@ -53,7 +53,9 @@ impl ReadOnlyLogDir {
     }
 
     fn read_rows(&mut self) -> Result<(), column_families::Error> {
-        let (groups, runs, corrupt) = (&mut self.groups, &mut self.runs, &mut self.corrupt_rows);
+        let groups = &mut self.groups;
+        let runs = &mut self.runs;
+        let corrupt = &mut self.corrupt_rows;
         let (from, to) = keys::groups();
         let rows = ColumnFamily::Rows;
         self.column_families
@@ -77,7 +79,8 @@ impl ReadOnlyLogDir {
                 }
                 true
             })?;
-        let (from, replay_start) = (keys::REPLAY_START_KEY, &mut self.replay_start);
+        let from = keys::REPLAY_START_KEY;
+        let replay_start = &mut self.replay_start;
         self.column_families
             .scan(rows, from, &[from, &[0]].concat(), &mut |_, value| {
                 *replay_start = decode_replay_start(value);

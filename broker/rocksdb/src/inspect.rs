@@ -27,13 +27,14 @@ impl ReadOnlyColumnFamilies {
         let settings = RocksSettings::default();
         let cache = settings::cache(&settings);
         let options = settings::database(&settings);
-        let packed = (0..PACKED_FAMILIES).map(|n| {
-            let options = settings::packed(&cache);
-            let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options);
-            let dir = path.join(name(ColumnFamily::Packed(n)));
-            Database::open_read_only(&dir, &settings::database(&settings), vec![family])
-        });
-        let packed = packed.collect::<Result<_, _>>()?;
+        let packed = (0..PACKED_FAMILIES)
+            .map(|n| {
+                let options = settings::packed(&cache);
+                let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options);
+                let dir = path.join(name(ColumnFamily::Packed(n)));
+                Database::open_read_only(&dir, &settings::database(&settings), vec![family])
+            })
+            .collect::<Result<_, _>>()?;
         let main = Database::open_read_only(path, &options, descriptors(&cache))?;
         Ok(ReadOnlyColumnFamilies { main, packed })
     }
@@ -68,8 +69,10 @@ impl ReadOnlyColumnFamilies {
             },
             None => &self.main,
         };
-        let live = database.db.live_files();
-        let live = live.map_err(|error| database.error(error))?;
+        let live = database
+            .db
+            .live_files()
+            .map_err(|error| database.error(error))?;
         let found = live
             .into_iter()
             .find(|live| live.name.trim_start_matches('/') == file);

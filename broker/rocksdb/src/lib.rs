@@ -129,15 +129,17 @@ impl RocksColumnFamilies {
     /// Returns the names and sizes of the SST files entirely within `from <= key < to`. Some may
     /// already be deleted.
     fn tables_within(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Vec<(String, u64)> {
-        let (mut live_files, family) = (self.live_files.lock(), name(family));
+        let mut live_files = self.live_files.lock();
+        let family = name(family);
         let tables =
             live_files.get_or_insert_with(|| self.main.db.live_files().unwrap_or_default());
-        let within = tables.iter().filter(|table| {
-            table.column_family_name == family
-                && table.start_key.as_deref() >= Some(from)
-                && table.end_key.as_deref() < Some(to)
-        });
-        within
+        tables
+            .iter()
+            .filter(|table| {
+                table.column_family_name == family
+                    && table.start_key.as_deref() >= Some(from)
+                    && table.end_key.as_deref() < Some(to)
+            })
             .map(|table| {
                 (
                     table.name.trim_start_matches('/').to_owned(),

@@ -133,7 +133,8 @@ proptest! {
 
     #[test]
     fn rocksdb_and_fake_return_the_same_results(ops in prop::collection::vec(op(), 1..24)) {
-        let (mut rocks, mut fake) = (Rocks::new(), Fake::new());
+        let mut rocks = Rocks::new();
+        let mut fake = Fake::new();
         let mut packed_drops = false;
         for (serial, op) in ops.iter().enumerate() {
             if !is_predictable(&fake, op, packed_drops) {

@@ -121,7 +121,8 @@ fn await_empty_trash(dir: &TempDir, families: &RocksColumnFamilies) {
 fn dropped_files_are_truncated_unless_a_backup_links_them() {
     let (dir, families, tables) = two_runs(0);
     let watched = fs::File::open(&tables[0]).unwrap();
-    let (backup, whole) = (dir.path().join("backup"), fs::read(&tables[1]).unwrap());
+    let backup = dir.path().join("backup");
+    let whole = fs::read(&tables[1]).unwrap();
     fs::hard_link(&tables[1], &backup).unwrap();
     families.drop_range(RECORDS, b"a", b"c").unwrap();
     await_empty_trash(&dir, &families);

@@ -89,12 +89,14 @@ pub(super) async fn accept_loop(context: Arc<PeerContext>, listener: TcpListener
                 continue;
             }
         };
+
         let Ok(permit) = unauthenticated.clone().try_acquire_owned() else {
             context.log_limited(
                 || tracing::warn!(%from, "too many unauthenticated inter-broker connections"),
             );
             continue;
         };
+
         let task_context = context.clone();
         context.tasks.spawn(async move {
             let result = establish(&task_context, stream).await;
@@ -147,7 +149,8 @@ impl InboundGuard {
     /// Answers a ping on an idle link. Call [`Self::on_received`] afterwards, so that the next tick
     /// corrects the payload if this answer overtakes a change to it.
     fn answer_ping(&self) {
-        let (context, broker) = (&self.context, self.peer.id);
+        let context = &self.context;
+        let broker = self.peer.id;
         let answer = context.detector.lock().immediate_answer(broker);
         if let Some(answer) = answer {
             monitor::perform(
@@ -205,9 +208,11 @@ async fn run_handshake(
         Some(tls) => secure::accept(tls, stream).await?,
         None => PeerStream::Plain(stream),
     };
+
     let binding = stream.binding()?;
     let secrets = context.settings.secrets.current();
     let dialer = handshake::accept(&mut stream, binding, &secrets).await?;
+
     let checked = check_certificate(context, &stream, dialer.hello.broker)
         .and_then(|()| check_cluster(context, &dialer.hello));
     let admitted = match (checked, dialer.hello.target) {
@@ -218,6 +223,7 @@ async fn run_handshake(
             return Err(AcceptError::Probe);
         }
     };
+
     match admitted {
         Ok(connection) => {
             connection.on_received(false);
@@ -268,11 +274,12 @@ fn addresses_of(hello: &Hello, from: Option<SocketAddr>) -> Vec<PeerAddress> {
     let Some(advertised) = hello.advertised_address.clone() else {
         return Vec::new();
     };
-    let observed = from.map(|from| PeerAddress {
-        host: from.ip().to_canonical().to_string(),
-        port: advertised.port,
-    });
-    let observed = observed.filter(|observed| *observed != advertised);
+    let observed = from
+        .map(|from| PeerAddress {
+            host: from.ip().to_canonical().to_string(),
+            port: advertised.port,
+        })
+        .filter(|observed| *observed != advertised);
     std::iter::once(advertised).chain(observed).collect()
 }
 
@@ -312,11 +319,13 @@ async fn admit(
         .handler
         .check_admission(hello.broker, &hello.broker_info)
         .map_err(ConnectionRejection::NotAdmitted)?;
+
     let peer = context
         .get_or_add_peer(hello.broker)
         .ok_or(ConnectionRejection::TooManyBrokers)?;
     let stop = CancellationToken::new();
     let inbound = InboundConnection::new(context.next_serial(), hello, stop);
+
     loop {
         match peer.add_inbound(lane, &inbound) {
             Ok(()) => {
@@ -342,7 +351,8 @@ async fn admit(
 }
 
 async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
-    let (broker, lane) = (connection.peer.id, connection.lane);
+    let broker = connection.peer.id;
+    let lane = connection.lane;
     tokio::select! {
         // Reading precedes the timeout. The failure detector keeps ticking while this task's thread
         // is blocked or not scheduled, and the broker's frames may be waiting in the socket.
@@ -392,8 +402,10 @@ async fn read_frames(
 }
 
 fn dispatch_frame(connection: &InboundGuard, frame: &IncomingFrame) -> Result<(), DecodeError> {
-    let (handler, from) = (&connection.context.handler, connection.peer.id);
+    let handler = &connection.context.handler;
+    let from = connection.peer.id;
     let body = &frame.body;
+
     match frame.kind {
         FrameKind::Keepalive | FrameKind::Ping => {
             let (clocks, body) = frame::read_keepalive(body)?;

@@ -108,8 +108,11 @@ impl PeerContext {
             return Vec::new();
         };
         let dialing = peer.dialer.lock();
-        let addresses = dialing.iter().flat_map(|it| it.addresses.borrow().clone());
-        addresses.map(|address| address.host).collect()
+        dialing
+            .iter()
+            .flat_map(|it| it.addresses.borrow().clone())
+            .map(|address| address.host)
+            .collect()
     }
 
     pub(super) fn hello(&self, target: Option<DialTarget>) -> Hello {
@@ -123,7 +126,6 @@ impl PeerContext {
                 "description",
             ),
             advertised_address: self.settings.advertised_address.clone(),
-            answers_pings: true,
             target,
         }
     }

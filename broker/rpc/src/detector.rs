@@ -31,9 +31,9 @@ const MIN_SUSPICION_TICKS: u32 = 3;
 pub(super) enum LinkState {
     /// There is no urgent connection in either direction.
     Closed,
-    /// One direction is missing, or the broker's release expects keepalives at all times.
+    /// One direction is missing.
     AlwaysMonitored,
-    /// The broker is up and answers pings. Only these brokers are on the ring.
+    /// The broker is up. Only these brokers are on the ring.
     MayIdle,
 }
 
@@ -269,8 +269,10 @@ impl FailureDetector {
         }
         let reporter = self.me;
         let action = Action::Report(SilenceReport { reporter, suspects });
-        let recipients = recipients.filter(|broker| self.is_responsive(*broker));
-        recipients.map(|broker| (broker, action.clone())).collect()
+        recipients
+            .filter(|broker| self.is_responsive(*broker))
+            .map(|broker| (broker, action.clone()))
+            .collect()
     }
 
     /// Pings `broker` on at least the next `ticks` ticks.

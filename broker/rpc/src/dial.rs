@@ -64,6 +64,7 @@ pub(super) async fn dial_loop(
         bulk_failing_since: None,
     };
     let mut backoff = BACKOFF.build();
+
     loop {
         let to = addresses.borrow_and_update().clone();
         let connected = tokio::select! {
@@ -73,6 +74,7 @@ pub(super) async fn dial_loop(
         };
         let has_failed = connected.is_none();
         dialer.check_bulk_lane(has_failed);
+
         if let Some(connected) = connected {
             let since = Instant::now();
             let ended = dialer.send(connected, &stop).await;
@@ -84,6 +86,7 @@ pub(super) async fn dial_loop(
                 backoff = BACKOFF.build();
             }
         }
+
         tokio::select! {
             () = back_off(&context, backoff.next().unwrap_or_default()) => {}
             () = peer.redial[lane as usize].notified(), if has_failed => backoff = BACKOFF.build(),
@@ -249,6 +252,7 @@ impl Dialer<'_> {
             rustix::net::sockopt::set_tcp_user_timeout(&stream, time_limit)
                 .map_err(|error| HandshakeError::Io(error.into()))?;
         }
+
         let target = DialTarget {
             target_broker: self.peer.id,
             lane: self.lane,
@@ -258,11 +262,13 @@ impl Dialer<'_> {
             Some(tls) => secure::dial(tls, stream, host).await?,
             None => PeerStream::Plain(stream),
         };
+
         let secrets = self.context.settings.secrets.current();
         let secret = secrets.at(self.attempt);
         let hello = self.context.hello(Some(target));
         let binding = stream.binding()?;
         let (hello, frame_mac) = handshake::dial(&mut stream, binding, secret, &hello).await?;
+
         // An authenticated acceptor should already have rejected a mismatch. Check anyway, since
         // records are about to be sent to it.
         let is_expected_broker = hello.broker == self.peer.id
@@ -293,7 +299,8 @@ impl Dialer<'_> {
         let closed_during_tls = matches!(error, HandshakeError::ClosedDuringTls);
         let state = &mut self.address_states[index];
         state.use_plaintext = allows_plaintext && closed_during_tls;
-        let (broker, lane) = (self.peer.id, self.lane);
+        let broker = self.peer.id;
+        let lane = self.lane;
         let reason = error.to_string();
         if reason == state.last_error {
             tracing::debug!(broker, ?lane, %address, error = reason, "cannot reach broker");

@@ -269,7 +269,8 @@ impl AuthenticatedDialer<'_> {
         stream: &mut S,
         hello: &Hello,
     ) -> io::Result<FrameMac> {
-        let (binding, secret) = (self.binding, self.secret);
+        let binding = self.binding;
+        let secret = self.secret;
         let transcript = self.finish(stream, ACCEPTED, &hello.encode()).await?;
         Ok(frame_mac(binding, secret, &transcript))
     }

@@ -21,7 +21,6 @@ const TARGET_BROKER: u16 = 4;
 const LANE: u16 = 5;
 const BROKER_INFO: u16 = 6;
 const ADVERTISED_ADDRESS: u16 = 7;
-const ANSWERS_PINGS: u16 = 8;
 
 /// The identity of one broker process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,9 +32,6 @@ pub struct Hello {
     pub broker_info: Bytes,
     /// The address of the broker's inter-broker listener, if it advertises one.
     pub advertised_address: Option<PeerAddress>,
-    /// Whether the broker understands pings and silence reports. Otherwise it sends and expects
-    /// keepalives on all connections at all times.
-    pub answers_pings: bool,
     /// Set only by the dialer. A dialer that omits it is probing the address and will disconnect.
     pub target: Option<DialTarget>,
 }
@@ -68,9 +64,6 @@ impl Hello {
                 &[&port.to_be_bytes(), host.as_bytes()].concat(),
             );
         }
-        if self.answers_pings {
-            put(ANSWERS_PINGS, &[]);
-        }
         put(BROKER_INFO, &self.broker_info);
         out
     }
@@ -78,9 +71,13 @@ impl Hello {
     pub fn decode(bytes: &[u8]) -> Result<Hello, DecodeError> {
         let mut cursor = Cursor::new(bytes);
         let mut cluster_id = None;
-        let (mut broker, mut instance, mut broker_info) = (None, None, None);
-        let (mut target_broker, mut lane, mut advertised_address) = (None, None, None);
-        let mut answers_pings = false;
+        let mut broker = None;
+        let mut instance = None;
+        let mut broker_info = None;
+        let mut target_broker = None;
+        let mut lane = None;
+        let mut advertised_address = None;
+
         while cursor.remaining() > 0 {
             let tag = cursor.u16("hello field tag")?;
             let length = cursor.u32("hello field length")? as usize;
@@ -107,10 +104,10 @@ impl Hello {
                 }
                 BROKER_INFO => set_once(&mut broker_info, Bytes::copy_from_slice(value))?,
                 ADVERTISED_ADDRESS => set_once(&mut advertised_address, address(value)?)?,
-                ANSWERS_PINGS => answers_pings = true,
                 _ => {}
             }
         }
+
         let target = match (target_broker, lane) {
             (Some(target_broker), Some(lane)) => Some(DialTarget {
                 target_broker,
@@ -126,7 +123,6 @@ impl Hello {
                 instance,
                 broker_info,
                 advertised_address,
-                answers_pings,
                 target,
             }),
             _ => malformed("hello", "lacks a required field"),
@@ -175,7 +171,6 @@ mod tests {
                 host: "::1".to_owned(),
                 port: 9093,
             }),
-            answers_pings: true,
             target: Some(DialTarget {
                 target_broker: 4,
                 lane: Lane::Bulk,
@@ -190,7 +185,6 @@ mod tests {
         let without = Hello {
             target: None,
             advertised_address: None,
-            answers_pings: false,
             ..with
         };
         assert_eq!(Hello::decode(&without.encode()), Ok(without));
@@ -216,7 +210,8 @@ mod tests {
         };
         assert!(Hello::decode(&long.encode()).is_err());
         for host in ["", &"x".repeat(MAX_HOST_BYTES + 1)] {
-            let (host, port) = (host.to_owned(), 1);
+            let host = host.to_owned();
+            let port = 1;
             let invalid_host = Hello {
                 advertised_address: Some(PeerAddress { host, port }),
                 ..hello()

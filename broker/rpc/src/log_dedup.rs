@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn same_message_is_logged_once_a_minute() {
-        let (logged, now) = (LogDeduplicator::default(), Instant::now());
+        let logged = LogDeduplicator::default();
+        let now = Instant::now();
         let should_log = |message: &str, at| logged.should_log_at(message.to_owned(), at);
         assert!(should_log("a", now) && should_log("b", now));
         assert!(!should_log("a", now + REPEAT_INTERVAL / 2));

@@ -123,7 +123,8 @@ async fn probe_socket(
     let secrets = context.settings.secrets.current();
     let tls = context.settings.tls.as_ref();
     let allows_plaintext = tls.is_none_or(|tls| tls.allows_plaintext);
-    let (mut attempt, mut use_plaintext) = (0, tls.is_none());
+    let mut attempt = 0;
+    let mut use_plaintext = tls.is_none();
     loop {
         let stream = TcpStream::connect(socket_addr)
             .await

@@ -82,8 +82,8 @@ pub(super) async fn dial(
     stream: TcpStream,
     host: &str,
 ) -> Result<PeerStream, HandshakeError> {
-    let name = ServerName::try_from(host.to_owned());
-    let name = name.map_err(|_| HandshakeError::InvalidHost(host.to_owned()))?;
+    let name = ServerName::try_from(host.to_owned())
+        .map_err(|_| HandshakeError::InvalidHost(host.to_owned()))?;
     let connector = TlsConnector::from(tls.certificates.client());
     match connector.connect(name, stream).await {
         Ok(stream) => Ok(PeerStream::Tls(Box::new(stream.into()))),

@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
@@ -57,10 +56,6 @@ impl<'a> OutboundGuard<'a> {
         hello: &Hello,
     ) -> OutboundGuard<'a> {
         let queue = peer.queue(lane);
-        if lane == Lane::Urgent {
-            peer.answers_pings
-                .store(hello.answers_pings, Ordering::Relaxed);
-        }
         queue.connect(hello.instance);
         if lane == Lane::Urgent {
             let clocks = peer.keepalive_clocks(context.now());
@@ -133,7 +128,9 @@ async fn write_loop(
     to: &mut (impl AsyncWrite + Unpin),
     mut frame_mac: FrameMac,
 ) -> CloseReason {
-    let (context, peer, lane) = (connection.context, connection.peer, connection.lane);
+    let context = connection.context;
+    let peer = connection.peer;
+    let lane = connection.lane;
     let settings = &context.settings;
     loop {
         connection.writing = peer.queue(lane).take().await;
@@ -145,7 +142,8 @@ async fn write_loop(
         for frame in &connection.writing {
             frame.write(&mut frame_mac, &mut encoded);
         }
-        let (frames, bytes) = (connection.writing.len() as u64, encoded.len() as u64);
+        let frames = connection.writing.len() as u64;
+        let bytes = encoded.len() as u64;
         if let Err(reason) = write_all(to, encoded.into_parts(), settings.idle_timeout).await {
             return reason;
         }

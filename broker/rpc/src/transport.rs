@@ -90,7 +90,8 @@ impl PeerTransport {
             snapshots,
         } = batch;
         let frame = OutgoingFrame::raft(body, messages, snapshots);
-        let (bytes, limit) = (frame.len(), self.context.settings.max_frame_bytes);
+        let bytes = frame.len();
+        let limit = self.context.settings.max_frame_bytes;
         if bytes > limit {
             self.context.log_limited(|| {
                 tracing::error!(

@@ -122,6 +122,7 @@ pub fn establish(
             None => known = Some(found),
         }
     }
+
     if let Some(known) = known {
         return match unformatted.first() {
             None => Ok(identity(config, known)),
@@ -131,6 +132,8 @@ pub fn establish(
             }),
         };
     }
+
+    // No directory is formatted yet.
     for directory in &unformatted {
         check_empty(directory)?;
     }
@@ -211,22 +214,27 @@ fn identity(config: &BrokerConfig, first: MetaProperties) -> BrokerIdentity {
 /// this broker if no other controller is named.
 fn initial_controllers(config: &BrokerConfig, first: &MetaProperties) -> Vec<InitialController> {
     if !config.quorum_voters.is_empty() {
-        let voters = config.quorum_voters.iter().map(|voter| InitialController {
-            id: voter.id,
-            host: voter.host.clone(),
-            port: voter.port,
-            directory_id: None,
-        });
-        return voters.collect();
+        return config
+            .quorum_voters
+            .iter()
+            .map(|voter| InitialController {
+                id: voter.id,
+                host: voter.host.clone(),
+                port: voter.port,
+                directory_id: None,
+            })
+            .collect();
     }
     if let Some(formatted) = &first.initial_controllers {
-        let formatted = formatted.iter().map(|voter| InitialController {
-            id: voter.id,
-            host: voter.host.clone(),
-            port: voter.port,
-            directory_id: Some(voter.directory_id),
-        });
-        return formatted.collect();
+        return formatted
+            .iter()
+            .map(|voter| InitialController {
+                id: voter.id,
+                host: voter.host.clone(),
+                port: voter.port,
+                directory_id: Some(voter.directory_id),
+            })
+            .collect();
     }
     if !config.is_controller || config.has_other_controllers() {
         return Vec::new();
@@ -318,7 +326,7 @@ mod tests {
             for name in ["a", "b"] {
                 let text = format!(
                     "version=1\ncluster.id={id}\ndirectory.id={id}\nnode.id=3\n\
-                     millrace.format.version=1\nmillrace.metadata.replica=1\n{more}\n",
+                     millrace.format.version=2\nmillrace.metadata.replica=1\n{more}\n",
                     id = new_id()
                 );
                 std::fs::create_dir_all(self.directory(name)).unwrap();
@@ -328,9 +336,11 @@ mod tests {
     }
 
     fn controller_strings(identity: &BrokerIdentity) -> Vec<String> {
-        let controllers = identity.initial_controllers.iter();
-        let controller_strings = controllers.map(|c| format!("{}@{}:{}", c.id, c.host, c.port));
-        controller_strings.collect()
+        identity
+            .initial_controllers
+            .iter()
+            .map(|c| format!("{}@{}:{}", c.id, c.host, c.port))
+            .collect()
     }
 
     const LISTENERS: &str = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093";

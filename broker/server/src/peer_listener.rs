@@ -39,8 +39,9 @@ pub async fn bind(
         listener: listener.to_string(),
         error,
     };
-    let socket = bind_with(&listener.host, listener.port, TcpListener::bind).await;
-    let socket = socket.map_err(failed)?;
+    let socket = bind_with(&listener.host, listener.port, TcpListener::bind)
+        .await
+        .map_err(failed)?;
     let address = socket.local_addr().map_err(failed)?;
     Ok(Some(PeerListener {
         listener,
@@ -51,8 +52,10 @@ pub async fn bind(
 
 /// Returns a listener on an ephemeral port, on the host of `inter.broker.listener.name`.
 fn implicit_listener(config: &BrokerConfig) -> Listener {
-    let mut clients = config.listeners.iter();
-    let client = clients.find(|listener| listener.name == config.inter_broker_listener);
+    let client = config
+        .listeners
+        .iter()
+        .find(|listener| listener.name == config.inter_broker_listener);
     let tls = config.peer_tls.as_ref();
     Listener {
         name: tls.map_or("CONTROLLER", |tls| &tls.listener).to_owned(),

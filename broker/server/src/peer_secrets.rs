@@ -69,14 +69,16 @@ pub async fn reload_loop(files: Vec<PathBuf>, secrets: SharedSecrets, stop: Canc
 }
 
 fn read(files: &[PathBuf]) -> Result<Vec<Vec<u8>>, ServerError> {
-    let secrets = files.iter().map(|path| match std::fs::read(path) {
-        Ok(bytes) => Ok(bytes.trim_ascii().to_vec()),
-        Err(error) => Err(ServerError::Secret {
-            path: path.display().to_string(),
-            reason: error.to_string(),
-        }),
-    });
-    secrets.collect()
+    files
+        .iter()
+        .map(|path| match std::fs::read(path) {
+            Ok(bytes) => Ok(bytes.trim_ascii().to_vec()),
+            Err(error) => Err(ServerError::Secret {
+                path: path.display().to_string(),
+                reason: error.to_string(),
+            }),
+        })
+        .collect()
 }
 
 fn validate(secrets: Vec<Vec<u8>>) -> Result<Secrets, ServerError> {

@@ -210,15 +210,19 @@ impl Recovery {
     /// Logs the recovery at broker startup.
     pub fn announce(&self) {
         let at_s = self.at_s;
-        let forced = self.steps.iter().filter_map(|step| match &step.action {
-            RecoveryAction::ForceSoleVoter {
-                committed_offset,
-                end,
-                ..
-            } => Some((&*step.name, *committed_offset, *end)),
-            RecoveryAction::Delete | RecoveryAction::Rejoin { .. } => None,
-        });
-        let forced: Vec<_> = forced.collect();
+        let forced: Vec<_> = self
+            .steps
+            .iter()
+            .filter_map(|step| match &step.action {
+                RecoveryAction::ForceSoleVoter {
+                    committed_offset,
+                    end,
+                    ..
+                } => Some((&*step.name, *committed_offset, *end)),
+                RecoveryAction::Delete | RecoveryAction::Rejoin { .. } => None,
+            })
+            .collect();
+
         if self.stage == RecoveryStage::Recorded {
             let groups = forced.len();
             tracing::info!(
@@ -229,6 +233,7 @@ impl Recovery {
             );
             return;
         }
+
         tracing::warn!(lost = ?self.lost, at_s, groups = forced.len(), others = self.steps.len() - forced.len(),
             "RECOVERED by `millrace recover` from the loss of a majority: records that the lost \
              brokers acknowledged may be missing");
@@ -282,8 +287,8 @@ impl Recovery {
     /// Returns the commands that replace the lost replicas. Each replacement gets a new raft peer
     /// ID and is rebuilt from the survivor.
     pub fn commands(&self, image: &MetadataImage) -> Vec<MetadataCommand> {
-        let replaced = self.to_replace(image).into_iter();
-        replaced
+        self.to_replace(image)
+            .into_iter()
             .map(|(broker, topics)| MetadataCommand::ReplaceReplicas { broker, topics })
             .collect()
     }

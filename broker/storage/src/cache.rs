@@ -48,10 +48,10 @@ impl TailCache {
                 let Some(last) = entries.last() else {
                     continue;
                 };
-                let sizes = entries
+                let bytes = entries
                     .iter()
-                    .map(|entry| entry.data.len() + ENTRY_OVERHEAD_BYTES);
-                let bytes = sizes.sum();
+                    .map(|entry| entry.data.len() + ENTRY_OVERHEAD_BYTES)
+                    .sum();
                 queue.used_bytes += bytes;
                 queue.entries.push_back(CachedEntries {
                     log: log.downgrade(),

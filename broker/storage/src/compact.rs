@@ -82,6 +82,7 @@ fn write_generation(
     let (Some(first), Some(last)) = (replacement.old.first(), replacement.old.last()) else {
         return Ok(Vec::new());
     };
+
     let id = replacement.group.log.id();
     let sealed = replacement.group.sealed.lock();
     // The records under a deleted group's ID may belong to its successor.
@@ -91,6 +92,7 @@ fn write_generation(
     let generation = sealed.row.generation + 1;
     let excluded = log_dir.runs.drop_orphans(id, &sealed.runs)?;
     drop(sealed);
+
     let mut added = Vec::new();
     let mut chunks = split_into_runs(entries, log_dir.options.max_run_bytes)
         .into_iter()
@@ -109,6 +111,7 @@ fn write_generation(
             .map(|(.., timestamp)| *timestamp)
             .max()
             .unwrap_or(-1);
+
         let placement = log_dir.runs.choose_placement(id, bytes, &excluded)?;
         let run = SealedRun {
             generation,
@@ -127,6 +130,8 @@ fn write_generation(
         added.push(run);
         base = next;
     }
+
+    // If no record is left, an empty run covers the offsets.
     if added.is_empty() {
         added.push(SealedRun {
             generation,
@@ -149,10 +154,13 @@ fn switch_generations(
 ) -> Result<Vec<GroupId>, Error> {
     // Only the holder of this lock may lock the sealed state of several groups.
     let mut rows = log_dir.rows.lock()?;
+
     let mut changes: Vec<RowChange> = Vec::new();
-    let (mut ready, mut stale) = (Vec::new(), Vec::new());
+    let mut ready = Vec::new();
+    let mut stale = Vec::new();
     for (replacement, added) in replacements.iter().zip(added) {
-        let (id, old) = (replacement.group.log.id(), &replacement.old);
+        let id = replacement.group.log.id();
+        let old = &replacement.old;
         let sealed = replacement.group.sealed.lock();
         if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
             stale.push((id, sealed.deleted, sealed.runs.clone()));
@@ -174,9 +182,12 @@ fn switch_generations(
         );
         ready.push((id, replacement, sealed, row, added));
     }
+
     if !changes.is_empty() {
         rows.commit(&changes)?;
     }
+
+    // The rows are durable, so the in-memory state can follow.
     let mut replaced = Vec::new();
     for (id, replacement, mut sealed, row, added) in ready {
         if let Some(purged_to) = replacement.purged_to {
@@ -188,6 +199,7 @@ fn switch_generations(
         sealed.runs.sort_by_key(|run| run.base_offset);
         replaced.extend(replacement.old.iter().map(|run| (id, *run)));
     }
+
     for (id, run) in replaced {
         log_dir.runs.drop_run(id, &run)?;
     }

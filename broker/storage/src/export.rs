@@ -54,6 +54,7 @@ pub fn entries(
     let Some(mut found) = export_chunk(log_dir, &group, request)? else {
         return Ok(None);
     };
+
     // Runs can be small, so continue with the following ones.
     while found.next_offset < upto {
         let bytes = found.entries.iter().map(|(_, data)| data.len() as u64);
@@ -71,6 +72,7 @@ pub fn entries(
             _ => break,
         }
     }
+
     // The log start offset can fall inside an entry. That entry is exported whole.
     if let Some((base, _)) = found.entries.first() {
         found.base_offset = found.base_offset.min(*base);

@@ -50,7 +50,8 @@ pub fn start_offset(
 pub fn is_unfinished(log_dir: &LogDir, group: GroupId) -> Result<bool, Error> {
     let group = log_dir.groups.get(group)?;
     let sealed = group.sealed.lock();
-    let (sealed_to, applied) = (sealed.sealed_end_offset(), sealed.row.applied);
+    let sealed_to = sealed.sealed_end_offset();
+    let applied = sealed.row.applied;
     drop(sealed);
     let committed = group.log.hard_state().commit.max(applied);
     Ok(sealed_to > group.log.next_offset_at(committed))
@@ -72,6 +73,7 @@ pub fn import_run(
     if import.next_offset <= sealed_to {
         return Ok(false);
     }
+
     log_dir.erasure.note_import(id);
     log_dir.sweep_orphans(&group)?;
     // The generation is what records the purge across a restart.
@@ -80,8 +82,12 @@ pub fn import_run(
         None => 0,
     };
     let base = import.base_offset.max(sealed_to);
+
+    // Validate the entries, and keep those that are not sealed yet.
     let mut rows = Vec::with_capacity(import.entries.len());
-    let (mut bytes, mut max_timestamp_ms, mut at) = (0, -1, import.base_offset);
+    let mut bytes = 0;
+    let mut max_timestamp_ms = -1;
+    let mut at = import.base_offset;
     for (entry, data) in import.entries {
         let malformed = |reason: &str| Error::Group {
             group: id,
@@ -108,6 +114,7 @@ pub fn import_run(
             return Err(malformed("partly overlaps an existing run"));
         }
     }
+
     let excluded = group.sealed.lock().excluded.clone();
     let run = SealedRun {
         generation,
@@ -121,6 +128,7 @@ pub fn import_run(
         group.sealed.lock().swept = false;
         log_dir.runs.ingest(family, rows, &mut |_| ())?;
     }
+
     let mut rows = log_dir.rows.lock()?;
     let mut sealed = group.sealed.lock();
     if sealed.deleted {
@@ -132,6 +140,7 @@ pub fn import_run(
         // The ingested records are now orphans. They are swept before the next run is created.
         return Err(Error::Moving(id));
     }
+
     let mut changes = crate::aborted::rows(id, &run, &import.aborted);
     changes.push((keys::run(id, &run), Some(run.encode())));
     if purged_to.is_some() {
@@ -142,6 +151,7 @@ pub fn import_run(
         changes.push((keys::group(id), Some(row.encode())));
     }
     rows.commit(&changes)?;
+
     if let Some(purged_to) = purged_to {
         sealed.row.generation = generation;
         sealed.purges.record(generation, purged_to);

@@ -31,7 +31,8 @@ pub fn plan(log_dir: &LogDir, id: GroupId, range: ReadRange) -> Result<Option<Pl
     let Some(found) = log.pieces(range.from, range.upto, range.max_bytes) else {
         return Ok(None);
     };
-    let (mut entries, mut end_offset) = (found.entries, found.next_offset);
+    let mut entries = found.entries;
+    let mut end_offset = found.next_offset;
     if end_offset > range.upto
         && let Some((base, _)) = entries.pop()
     {

@@ -44,8 +44,11 @@ pub(crate) struct PurgeState {
 
 impl PurgeState {
     pub fn new(generation: u32, runs: &[SealedRun]) -> PurgeState {
-        let rewritten = runs.iter().filter(|run| run.generation > 0);
-        let purged_to = rewritten.map(|run| run.next_offset).max();
+        let purged_to = runs
+            .iter()
+            .filter(|run| run.generation > 0)
+            .map(|run| run.next_offset)
+            .max();
         PurgeState {
             mark: PurgeMark {
                 purged_to: purged_to.unwrap_or_default(),

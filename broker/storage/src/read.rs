@@ -124,12 +124,14 @@ pub fn by_timestamp(
                 break;
             }
         }
+
         let in_log = || {
             let (from, upto) = (range.from, range.upto);
             let entry = found.log.entry_by_timestamp(timestamp_ms, from, upto);
             entry.map(|(base, _)| base)
         };
         let base = base.or_else(in_log);
+
         // Retry if the runs changed, because entries that were sealed or replaced concurrently
         // could have been missed in both places.
         if found.lock_unless_deleted()?.runs != runs && attempt < MAX_ATTEMPTS {
@@ -409,8 +411,10 @@ impl BatchCollector {
     /// complete.
     fn push_entry(&mut self, entry: EntryData<'_>) -> bool {
         let data = entry.data();
-        let (range, so_far) = (self.range, self.len() as u64);
-        let (mut start, mut end) = (None, 0);
+        let range = self.range;
+        let so_far = self.len() as u64;
+        let mut start = None;
+        let mut end = 0;
         let mut at = 0;
         let mut more = true;
         for batch in headers(data) {

@@ -87,7 +87,8 @@ impl SpaceReserve {
     /// would take back space that was just released for a write.
     pub fn restore(&self) -> io::Result<()> {
         let _resizing = self.resizing.lock();
-        let (bytes, target) = (self.bytes(), self.target_bytes);
+        let bytes = self.bytes();
+        let target = self.target_bytes;
         if bytes == target || (bytes < target && self.disk.free_bytes()? < 2 * target - bytes) {
             return Ok(());
         }

@@ -93,7 +93,9 @@ pub fn expire_groups(
             expired.push((group, removed));
         }
     }
+
     seal::write_rows(log_dir, updates, &mut SealReport::default())?;
+
     let mut bytes = 0;
     let mut failed = None;
     for (group, removed) in expired {
@@ -108,6 +110,7 @@ pub fn expire_groups(
             failed.get_or_insert(error);
         }
     }
+
     log_dir.counters.expired(bytes);
     match failed {
         Some(error) => Err(error),

@@ -70,11 +70,10 @@ pub fn between<'a>(
 impl LogSpans<'_> {
     /// Returns the runs that end within the range.
     pub fn sealed(&self) -> impl Iterator<Item = Span> {
-        let whole = self
-            .runs
+        self.runs
             .iter()
-            .filter(move |run| run.next_offset <= self.upto);
-        whole.map(move |run| self.span_of(run))
+            .filter(move |run| run.next_offset <= self.upto)
+            .map(move |run| self.span_of(run))
     }
 
     /// Estimates the size of the range. A run that it covers in part counts in proportion.

@@ -131,7 +131,9 @@ mod tests {
 
     #[test]
     fn traffic_and_the_size_that_it_leaves_are_reported_at_once() {
-        let (mut broker, busy, followed) = (TestBroker::new(), GroupId(7), GroupId(PARTITIONS + 1));
+        let mut broker = TestBroker::new();
+        let busy = GroupId(7);
+        let followed = GroupId(PARTITIONS + 1);
         assert_eq!(
             broker.report(&[(busy, (5, 6)), (followed, (0, 9))]),
             [(busy, 100, 5, 6)]

@@ -38,12 +38,14 @@ impl ClusterLoad {
         leader_of: impl Fn(GroupId) -> Option<BrokerId>,
     ) {
         let mut unlisted = std::mem::take(&mut self.busy);
+
+        // Record the partitions that the brokers reported.
         self.available_bytes.clear();
         self.waits.clear();
         for (broker, report) in reports {
             self.available_bytes.insert(broker, report.available_bytes);
             self.waits.extend(report.waits);
-            self.report_ids.extend(report.id.map(|id| (broker, id)));
+            self.report_ids.insert(broker, report.id);
             for (group, bytes, write_rate, read_rate) in report.partitions {
                 unlisted.remove(&group);
                 self.record(
@@ -57,6 +59,8 @@ impl ClusterLoad {
                 );
             }
         }
+
+        // A busy partition that its leader no longer reports has become idle.
         for group in unlisted {
             if leader_of(group).is_some_and(|leader| self.available_bytes.contains_key(&leader)) {
                 let bytes = self.partitions.get(&group).map_or(0, |load| load.bytes);

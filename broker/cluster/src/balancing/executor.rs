@@ -140,12 +140,14 @@ impl Executor {
         let mut current: Option<Term> = None;
         let mut rounds = tokio::time::interval(ROUND_INTERVAL);
         rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+
         loop {
             let request = tokio::select! {
                 _ = rounds.tick() => None,
                 request = requests.recv() => request,
             };
             let image = self.metadata.image();
+
             // A single node has nothing to balance.
             let is_needed = request.is_some() || image.brokers.len() > 1;
             let status = if is_needed {
@@ -154,7 +156,7 @@ impl Executor {
                 None
             };
             let Some(status) = status.filter(|status| status.role == RaftRole::Leader) else {
-                // A request is dropped, which tells its sender to find the controller again.
+                // Dropping the request tells its sender to find the controller again.
                 current = None;
                 self.counters.queued_moves.store(0, Ordering::Relaxed);
                 self.counters.blocked_replicas.store(0, Ordering::Relaxed);
@@ -163,11 +165,14 @@ impl Executor {
                     .store(0, Ordering::Relaxed);
                 continue;
             };
+
+            // State from an earlier term is discarded.
             config.update(&image);
             current.take_if(|term| term.number != status.term);
             let term =
                 current.get_or_insert_with(|| Term::new(status.term, config.current().clone()));
             term.config = config.current().clone();
+
             match request {
                 Some((request, response)) if !response.is_closed() => {
                     let _ = response.send(self.respond(term, request, &status).await);
@@ -266,6 +271,7 @@ impl Executor {
                 "cannot move all replicas off a draining or dead broker"
             );
         }
+
         let reassignments = plan.blocked_reassignments.len() as u64;
         let counter = &self.counters.blocked_reassignments;
         if counter.swap(reassignments, Ordering::Relaxed) == 0
@@ -277,6 +283,7 @@ impl Executor {
                 "reassignments are blocked"
             );
         }
+
         if let Some(first) = plan.moves.first() {
             let bytes: u64 = plan.moves.iter().map(|planned| planned.bytes).sum();
             tracing::info!(
@@ -351,9 +358,11 @@ impl Executor {
         let up = image
             .brokers
             .values()
-            .filter(|it| !it.is_dedicated_controller && self.context.is_up(it.id));
-        let up = up.map(|it| it.id).collect();
+            .filter(|it| !it.is_dedicated_controller && self.context.is_up(it.id))
+            .map(|it| it.id)
+            .collect();
         let reports = self.reporter.collect(up, &term.load.report_ids).await;
+
         let window = term.interval().saturating_mul(AVERAGING_INTERVALS);
         let weight = match term.measured_at.replace(began_at) {
             Some(at) => 1.0 - (-(began_at - at).div_duration_f64(window)).exp(),
@@ -365,6 +374,7 @@ impl Executor {
                 .iter()
                 .map(|id| (*id, BrokerStatus::AboutToDrain)),
         );
+
         let leadership = self.leadership.clone();
         let versions = (image.version, leadership.leaders.version());
         with_load(term, move |load| {
@@ -373,6 +383,7 @@ impl Executor {
             load.prune_deleted(&image);
         })
         .await;
+
         for (id, available_bytes) in term.load.available_bytes.clone() {
             brokers
                 .entry(id)
@@ -391,10 +402,14 @@ impl Executor {
     /// Runs the planner on the result of `measure`.
     async fn plan(&self, term: &mut Term, inputs: PlanInputs) -> Plan {
         let began_at = term.measured_at.unwrap_or_else(Instant::now);
-        let mut statuses = inputs.brokers.values();
-        let is_hypothetical = statuses.any(|status| *status == BrokerStatus::AboutToDrain);
+        let is_hypothetical = inputs
+            .brokers
+            .values()
+            .any(|status| *status == BrokerStatus::AboutToDrain);
+
         let image = self.metadata.image();
-        let (leadership, config) = (self.leadership.clone(), term.config.clone());
+        let leadership = self.leadership.clone();
+        let config = term.config.clone();
         let limits = MetadataLimits::from_config(&config);
         let plan = with_load(term, move |load| {
             planner::plan(&PlannerInput {
@@ -412,6 +427,7 @@ impl Executor {
             })
         })
         .await;
+
         if !is_hypothetical {
             let summary = Plan {
                 moves: Vec::new(),
@@ -479,12 +495,18 @@ impl Executor {
                 Plan::default()
             }
         };
-        let blocked = plan.blocked_reassignments.into_iter();
-        plan.blocked_reassignments = blocked.take(MAX_LISTED_REASSIGNMENTS).collect();
+
+        plan.blocked_reassignments = plan
+            .blocked_reassignments
+            .into_iter()
+            .take(MAX_LISTED_REASSIGNMENTS)
+            .collect();
+
         let image = self.metadata.image();
         let members = &status.membership;
         let is_voter =
             |peer| members.voters.contains(peer) || members.voters_outgoing.contains(peer);
+
         Ok(BalancerReport {
             is_enabled: term.config.balancer_enabled,
             up: image
@@ -515,6 +537,8 @@ impl Executor {
         if brokers.iter().all(is_draining) {
             return Ok(());
         }
+
+        // The cluster must keep a broker and a controller.
         let is_leaving = |id: &BrokerId| is_draining(id) || brokers.contains(id);
         let remaining = Vec::from_iter(image.brokers.values().filter(|it| !is_leaving(&it.id)));
         let reject = |reason: &str| Err(BalancerError::Rejected(reason.to_owned()));
@@ -526,6 +550,8 @@ impl Executor {
                 "no running controller would remain; add a node with the controller role first",
             );
         }
+
+        // The remaining brokers must have room for the replicas.
         let plan = self.evaluate(term, false, &brokers).await;
         if let Some((id, blocker)) = plan
             .blocked
@@ -537,9 +563,11 @@ impl Executor {
                 blocker.reason
             ));
         }
+
         if validate_only {
             return Ok(());
         }
+
         tracing::info!(?brokers, "draining brokers");
         (term.evaluation, term.planned_at) = (None, None);
         let command = MetadataCommand::SetBrokerStates {

@@ -26,8 +26,7 @@ use tokio::sync::Mutex;
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A request for a report. The previous release sends `null` instead, and ignores the request's
-/// body.
+/// A request for a report.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LoadRequest {
     last_report: Option<u64>,
@@ -35,15 +34,11 @@ pub(crate) struct LoadRequest {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct LoadReport {
-    /// `None` from the previous release, whose reports list all partitions that are not empty.
-    #[serde(default)]
-    pub(super) id: Option<u64>,
+    pub(super) id: u64,
     pub(super) available_bytes: u64,
     pub(super) partitions: Vec<ReportedLoad>,
     /// The waiting reassignments of the partitions that the broker leads.
     pub(super) waits: Vec<(GroupId, ReassignmentWait)>,
-    /// All partitions that the broker leads, but only for a controller of the previous release.
-    pub(super) led: Vec<GroupId>,
 }
 
 /// The state that a broker keeps from one report to the next.
@@ -68,9 +63,9 @@ impl ReportHistory {
         &mut self,
         engine: &Engine,
         leaders: &LeaderCache,
-        request: Option<LoadRequest>,
+        request: LoadRequest,
     ) -> LoadReport {
-        if request.and_then(|request| request.last_report) != Some(self.id) {
+        if request.last_report != Some(self.id) {
             self.changes = LoadChanges::default();
         }
         self.id = self.id.wrapping_add(1);
@@ -86,15 +81,9 @@ impl ReportHistory {
             let bytes = (positions.role == Role::Leader).then(|| handle.size_bytes().ok())??;
             Some((positions.term, bytes))
         });
-        let mut led = Vec::new();
-        if request.is_none() {
-            let (own, _) = leaders.own_changes(0, usize::MAX);
-            led.extend(own.iter().filter(|own| !own.has_ended).map(|own| own.group));
-        }
         LoadReport {
-            id: Some(self.id),
+            id: self.id,
             partitions,
-            led,
             ..LoadReport::default()
         }
     }
@@ -125,9 +114,10 @@ impl LoadReporter {
         }
     }
 
-    pub async fn report(&self, request: Option<LoadRequest>) -> Option<LoadReport> {
+    pub async fn report(&self, request: LoadRequest) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
-        let (engine, image) = (self.context.engine()?, self.context.metadata.get()?.image());
+        let engine = self.context.engine()?;
+        let image = self.context.metadata.get()?.image();
         let waits = self.context.reassignment_waits.lock().clone();
         let leadership = self.leadership.clone();
         let report = tokio::task::spawn_blocking(move || {
@@ -157,7 +147,7 @@ impl LoadReporter {
                 last_report: last_reports.get(&broker).copied(),
             };
             if broker == self.context.me {
-                return Some((broker, self.report(Some(request)).await?));
+                return Some((broker, self.report(request).await?));
             }
             let response =
                 self.context
@@ -174,14 +164,16 @@ impl LoadReporter {
 }
 
 fn available_bytes(engine: &Engine, config: &BrokerConfig) -> u64 {
-    let usable = engine.directories().into_iter().filter(|directory| {
-        !directory.has_failed
-            && directory.has_free_space
-            && !config.is_cordoned(Path::new(&directory.path))
-    });
-    let available =
-        usable.filter_map(|directory| directory.free_bytes?.checked_sub(config.min_free_bytes));
-    available.sum()
+    engine
+        .directories()
+        .into_iter()
+        .filter(|directory| {
+            !directory.has_failed
+                && directory.has_free_space
+                && !config.is_cordoned(Path::new(&directory.path))
+        })
+        .filter_map(|directory| directory.free_bytes?.checked_sub(config.min_free_bytes))
+        .sum()
 }
 
 #[cfg(test)]
@@ -193,9 +185,10 @@ mod tests {
 
     #[test]
     fn report_lists_idle_partitions_only_for_a_controller_that_lacks_the_previous_one() {
-        let (dir, group) = (tempfile::tempdir().expect("dir"), GroupId(1));
-        let engine = Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default());
-        let engine = engine.expect("open");
+        let dir = tempfile::tempdir().expect("dir");
+        let group = GroupId(1);
+        let engine =
+            Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default()).expect("open");
         let handles = engine
             .create(&[(group, TopicConfig::default())])
             .expect("create");
@@ -206,24 +199,21 @@ mod tests {
             broker: 1,
             in_sync: [1].into(),
         };
-        let (leaders, mut history) = (LeaderCache::default(), ReportHistory::new(0));
+        let leaders = LeaderCache::default();
+        let mut history = ReportHistory::new(0);
         leaders.store_own(vec![(group, leader)]);
         let mut report = |request| history.report(&engine, &leaders, request);
-        let after = |last_report| Some(LoadRequest { last_report });
+        let after = |last_report| LoadRequest { last_report };
 
         let first = report(after(None));
         let size = handles[0].size_bytes().expect("a size");
         assert_eq!(first.partitions, [(group, size, 0, 0)]);
-        let idle = report(after(first.id));
-        assert_eq!((idle.partitions, idle.led), (vec![], vec![]));
+        let idle = report(after(Some(first.id)));
+        assert!(idle.partitions.is_empty());
         assert_eq!(
-            report(after(first.id)).partitions,
+            report(after(Some(first.id))).partitions,
             first.partitions,
             "a lost report"
         );
-
-        let previous_release = report(decode(2, &encode(&())).expect("a valid request"));
-        assert_eq!(previous_release.partitions, first.partitions);
-        assert_eq!(previous_release.led, [group]);
     }
 }

@@ -143,8 +143,9 @@ impl Discovery {
 
     /// Returns how many initial controllers have yet to register in a new cluster.
     pub fn unregistered_controller_count(&self, image: &MetadataImage) -> usize {
-        let controllers = self.controllers.iter().map(|controller| controller.id);
-        controllers
+        self.controllers
+            .iter()
+            .map(|controller| controller.id)
             .filter(|id| !image.brokers.contains_key(id) && !was_removed(image, *id))
             .count()
     }
@@ -167,8 +168,9 @@ impl Discovery {
         brokers.extend(self.controllers.iter().map(|controller| controller.id));
         brokers.remove(&self.context.me);
         let with_addresses = |broker| (broker, self.addresses_of(broker, image.as_deref()));
-        let known = brokers.into_iter().map(with_addresses);
-        known
+        brokers
+            .into_iter()
+            .map(with_addresses)
             .filter(|(_, addresses)| !addresses.is_empty())
             .collect()
     }
@@ -176,15 +178,17 @@ impl Discovery {
     /// Returns a broker's addresses, most recent source first: discovery, then the metadata, then
     /// the configuration.
     fn addresses_of(&self, broker: BrokerId, image: Option<&MetadataImage>) -> Vec<PeerAddress> {
-        let registered = image.and_then(|image| image.brokers.get(&broker)?.peer.as_ref());
-        let registered = registered.map(|endpoint| PeerAddress {
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-        });
+        let registered = image
+            .and_then(|image| image.brokers.get(&broker)?.peer.as_ref())
+            .map(|endpoint| PeerAddress {
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+            });
         let is_removed = self.has_joined.load(Ordering::Relaxed)
             && image.is_some_and(|image| was_removed(image, broker));
-        let configured = self.controllers.iter();
-        let configured = configured
+        let configured = self
+            .controllers
+            .iter()
             .filter(|controller| controller.id == broker && !is_removed)
             .map(|controller| controller.address.clone());
         let mut addresses = self.book.get(broker);

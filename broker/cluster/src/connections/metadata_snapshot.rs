@@ -5,9 +5,8 @@
 //! response = 1 if the chunk was accepted, otherwise 0
 //! ```
 //!
-//! A snapshot that fits is sent as an ordinary raft message, which every release understands. The
-//! frames are authenticated, so chunks need no checksum. Raft retries a failed transfer from the
-//! start.
+//! A snapshot that fits is sent as an ordinary raft message. The frames are authenticated, so
+//! chunks need no checksum. Raft retries a failed transfer from the start.
 
 use super::dispatcher::METADATA_SNAPSHOT;
 use crate::context::Context;
@@ -89,13 +88,15 @@ impl MetadataSnapshots {
     async fn send_chunks(&self, message: Message) -> Result<(), String> {
         let permit = self.outgoing.try_acquire();
         let _permit = permit.map_err(|_| "other transfers are in progress")?;
-        let broker = self.context.broker_of(message.to);
-        let broker = broker.ok_or("no known broker hosts the replica")?;
+        let broker = self
+            .context
+            .broker_of(message.to)
+            .ok_or("no known broker hosts the replica")?;
         let encoded = messages::encode(&[(GROUP, message)]);
         for chunk in chunks(uuid::Uuid::new_v4().as_u64_pair().0, &encoded) {
             let peers = self.context.peers();
-            let response = peers.bulk_request(broker, METADATA_SNAPSHOT, chunk, CHUNK_TIMEOUT);
-            let response = response
+            let response = peers
+                .bulk_request(broker, METADATA_SNAPSHOT, chunk, CHUNK_TIMEOUT)
                 .await
                 .map_err(|error| format!("broker {broker} is unreachable: {error}"))?;
             if response != ACCEPTED {
@@ -134,15 +135,17 @@ impl MetadataSnapshots {
 }
 
 fn chunks(transfer_id: u64, encoded: &[u8]) -> impl Iterator<Item = Bytes> {
-    let parts = encoded.chunks(CHUNK_BYTES).enumerate();
-    parts.map(move |(number, part)| {
-        let mut chunk = BytesMut::with_capacity(CHUNK_HEADER_BYTES + part.len());
-        chunk.put_u64(transfer_id);
-        chunk.put_u64(encoded.len() as u64);
-        chunk.put_u64((number * CHUNK_BYTES) as u64);
-        chunk.put_slice(part);
-        chunk.freeze()
-    })
+    encoded
+        .chunks(CHUNK_BYTES)
+        .enumerate()
+        .map(move |(number, part)| {
+            let mut chunk = BytesMut::with_capacity(CHUNK_HEADER_BYTES + part.len());
+            chunk.put_u64(transfer_id);
+            chunk.put_u64(encoded.len() as u64);
+            chunk.put_u64((number * CHUNK_BYTES) as u64);
+            chunk.put_slice(part);
+            chunk.freeze()
+        })
 }
 
 /// The one snapshot that is being received. The first chunk of another transfer replaces it.
@@ -165,7 +168,9 @@ impl Reassembly {
         if chunk.len() < CHUNK_HEADER_BYTES {
             return ChunkOutcome::Rejected;
         }
-        let (transfer_id, total, position) = (chunk.get_u64(), chunk.get_u64(), chunk.get_u64());
+        let transfer_id = chunk.get_u64();
+        let total = chunk.get_u64();
+        let position = chunk.get_u64();
         let transfer = Some((from, transfer_id, total));
         if position == 0 && total <= MAX_SNAPSHOT_BYTES {
             let received = Vec::with_capacity(total as usize);

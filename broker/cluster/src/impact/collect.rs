@@ -46,11 +46,11 @@ impl ImpactReporter {
     }
 
     async fn collect_reports(&self) -> ClusterReport {
-        let (me, peers) = (self.context.me, self.context.peers());
+        let me = self.context.me;
+        let peers = self.context.peers();
         let others: Vec<BrokerId> = self.context.up.lock().keys().copied().collect();
         let fetch_report = async |broker: BrokerId| {
-            // The previous release reports the groups that have a replica on a listed broker.
-            let response = peers.request(broker, RESTART_IMPACT, encode(&[broker]), REPORT_TIMEOUT);
+            let response = peers.request(broker, RESTART_IMPACT, Bytes::new(), REPORT_TIMEOUT);
             Some((broker, response.await.ok()?))
         };
         let (own, others) = tokio::join!(
@@ -69,14 +69,11 @@ impl ImpactReporter {
         spawn_blocking(merge).await.unwrap_or_default()
     }
 
-    /// Returns this broker's response to a `RESTART_IMPACT` request from `requester`.
-    pub(crate) async fn encoded_report(&self, requester: BrokerId) -> Option<Bytes> {
-        let may_combine = self.context.reads_compact_messages(requester);
+    /// Returns this broker's response to a `RESTART_IMPACT` request.
+    pub(crate) async fn encoded_report(&self) -> Option<Bytes> {
         let mut report = self.report().await;
         let encoding = spawn_blocking(move || {
-            if may_combine {
-                report.combine();
-            }
+            report.combine();
             encode(&report)
         });
         encoding.await.ok()

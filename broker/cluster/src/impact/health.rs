@@ -201,7 +201,8 @@ impl ClusterReport {
                 problems.rebuilding = Some(reason.to_owned());
             }
             Some((_, led)) if replacements.is_empty() => {
-                let (brokers, factor) = (&partition.replicas, partition.target_members().count());
+                let brokers = &partition.replicas;
+                let factor = partition.target_members().count();
                 problems.under_replicated = self.shortfall(led, brokers, factor);
             }
             Some(_) => {}

@@ -63,7 +63,8 @@ fn set_leaderless(report: &mut BrokerReport, applied: u64, voters: &[PeerId]) {
 
 #[test]
 fn lost_replica_is_rebuilding_at_every_stage() {
-    let (mut cluster, orders) = (TestCluster::new(&[3, 4, 5]), partition(&[3, 4, 5]));
+    let mut cluster = TestCluster::new(&[3, 4, 5]);
+    let orders = partition(&[3, 4, 5]);
     let rebuilding = "rebuilding orders: broker 5 is";
     check(&cluster, &orders, &[]);
     // The leader still has the match index of the lost replica.
@@ -140,7 +141,8 @@ fn lagging_failed_or_demoted_replica_is_under_replicated() {
 
 #[test]
 fn metadata_learner_is_rebuilding_only_if_it_replaces_a_voter() {
-    let (mut cluster, orders) = (TestCluster::new(&[4]), partition(&[4]));
+    let mut cluster = TestCluster::new(&[4]);
+    let orders = partition(&[4]);
     cluster.report(1).led[0].voters = vec![1, 2];
     cluster.report(1).led[0].future_voters = vec![3];
     check(&cluster, &orders, &["under __cluster_metadata: 2 of 3"]);
@@ -153,7 +155,8 @@ fn metadata_learner_is_rebuilding_only_if_it_replaces_a_voter() {
 
 #[test]
 fn offline_partition_names_its_cause() {
-    let (mut cluster, mut orders) = (TestCluster::new(&[3, 4, 5]), partition(&[3, 4, 5]));
+    let mut cluster = TestCluster::new(&[3, 4, 5]);
+    let mut orders = partition(&[3, 4, 5]);
     orders.peers = vec![1, 4, 5];
     // Broker 3 has missed the replacement of the other two replicas.
     set_leaderless(cluster.report(3), 10, &[1, 2, 3]);

@@ -44,16 +44,21 @@ async fn find_unreachable<F: Future<Output = bool>>(
         pings.push(responds(*broker));
     }
     let responses = join_all(pings).await;
-    let results = brokers.into_iter().zip(responses);
-    let unreachable = results.filter(|(_, has_responded)| !has_responded);
-    unreachable.map(|(broker, _)| broker).collect()
+    brokers
+        .into_iter()
+        .zip(responses)
+        .filter(|(_, has_responded)| !has_responded)
+        .map(|(broker, _)| broker)
+        .collect()
 }
 
 /// Returns the brokers that host followers of `led`. If there are too many, the order of a new hash
 /// set selects different ones for each report.
 fn brokers_to_ping(image: &MetadataImage, led: &[GroupId], me: BrokerId) -> Vec<BrokerId> {
-    let partitions = led.iter().filter_map(|group| image.partition_of(*group));
-    let replicas = partitions.flat_map(|partition| &partition.replicas);
+    let replicas = led
+        .iter()
+        .filter_map(|group| image.partition_of(*group))
+        .flat_map(|partition| &partition.replicas);
     let mut brokers: HashSet<BrokerId> = replicas.copied().collect();
     brokers.remove(&me);
     brokers.into_iter().take(MAX_PINGED_BROKERS).collect()

@@ -26,10 +26,12 @@ impl LocalReplicas {
         leadership: &Leadership,
         me: BrokerId,
     ) -> LocalReplicas {
-        let (mut local, mut running) = (LocalReplicas::default(), HashSet::new());
+        let mut local = LocalReplicas::default();
+        let mut running = HashSet::new();
         for handle in engine.partitions() {
             consume_budget().await;
-            let (group, positions) = (handle.group(), handle.positions());
+            let group = handle.group();
+            let positions = handle.positions();
             let partition = image.partition_of(group);
             if !partition.is_some_and(|partition| partition.replicas.contains(&me)) {
                 continue;
@@ -61,9 +63,11 @@ fn missing_replicas(
     running: &HashSet<GroupId>,
 ) -> Vec<GroupId> {
     let count = image.usage.replicas(me).saturating_sub(running.len());
-    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-    let assigned = partitions.filter(|partition| partition.replicas.contains(&me));
-    let missing = assigned
+    let missing = image
+        .topics
+        .values()
+        .flat_map(|topic| &topic.partitions)
+        .filter(|partition| partition.replicas.contains(&me))
         .map(|partition| partition.group)
         .filter(|group| !running.contains(group));
     missing.take(count).collect()
@@ -86,7 +90,8 @@ mod tests {
 
     #[test]
     fn replica_on_a_hung_worker_is_unhealthy() {
-        let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+        let dir = tempfile::tempdir().expect("dir");
+        let config = TopicConfig::default();
         let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
         let handles = engine.create(&[(GroupId(1), config)]).expect("create");
         let pause = pause_worker(&handles[0]);

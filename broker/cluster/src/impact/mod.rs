@@ -96,6 +96,7 @@ impl ImpactReporter {
         else {
             return BrokerReport::default();
         };
+
         let image = metadata.image();
         let mut report = BrokerReport {
             is_serving: self.is_serving.load(Ordering::Acquire),
@@ -108,8 +109,10 @@ impl ImpactReporter {
         {
             report.unhealthy.push(GROUP);
         }
+
         let local = LocalReplicas::find(&engine, &image, &self.leadership, self.context.me).await;
         report.unhealthy.extend(local.unhealthy);
+
         let (mut led, unreachable, quorum, rebuilding, leaderless) = tokio::join!(
             self.report_led_partitions(&engine, metadata, local.led.clone()),
             self.unreachable_followers(&image, &local.led),
@@ -131,15 +134,19 @@ impl ImpactReporter {
         report
             .leaderless
             .extend(missing.map(|group| (*group, LeaderlessReplica::default())));
+
+        // Measure the partitions that lack a voter or are being rebuilt.
         let incomplete = led.iter().filter(|led| {
             let partition = image.partition_of(led.group);
             partition.is_some_and(|partition| led.voters.len() < partition.replicas.len())
         });
-        let measured = incomplete.map(|led| &led.group).chain(&rebuilding);
-        let measured = measured
+        let measured = incomplete
+            .map(|led| &led.group)
+            .chain(&rebuilding)
             .filter_map(|group| engine.partition(*group))
             .collect();
         report.sizes = sizes(measured).await.unwrap_or_default();
+
         report.rebuilding = rebuilding;
         report.led = led.into_iter().chain(quorum).collect();
         report.version = metadata.image().version;
@@ -175,7 +182,8 @@ impl ImpactReporter {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
             // With an image newer than the status, a voter that was moved away would look lost.
-            let (image, polled_at) = (metadata.image(), Instant::now());
+            let image = metadata.image();
+            let polled_at = Instant::now();
             let mut statuses = leader_statuses(engine, pending.clone()).await;
             for group in std::mem::take(&mut pending) {
                 let led = statuses.remove(&group).and_then(|status| {
@@ -206,7 +214,8 @@ impl ImpactReporter {
         status: &RaftStatus,
         committed: u64,
     ) -> Option<GroupReport> {
-        let (group, voters) = (partition.group, &status.membership.voters);
+        let group = partition.group;
+        let voters = &status.membership.voters;
         let announced = self.leadership.leaders.get(group)?;
         if (announced.broker, announced.term) != (self.context.me, status.term)
             || voters.iter().any(|peer| *peer > partition.last_peer)

@@ -35,7 +35,7 @@ pub struct BrokerReport {
 
 impl BrokerReport {
     /// Lists the state of groups only once if they have the same. In a small cluster with many
-    /// partitions, this leaves little more than their IDs. The previous release cannot read it.
+    /// partitions, this leaves little more than their IDs.
     pub(super) fn combine(&mut self) {
         let mut alike = HashMap::<GroupReport, Vec<GroupId>>::new();
         for mut led in std::mem::take(&mut self.led) {
@@ -139,9 +139,10 @@ impl GroupReport {
                 continue;
             };
             led.voters.push(*broker);
-            let mut progress = status.progress.iter();
-            let is_caught_up =
-                progress.any(|replica| replica.peer == *peer && replica.matched >= committed);
+            let is_caught_up = status
+                .progress
+                .iter()
+                .any(|replica| replica.peer == *peer && replica.matched >= committed);
             if !is_up(*broker) {
                 led.down.push(*broker);
             } else if !is_caught_up || !is_in_sync(*broker) {
@@ -197,7 +198,8 @@ mod tests {
             progress: voters.iter().map(progress).collect(),
         };
         let members = [(10, 1), (20, 2), (30, 3), (40, 4)];
-        let (is_up, is_in_sync) = (|broker| broker != 3, |broker| broker != 4);
+        let is_up = |broker| broker != 3;
+        let is_in_sync = |broker| broker != 4;
         GroupReport::from_status(GroupId(7), &status, committed, &members, is_up, is_in_sync)
     }
 

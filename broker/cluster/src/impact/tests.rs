@@ -105,7 +105,9 @@ fn check(cluster: &TestCluster, requested: &[&[BrokerId]], expected: Expect) {
         ];
         for (kind, named) in lists {
             for entry in named {
-                let (broker, topic, reason) = (entry.broker, &entry.topic, &entry.reason);
+                let broker = entry.broker;
+                let topic = &entry.topic;
+                let reason = &entry.reason;
                 writeln!(output, "  {broker} {kind}: {topic}: {reason}")
                     .expect("writing to a String cannot fail");
             }
@@ -473,12 +475,11 @@ proptest! {
 
     #[test]
     fn any_single_broker_may_restart_in_a_healthy_cluster(truths in prop::collection::vec(truth(), 1..6)) {
-        let well = truths.into_iter().map(|truth| PartitionState {
+        let well: Vec<PartitionState> = truths.into_iter().map(|truth| PartitionState {
             behind: BTreeSet::new(),
             unable: BTreeSet::new(),
             ..truth
-        });
-        let well: Vec<PartitionState> = well.collect();
+        }).collect();
         for broker in 1..=BROKERS {
             let impact = impact(&well, &BTreeSet::new(), &[broker]);
             prop_assert!(impact.safe, "{broker}: {impact:?}");

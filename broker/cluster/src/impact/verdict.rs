@@ -146,6 +146,7 @@ impl ClusterReport {
         let Some((_, metadata)) = self.leaders.get(&GROUP) else {
             return self.unknown(requested, members, "there is no active controller");
         };
+
         let metadata = PartitionAssignment {
             topic: METADATA_TOPIC,
             partition: 0,
@@ -155,12 +156,15 @@ impl ClusterReport {
             min_in_sync: 0,
             has_lost_majority: false,
         };
+
         let mut by_broker: HashMap<BrokerId, Vec<&PartitionAssignment<'_>>> = HashMap::new();
         for partition in partitions.iter().chain([&metadata]) {
             for broker in partition.brokers {
                 by_broker.entry(*broker).or_default().push(partition);
             }
         }
+
+        // Add the brokers one at a time, and leave out each one whose restart is blocked.
         let mut impact = self.empty_impact(members);
         let mut restarting = BTreeSet::new();
         for broker in requested {
@@ -173,6 +177,7 @@ impl ClusterReport {
                     "no broker with this id has joined the cluster",
                 );
             }
+
             let hosted = by_broker.get(broker).map_or(&[][..], Vec::as_slice);
             if members.contains(broker) && self.can_restart_alone(*broker, hosted) {
                 impact.restartable_alone.push(*broker);
@@ -188,12 +193,14 @@ impl ClusterReport {
                     }
                 }
             }
+
             if impact.blocked_by_count == blocked_before {
                 impact.restartable.push(*broker)
             } else {
                 restarting.remove(broker);
             }
         }
+
         impact.safe = impact.blocked_by_count == 0;
         impact
     }
@@ -249,10 +256,12 @@ impl ClusterReport {
                 "too many of its replicas are lost to elect a leader".to_owned(),
             );
         }
+
         let majority = |replicas: usize| match replicas {
             2 if partition.group != GROUP => 1,
             replicas => replicas / 2 + 1,
         };
+
         // Waiting helps only if the partition can tolerate losing a replica when healthy.
         let or_outage = |required: usize, reason: String| {
             if partition.replicas > required {
@@ -261,15 +270,19 @@ impl ClusterReport {
                 Effect::Outage(reason)
             }
         };
+
         let Some((_, led)) = self.leaders.get(&partition.group) else {
             let reason = "it has no leader, or its leader does not know the ISR yet";
             // With two replicas, the other may be permanently gone without having been demoted.
             return or_outage(partition.replicas / 2 + 1, reason.to_owned());
         };
+
         // Restarting a non-voter, or a broker that is already down, changes nothing.
         if !led.voters.contains(&last) || led.down.contains(&last) {
             return Effect::NoImpact;
         }
+
+        // Count the voters that would still be usable.
         let mut left = 0;
         let mut missing = String::new();
         for broker in led
@@ -285,6 +298,8 @@ impl ClusterReport {
         if led.lost > 0 {
             missing += &format!("; {} are lost and awaiting replacement", led.lost);
         }
+
+        // They must form a majority.
         let voters = led.voters.len() + led.lost;
         let needed = majority(voters);
         if left < needed {
@@ -293,6 +308,8 @@ impl ClusterReport {
             );
             return or_outage(majority(partition.replicas), reason);
         }
+
+        // They must also satisfy `min.insync.replicas`.
         let needed = partition.min_in_sync.min(partition.replicas);
         if left < needed {
             let reason = format!(
@@ -301,6 +318,7 @@ impl ClusterReport {
             );
             return or_outage(needed, reason);
         }
+
         Effect::NoImpact
     }
 

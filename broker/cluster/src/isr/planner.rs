@@ -97,7 +97,8 @@ impl MembershipPlanner {
     }
 
     fn choose_step(&mut self, group: &GroupView<'_>) -> MembershipStep {
-        let (status, partition) = (group.status, group.partition);
+        let status = group.status;
+        let partition = group.partition;
         if !status.is_membership_durable || !status.membership.voters_outgoing.is_empty() {
             let wait = group.stalled_voter().filter(|_| partition.is_reassigning());
             return wait.map_or(MembershipStep::Idle, MembershipStep::Wait);
@@ -105,6 +106,8 @@ impl MembershipPlanner {
         if let Some(leaving) = group.voter_to_demote() {
             return propose(&[(AddLearnerNode, &[leaving])]);
         }
+
+        // A new replica joins as a learner.
         let members = Vec::from_iter(all_members(&status.membership));
         let missing = select(&group.target, |peer| !members.contains(&peer));
         let surplus = select(&members, |peer| !group.target.contains(&peer));
@@ -114,6 +117,8 @@ impl MembershipPlanner {
         if !missing.is_empty() {
             return self.probe(status, AddLearnerNode, &missing);
         }
+
+        // Learners that are ready become voters.
         let learners = &status.membership.learners;
         let ready = select(learners, |peer| group.is_ready(peer));
         let incoming = select(&ready, |peer| group.target.contains(&peer));
@@ -133,12 +138,14 @@ impl MembershipPlanner {
         if !promoted.is_empty() {
             return propose(&[(AddNode, &promoted)]);
         }
+
         let abandoned = select(&surplus, |peer| {
             learners.contains(&peer) && !group.is_original(peer)
         });
         if !abandoned.is_empty() {
             return propose(&[(RemoveNode, &abandoned)]);
         }
+
         if !partition.is_reassigning() {
             return MembershipStep::Idle;
         }
@@ -162,6 +169,7 @@ impl MembershipPlanner {
     ) -> GroupView<'a> {
         let required_index = self.required_index.unwrap_or(status.commit).max(1);
         let target = Vec::from_iter(partition.target_members().map(|(peer, _)| peer));
+
         let mut troubled = partition.replicas.clone();
         troubled.retain(|broker| broker_problem(*broker).is_some());
         let before = self.circumstances.replace((target.clone(), troubled));
@@ -170,8 +178,10 @@ impl MembershipPlanner {
             self.probe_age = MAX_PROBE_AGE;
         }
         self.probe_age = self.probe_age.saturating_add(1);
+
         let required_index = required_index.min(status.last_index);
         self.required_index = Some(required_index.max(status.commit));
+
         let silent_before = std::mem::take(&mut self.silent_checks);
         let mut replica_problem = |peer: PeerId| {
             let progress = status.progress.iter().find(|replica| replica.peer == peer);
@@ -192,6 +202,7 @@ impl MembershipPlanner {
             let reason = broker_problem(broker).or_else(|| replica_problem(peer))?;
             Some((peer, ReassignmentWait { broker, reason }))
         });
+
         GroupView {
             status,
             partition,
@@ -306,8 +317,10 @@ impl GroupView<'_> {
     /// Returns the target replica that holds the reassignment up. A new replica comes first,
     /// because the reassignment cannot end without it.
     fn wait(&self) -> Option<ReassignmentWait> {
-        let waits = self.unready.iter();
-        let waits = waits.filter(|(peer, _)| self.target.contains(peer));
+        let waits = self
+            .unready
+            .iter()
+            .filter(|(peer, _)| self.target.contains(peer));
         let worst = waits.max_by_key(|(peer, wait)| (self.is_added(**peer), wait.is_blocked()));
         worst.map(|(_, wait)| *wait)
     }

@@ -69,8 +69,11 @@ impl TestGroup {
     }
 
     fn progress(&mut self, peer: PeerId) -> &mut PeerProgress {
-        let mut all = self.status.progress.iter_mut();
-        all.find(|replica| replica.peer == peer).expect("a member")
+        self.status
+            .progress
+            .iter_mut()
+            .find(|replica| replica.peer == peer)
+            .expect("a member")
     }
 
     fn step(&mut self) -> MembershipStep {

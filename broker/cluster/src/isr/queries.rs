@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn overloaded_worker_gets_one_query_and_its_late_response_is_used() {
-        let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+        let dir = tempfile::tempdir().expect("dir");
+        let config = TopicConfig::default();
         let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
         let handles = engine.create(&[(GroupId(1), config)]).expect("create");
         wait_until("a leader", || is_leader(&handles[0]));

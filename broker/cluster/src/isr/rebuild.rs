@@ -142,6 +142,7 @@ impl IsrManager {
         if errors.is_empty() {
             return;
         }
+
         let now = Instant::now();
         let mut corrupt = self.registered_replicas(&metadata.image(), errors);
         corrupt.retain(|replica| {
@@ -161,6 +162,7 @@ impl IsrManager {
             }
             may_try
         });
+
         let approved = self.request_approval(&corrupt).await;
         let mut topics: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
         for replica in &corrupt {
@@ -192,6 +194,7 @@ impl IsrManager {
                 .or_default()
                 .push(replica.partition);
         }
+
         if topics.is_empty() {
             return;
         }
@@ -278,8 +281,9 @@ impl IsrManager {
         while let Ok(Some((group, status))) =
             tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
         {
-            let is_leader = engine.partition(group);
-            let is_leader = is_leader.is_some_and(|handle| handle.positions().is_serving_leader());
+            let is_leader = engine
+                .partition(group)
+                .is_some_and(|handle| handle.positions().is_serving_leader());
             let mut requested = replicas.iter().filter(|(id, _)| *id == group);
             if is_leader && requested.all(|(_, peer)| has_majority_without(&status, *peer)) {
                 approved.push(group);
@@ -365,7 +369,8 @@ mod tests {
 
     #[test]
     fn repeated_corruption_stops_rebuilds_until_the_reset_period() {
-        let (mut attempts, start) = (RebuildAttempts::default(), Instant::now());
+        let mut attempts = RebuildAttempts::default();
+        let start = Instant::now();
         for n in 0..MAX_REBUILD_ATTEMPTS {
             let now = start + Duration::from_secs(n.into());
             assert!(attempts.may_try(now));

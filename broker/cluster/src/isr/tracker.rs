@@ -73,8 +73,10 @@ impl IsrTracker {
     /// not have heard from its followers yet. Later calls do nothing.
     fn adopt_first_isr(&mut self, in_sync: &[BrokerId], now: Instant) {
         if !std::mem::replace(&mut self.has_first_isr, true) {
-            let members = self.members.iter();
-            let listed = members.filter(|(_, broker)| in_sync.contains(broker));
+            let listed = self
+                .members
+                .iter()
+                .filter(|(_, broker)| in_sync.contains(broker));
             self.caught_up.extend(listed.map(|(peer, _)| (*peer, now)));
         }
     }
@@ -82,11 +84,15 @@ impl IsrTracker {
     /// Records the followers' progress. `is_up` tells whether a peer's broker is up.
     fn update(&mut self, status: &RaftStatus, is_up: impl Fn(PeerId) -> bool, now: Instant) {
         // A broker can return without its replica, so a replica stays down until it responds.
-        let down = status.progress.iter().filter(|progress| {
-            let is_absent = self.down.contains(&progress.peer) && !progress.is_active;
-            !is_up(progress.peer) || progress.is_offline || is_absent
-        });
-        let down = down.map(|progress| progress.peer).collect();
+        let down = status
+            .progress
+            .iter()
+            .filter(|progress| {
+                let is_absent = self.down.contains(&progress.peer) && !progress.is_active;
+                !is_up(progress.peer) || progress.is_offline || is_absent
+            })
+            .map(|progress| progress.peer)
+            .collect();
         let was_down = std::mem::replace(&mut self.down, down);
         let previous_targets = std::mem::take(&mut self.targets);
         let is_member = |peer: PeerId| status.progress.iter().any(|member| member.peer == peer);
@@ -194,11 +200,10 @@ impl LedPartitions {
             return;
         }
         (self.connectivity_changes, self.replica_changes) = (connectivity_changes, replica_changes);
-        let led = engine
+        self.members = engine
             .partitions()
             .into_iter()
-            .filter(|it| it.positions().role == Role::Leader && it.members().len() > 1);
-        self.members = led
+            .filter(|it| it.positions().role == Role::Leader && it.members().len() > 1)
             .map(|handle| (handle.group(), handle.members()))
             .collect();
         self.trackers
@@ -214,8 +219,11 @@ impl LedPartitions {
 
     /// Returns the groups to check even if they are quiesced.
     fn forced_checks(&mut self, image: &MetadataImage) -> Arc<[GroupId]> {
-        let reassigned = image.topics.reassigning().map(|partition| partition.group);
-        let led = reassigned.filter(|group| self.members.contains_key(group));
+        let led = image
+            .topics
+            .reassigning()
+            .map(|partition| partition.group)
+            .filter(|group| self.members.contains_key(group));
         self.unsettled.extend(led);
         // Iterating over a set takes as long as its capacity, even if it is empty.
         self.unsettled.shrink_to_fit();
@@ -284,6 +292,7 @@ impl IsrManager {
         let may_settle = listing == led.listing();
         let now = Instant::now();
         let down_since = self.context.down_since.lock().clone();
+
         let mut updates = Vec::new();
         let mut waits = Vec::new();
         let mut trailing = Vec::new();
@@ -293,6 +302,7 @@ impl IsrManager {
             let Some(members) = led.members.get(&group) else {
                 continue;
             };
+
             let new_tracker =
                 || IsrTracker::new(members.clone(), status.term, self.max_replica_lag);
             let tracker = led.trackers.entry(group).or_insert_with(new_tracker);
@@ -302,6 +312,7 @@ impl IsrManager {
             }
             checked += 1;
             led.unsettled.insert(group);
+
             // Use the image instead of `members`, which may come from an older image and list
             // replicas that are about to be deleted.
             let Some(partition) = image.partition_of(group) else {
@@ -311,15 +322,20 @@ impl IsrManager {
                 let broker = partition.broker_of(peer);
                 broker.is_some_and(|broker| self.leadership.may_be_in_sync(broker))
             };
+
             // A new leader announces itself once it has committed an entry in its term.
-            let announced = self.leadership.leaders.get(group);
-            let announced = announced.filter(|leader| leader.term == status.term);
+            let announced = self
+                .leadership
+                .leaders
+                .get(group)
+                .filter(|leader| leader.term == status.term);
             if let Some(leader) = &announced {
                 tracker.adopt_first_isr(&leader.in_sync, now);
             }
             tracker.notice_restarts(&down_since);
             tracker.update(&status, is_up, now);
             trailing.push((group, Vec::from_iter(tracker.targets.keys().copied())));
+
             if fresh_as_of >= Some(tracker.leader_since) {
                 tracker.planner.metadata_refreshed();
             }
@@ -333,10 +349,12 @@ impl IsrManager {
                 waits.push((group, self.with_transfer_state(partition, wait)));
             }
             self.take_step(&engine, &image, group, step, &mut led.metadata_refresh);
-            let in_sync = members
+
+            let in_sync: Arc<[BrokerId]> = members
                 .iter()
-                .filter(|(peer, _)| is_up(*peer) && tracker.is_in_sync(*peer, now));
-            let in_sync: Arc<[BrokerId]> = in_sync.map(|(_, broker)| *broker).collect();
+                .filter(|(peer, _)| is_up(*peer) && tracker.is_in_sync(*peer, now))
+                .map(|(_, broker)| *broker)
+                .collect();
             if announced.is_some() {
                 let alive = members
                     .iter()
@@ -353,14 +371,20 @@ impl IsrManager {
                 updates.push((group, leader));
             }
         }
+
         led.waits.insert(response.worker, waits);
-        let waits = led.waits.values().flatten();
-        let waits = waits.filter(|(group, _)| led.members.contains_key(group));
+        let waits = led
+            .waits
+            .values()
+            .flatten()
+            .filter(|(group, _)| led.members.contains_key(group));
         *self.context.reassignment_waits.lock() = waits.cloned().collect();
+
         let mut published = self.context.trailing_followers.lock();
         published.extend(trailing);
         published.retain(|group, peers| !peers.is_empty() && led.members.contains_key(group));
         drop(published);
+
         self.leadership.update_isr(updates);
         checked
     }
@@ -442,7 +466,8 @@ mod tests {
     #[test]
     fn follower_that_trails_steadily_is_in_sync_only_within_the_maximum_lag() {
         for (delay_s, is_in_sync) in [(3, true), (11, false)] {
-            let (mut tracker, start) = (new_tracker(), Instant::now());
+            let mut tracker = new_tracker();
+            let start = Instant::now();
             tracker.adopt_first_isr(&[11, 12], start);
             for second in 0..60 {
                 let now = start + Duration::from_secs(second);
@@ -454,7 +479,8 @@ mod tests {
 
     #[test]
     fn removed_voter_leaves_the_isr() {
-        let (mut tracker, now) = (new_tracker(), Instant::now());
+        let mut tracker = new_tracker();
+        let now = Instant::now();
         let mut status = status(5, 5);
         tracker.update(&status, |_| true, now);
         status.progress.pop();

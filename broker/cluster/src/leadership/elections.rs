@@ -77,13 +77,18 @@ impl Leadership {
                 return;
             }
             up.insert(self.context.me);
-            let campaigns = handles.iter().filter(|handle| {
-                let members = handle.members();
-                let alive = members.iter().filter(|(_, broker)| up.contains(broker));
-                let alive: Vec<PeerId> = alive.map(|(peer, _)| *peer).collect();
-                is_own_slot(slot, reserved_slots, &alive, handle.peer())
-            });
-            let campaigns = campaigns.map(|handle| (handle.group(), LeadershipOp::Campaign));
+            let campaigns = handles
+                .iter()
+                .filter(|handle| {
+                    let members = handle.members();
+                    let alive: Vec<PeerId> = members
+                        .iter()
+                        .filter(|(_, broker)| up.contains(broker))
+                        .map(|(peer, _)| *peer)
+                        .collect();
+                    is_own_slot(slot, reserved_slots, &alive, handle.peer())
+                })
+                .map(|handle| (handle.group(), LeadershipOp::Campaign));
             engine.apply_leadership_ops(&Vec::from_iter(campaigns));
             let slot_duration = scaled_interval(ELECTION_SLOT_DURATION, handles.len());
             tokio::select! {
@@ -125,10 +130,13 @@ impl Leadership {
             if has_live_leader || !status.membership.voters.contains(&status.peer) {
                 return;
             }
-            let voters = status.membership.voters.iter().copied();
-            let alive =
-                voters.filter(|peer| *peer == status.peer || self.context.is_connected(*peer));
-            let mut alive: Vec<PeerId> = alive.collect();
+            let mut alive: Vec<PeerId> = status
+                .membership
+                .voters
+                .iter()
+                .copied()
+                .filter(|peer| *peer == status.peer || self.context.is_connected(*peer))
+                .collect();
             alive.sort_unstable();
             if is_own_slot(slot, 0, &alive, status.peer) {
                 engine.campaign(GROUP);

@@ -50,14 +50,17 @@ impl Leadership {
         else {
             return;
         };
+
         self.health.mark_leaving();
         let started_at = Instant::now();
         let timeout = scaled_interval(LEADER_TRANSFER_TIMEOUT, engine.partitions().len() / 4);
         let deadline = started_at + timeout.min(MAX_LEADER_TRANSFER_TIMEOUT);
+
         for poll in 0_usize.. {
             // Give each target some time to catch up before trying the next.
-            let attempt = poll.is_multiple_of(POLLS_PER_ATTEMPT);
-            let attempt = attempt.then_some(poll / POLLS_PER_ATTEMPT);
+            let attempt = poll
+                .is_multiple_of(POLLS_PER_ATTEMPT)
+                .then_some(poll / POLLS_PER_ATTEMPT);
             let led = self.transfer_partition_leaderships(
                 &engine,
                 attempt,
@@ -68,12 +71,14 @@ impl Leadership {
                 self.transfer_metadata_leadership(&engine, metadata, attempt, TransferTargets::All);
             let transfer = tokio::time::timeout_at(deadline.into(), transfer);
             let leads_metadata = transfer.await.unwrap_or(true);
+
             let at_risk = self.partitions_at_risk(&engine, &metadata.image());
             let mut needed = at_risk.len();
             if started_at.elapsed() >= SHUTDOWN_NOTICE_PERIOD {
                 let count = tokio::time::timeout_at(deadline.into(), self.needed_votes(at_risk));
                 needed = count.await.unwrap_or(needed);
             }
+
             if led == 0 && !leads_metadata && needed == 0 {
                 if poll > 0 {
                     tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
@@ -90,6 +95,7 @@ impl Leadership {
                 );
                 return;
             }
+
             tokio::time::sleep(scaled_interval(LEADER_TRANSFER_POLL_INTERVAL, led)).await;
         }
     }
@@ -140,8 +146,9 @@ impl Leadership {
             return;
         };
         let followers = self.context.followers_of(broker);
-        let lost = followers.iter();
-        let lost = lost.map(|(handle, leader)| (handle.group(), LeadershipOp::LeaderLost(*leader)));
+        let lost = followers
+            .iter()
+            .map(|(handle, leader)| (handle.group(), LeadershipOp::LeaderLost(*leader)));
         engine.apply_leadership_ops(&Vec::from_iter(lost));
         self.context.liveness_changed();
         let handles: Vec<PartitionHandle> =
@@ -183,28 +190,34 @@ impl Leadership {
             if handle.positions().role != Role::Leader || !filter(&handle) {
                 continue;
             }
+
             let in_sync = self
                 .leaders
                 .get(handle.group())
                 .map(|leader| leader.in_sync);
             let members = handle.members();
-            let candidates = members.iter().filter(|(_, broker)| {
-                let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
-                is_in_sync
-                    && self.is_eligible(*broker, targets)
-                    && self.context.up.lock().contains_key(broker)
-            });
-            let mut candidates: Vec<(PeerId, BrokerId)> = candidates.copied().collect();
+            let mut candidates: Vec<(PeerId, BrokerId)> = members
+                .iter()
+                .filter(|(_, broker)| {
+                    let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
+                    is_in_sync
+                        && self.is_eligible(*broker, targets)
+                        && self.context.up.lock().contains_key(broker)
+                })
+                .copied()
+                .collect();
             candidates.sort_by_key(|(_, broker)| self.health.is_slow(*broker));
             if candidates.is_empty() {
                 continue;
             }
+
             led += 1;
             if let Some(attempt) = attempt {
                 let (target, _) = candidates[attempt % candidates.len()];
                 transfers.push((handle.group(), LeadershipOp::Transfer(target)));
             }
         }
+
         engine.apply_leadership_ops(&transfers);
         led
     }
@@ -230,15 +243,18 @@ impl Leadership {
             Some(status) if status.role == raft::RaftRole::Leader => status,
             _ => return false,
         };
-        let candidates = status.progress.iter().filter(|progress| {
-            let broker = self.context.broker_of(progress.peer);
-            let is_eligible = broker.is_none_or(|broker| self.is_eligible(broker, targets));
-            is_eligible
-                && progress.is_voter
-                && progress.peer != status.peer
-                && self.context.is_connected(progress.peer)
-        });
-        let mut candidates: Vec<_> = candidates.collect();
+        let mut candidates: Vec<_> = status
+            .progress
+            .iter()
+            .filter(|progress| {
+                let broker = self.context.broker_of(progress.peer);
+                let is_eligible = broker.is_none_or(|broker| self.is_eligible(broker, targets));
+                is_eligible
+                    && progress.is_voter
+                    && progress.peer != status.peer
+                    && self.context.is_connected(progress.peer)
+            })
+            .collect();
         candidates.sort_by_key(|progress| {
             let broker = self.context.broker_of(progress.peer);
             let is_slow = broker.is_some_and(|broker| self.health.is_slow(broker));

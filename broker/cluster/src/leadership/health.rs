@@ -55,7 +55,6 @@ struct HealthReport {
     /// The broker is starting, and may have lost replicas that the metadata still lists.
     may_have_losses: bool,
     /// The number of raft workers that hang, plus one if a write hangs.
-    #[serde(default)]
     hung_threads: usize,
 }
 
@@ -191,17 +190,12 @@ impl DiskHealth {
 }
 
 impl Leadership {
-    /// Returns true if `broker` is known to be working, although it may be busy. A broker of an
-    /// earlier release never is, because it reports neither hung threads nor offline replicas.
+    /// Returns true if `broker` is known to be working, although it may be busy: it is up, reports
+    /// no hung thread, and is not late with a keepalive.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
-        self.context.reads_compact_messages(broker) && !self.is_stalled(broker)
-    }
-
-    /// Returns true if `broker` is down, is late with a keepalive, or reports a hung thread.
-    pub(crate) fn is_stalled(&self, broker: BrokerId) -> bool {
-        !self.context.is_up(broker)
-            || self.health.has_hung_threads(broker)
-            || self.context.peers().silence(broker) >= MAX_RESPONSIVE_SILENCE
+        self.context.is_up(broker)
+            && !self.health.has_hung_threads(broker)
+            && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
     }
 
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
@@ -225,17 +219,21 @@ impl Leadership {
         else {
             return;
         };
+
         let write_duration = engine.current_write_duration();
-        let steps = engine
+        let hung_workers = engine
             .worker_timers()
             .into_iter()
-            .map(|timer| timer.elapsed());
-        let hung_workers = steps.filter(|step| *step >= HUNG_STEP_THRESHOLD).count();
+            .map(|timer| timer.elapsed())
+            .filter(|step| *step >= HUNG_STEP_THRESHOLD)
+            .count();
         let hung_threads = hung_workers + usize::from(write_duration >= HANG_THRESHOLD);
         self.health
             .hung_threads
             .store(hung_threads, Ordering::Relaxed);
-        let (is_stalled, is_full) = (write_duration >= STALL_THRESHOLD, !engine.has_free_space());
+
+        let is_stalled = write_duration >= STALL_THRESHOLD;
+        let is_full = !engine.has_free_space();
         if self.health.update(is_stalled || is_full, Instant::now()) {
             if is_stalled || is_full {
                 tracing::warn!(
@@ -247,6 +245,7 @@ impl Leadership {
                 tracing::info!("all log directories are healthy again")
             }
         }
+
         if !is_stalled && !is_full {
             // One slow write must not go on to move tens of thousands of leaderships, whose
             // elections could stall the other brokers' disks in turn.
@@ -256,6 +255,7 @@ impl Leadership {
             *checks = 0;
             return;
         }
+
         if checks.is_multiple_of(CHECKS_PER_TARGET) {
             let attempt = Some(*checks / CHECKS_PER_TARGET);
             let is_stuck = |handle: &PartitionHandle| {
@@ -282,7 +282,8 @@ mod tests {
 
     #[test]
     fn broker_reports_slow_until_the_recovery_period_ends() {
-        let (health, start) = (DiskHealth::default(), Instant::now());
+        let health = DiskHealth::default();
+        let start = Instant::now();
         let other = DiskHealth::default();
         let at = |seconds: u64, is_stuck: bool| {
             let now = start + Duration::from_secs(seconds);
@@ -300,7 +301,8 @@ mod tests {
 
     #[test]
     fn wiped_broker_is_distrusted_until_it_has_recorded_its_losses() {
-        let (health, other) = (DiskHealth::default(), DiskHealth::default());
+        let health = DiskHealth::default();
+        let other = DiskHealth::default();
         other.mark_wiped(7);
         other.on_keepalive(7, &health.keepalive_payload());
         assert!(other.has_unrecorded_losses(7) && !other.is_slow(7));
@@ -311,7 +313,8 @@ mod tests {
 
     #[test]
     fn leaving_broker_is_reported_as_slow() {
-        let (health, other) = (DiskHealth::default(), DiskHealth::default());
+        let health = DiskHealth::default();
+        let other = DiskHealth::default();
         health.mark_leaving();
         assert!(
             other.on_keepalive(7, &health.keepalive_payload()),
@@ -323,7 +326,8 @@ mod tests {
 
     #[test]
     fn each_change_in_hung_threads_is_reported_once() {
-        let (health, other) = (DiskHealth::default(), DiskHealth::default());
+        let health = DiskHealth::default();
+        let other = DiskHealth::default();
         health.mark_losses_recorded();
         let report = |count| {
             health.hung_threads.store(count, Ordering::Relaxed);
@@ -338,7 +342,7 @@ mod tests {
     fn health_report_is_dropped_when_the_broker_goes_down() {
         let health = DiskHealth::default();
         let report = br#"{"is_stuck":false,"is_slow":true,"is_leaving":false,
-            "may_have_losses":false,"later":1}"#;
+            "may_have_losses":false,"hung_threads":0,"later":1}"#;
         health.on_keepalive(7, report);
         assert!(health.is_slow(7));
         health.on_broker_down(7);

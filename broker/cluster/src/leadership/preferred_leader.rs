@@ -140,8 +140,10 @@ impl Leadership {
         image: &MetadataImage,
         pending: &mut Vec<GroupId>,
     ) -> bool {
-        let unpinned = image.topics.values().filter(|topic| !topic.is_pinned);
-        let settled = unpinned
+        let settled = image
+            .topics
+            .values()
+            .filter(|topic| !topic.is_pinned)
             .flat_map(|topic| &topic.partitions)
             .filter(|partition| !partition.is_reassigning());
         let mut is_done = true;
@@ -240,7 +242,8 @@ impl Leadership {
 
     /// Returns true if this broker leads the partition, and has requested its transfer.
     fn transfer_to_preferred(&self, handle: &PartitionHandle) -> bool {
-        let (group, members) = (handle.group(), handle.members());
+        let group = handle.group();
+        let members = handle.members();
         let Some(&(to, broker)) = members.first() else {
             return false;
         };
@@ -276,7 +279,8 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_visit_every_partition_once() {
         let all = Vec::from_iter((0..4_020).map(GroupId));
-        let (mut pending, mut visited) = (all.clone(), Vec::new());
+        let mut pending = all.clone();
+        let mut visited = Vec::new();
         let batches = [(); 10].map(|()| {
             request_batch(&mut pending, |group| {
                 visited.push(*group);

@@ -296,6 +296,7 @@ impl Quorum {
             Some(status) if status.role == RaftRole::Leader => status,
             _ => return JoinResponse::NotLeader,
         };
+
         let members: BTreeSet<PeerId> = all_members(&status.membership).collect();
         if members.contains(&replica) {
             return JoinResponse::Member;
@@ -304,6 +305,7 @@ impl Quorum {
         if image.fenced_replicas.contains(&replica) {
             return JoinResponse::Failed(format!("{FENCED_REASON}: {REJOIN_ADVICE}"));
         }
+
         let previous = image
             .brokers
             .get(&broker)
@@ -319,6 +321,7 @@ impl Quorum {
         if previous.is_some_and(|previous| status.membership.voters.contains(&previous)) {
             self.replacements.lock().insert(broker, replica);
         }
+
         let changes = if previous.is_some() {
             voters::admit(&members, replica, previous)
         } else {
@@ -334,12 +337,14 @@ impl Quorum {
     /// Returns the metadata replicas of the connected nodes that have never been in a cluster.
     fn new_nodes(&self, image: &metadata::MetadataImage) -> Vec<PeerId> {
         let up = self.context.up.lock();
-        let new = up.iter().filter(|(broker, info)| {
-            !info.has_joined_cluster
-                && !image.brokers.contains_key(*broker)
-                && !image.fenced_replicas.contains(&info.metadata_replica)
-        });
-        new.map(|(_, info)| info.metadata_replica).collect()
+        up.iter()
+            .filter(|(broker, info)| {
+                !info.has_joined_cluster
+                    && !image.brokers.contains_key(*broker)
+                    && !image.fenced_replicas.contains(&info.metadata_replica)
+            })
+            .map(|(_, info)| info.metadata_replica)
+            .collect()
     }
 
     /// Tells `broker` to stop if it was decommissioned or fenced by a recovery. Fenced brokers that return

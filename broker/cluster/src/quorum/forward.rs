@@ -37,8 +37,7 @@ impl Quorum {
         let body = encode(&command);
         let response = peers
             .request(broker, FORWARD_COMMAND, body, FORWARD_TIMEOUT)
-            .await;
-        let response = response.map_err(|error| {
+            .await.map_err(|error| {
             tracing::debug!(broker, %error, "cannot forward a command to the active controller");
             RaftError::Stopped
         })?;

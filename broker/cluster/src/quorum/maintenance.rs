@@ -47,10 +47,12 @@ impl Quorum {
         let Some(metadata) = self.context.metadata.get() else {
             return;
         };
+
         self.stop_if_bootstrapped_twice(&metadata.image());
         self.discovery.expire_unregistered_brokers();
         // An update is dropped if the metadata worker's queue is full.
         self.context.update_metadata_routes();
+
         let up = self.context.up.lock().clone();
         for (&broker, info) in &up {
             self.notify_if_fenced(broker, info.metadata_replica);
@@ -63,6 +65,7 @@ impl Quorum {
                 );
             }
         }
+
         let status = match metadata.status().await {
             Some(status) if status.role == RaftRole::Leader => status,
             _ => {
@@ -77,6 +80,8 @@ impl Quorum {
                 .lock()
                 .retain(|_, replica| !members.contains(replica));
         }
+
+        // Track how long each replica has been down.
         let now = Instant::now();
         let connected = BTreeSet::from_iter(up.values().map(|info| info.metadata_replica));
         let is_alive = |progress: &PeerProgress| {
@@ -91,6 +96,7 @@ impl Quorum {
         }
         self.record_log_positions(&status, last_recorded, down_since)
             .await;
+
         let is_lost = |peer: &PeerId| {
             let since = down_since.get(peer);
             since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
@@ -102,24 +108,31 @@ impl Quorum {
             .copied()
             .filter(is_lost)
             .collect();
+
+        // Find the learners that could become voters.
         let image = metadata.image();
         let hosts = BTreeMap::from_iter(self.context.metadata_members());
-        let ready = status.progress.iter().filter(|progress| {
-            !progress.is_voter
-                && is_alive(progress)
-                && !image.fenced_replicas.contains(&progress.peer)
-                && hosts
-                    .get(&progress.peer)
-                    .is_some_and(|broker| self.may_vote(*broker))
-                && progress.matched > 0
-                && members::is_caught_up(progress, &status)
-        });
-        let ready: Vec<PeerId> = ready.map(|progress| progress.peer).collect();
+        let ready: Vec<PeerId> = status
+            .progress
+            .iter()
+            .filter(|progress| {
+                !progress.is_voter
+                    && is_alive(progress)
+                    && !image.fenced_replicas.contains(&progress.peer)
+                    && hosts
+                        .get(&progress.peer)
+                        .is_some_and(|broker| self.may_vote(*broker))
+                    && progress.matched > 0
+                    && members::is_caught_up(progress, &status)
+            })
+            .map(|progress| progress.peer)
+            .collect();
         let racks: voters::Racks<'_> = image
             .brokers
             .values()
             .filter_map(|broker| Some((broker.metadata_replica, broker.rack.as_deref()?)))
             .collect();
+
         let current = &status.membership.voters;
         let draining = image
             .brokers
@@ -144,6 +157,7 @@ impl Quorum {
                 }
                 None => voters::plan_voter_changes(current, &lost, &ready, &racks),
             };
+
         if changes.is_empty() {
             let decommissioned = status
                 .membership
@@ -158,6 +172,7 @@ impl Quorum {
         if changes.is_empty() && !current.iter().any(|voter| down_since.contains_key(voter)) {
             changes = voters::plan_rack_swap(current, status.peer, &ready, &racks);
         }
+
         if changes.is_empty() {
             return;
         }

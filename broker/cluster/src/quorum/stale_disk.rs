@@ -115,13 +115,13 @@ impl Quorum {
         if status.progress.len() < 2 || (!is_due && down_since.is_empty()) {
             return;
         }
+
         let positions: Vec<ObservedProgress> = {
             let mut incarnations = self.incarnations.lock();
             let members = BTreeSet::from_iter(status.progress.iter().map(|entry| entry.peer));
             incarnations.retain(|replica, _| members.contains(replica));
             incarnations.insert(status.peer, self.incarnation);
-            let progress = status.progress.iter();
-            let positions = progress.filter_map(|entry| {
+            let positions = status.progress.iter().filter_map(|entry| {
                 let incarnation = *incarnations.get(&entry.peer)?;
                 // Uncommitted entries may still be truncated.
                 let index = entry.matched.min(status.commit);
@@ -134,6 +134,7 @@ impl Quorum {
             });
             positions.collect()
         };
+
         let Some(metadata) = self.context.metadata.get() else {
             return;
         };
@@ -153,6 +154,7 @@ impl Quorum {
         if !is_due && !positions.iter().any(needs_update) {
             return;
         }
+
         *last_recorded = Instant::now();
         let command = MetadataCommand::RecordProgress(positions);
         if let Err(error) = metadata.submit_local(command).await {

@@ -91,14 +91,16 @@ impl Quorum {
         if status.role == RaftRole::Leader {
             return self.change_voters_as_leader(change).await;
         }
-        let leader = self.context.broker_of(status.leader);
-        let leader = leader.ok_or(VoterChangeError::NotLeader)?;
+        let leader = self
+            .context
+            .broker_of(status.leader)
+            .ok_or(VoterChangeError::NotLeader)?;
         let response = self
             .context
             .peers()
             .request(leader, CHANGE_VOTERS, encode(&change), REQUEST_TIMEOUT)
-            .await;
-        let response = response.map_err(|_| VoterChangeError::NotLeader)?;
+            .await
+            .map_err(|_| VoterChangeError::NotLeader)?;
         decode(leader, &response).unwrap_or(Err(VoterChangeError::NotLeader))
     }
 
@@ -112,17 +114,24 @@ impl Quorum {
             .metadata
             .get()
             .ok_or(VoterChangeError::NotLeader)?;
-        let status = metadata.status().await;
-        let status = status.filter(|status| status.role == RaftRole::Leader);
-        let status = status.ok_or(VoterChangeError::NotLeader)?;
+        let status = metadata
+            .status()
+            .await
+            .filter(|status| status.role == RaftRole::Leader)
+            .ok_or(VoterChangeError::NotLeader)?;
+
         let image = metadata.image();
-        let voters = status.membership.voters.iter();
-        let voters = voters.filter_map(|peer| {
-            let mut brokers = image.brokers.values();
-            let broker = brokers.find(|broker| broker.metadata_replica == *peer)?;
-            Some((*peer, key(broker)))
-        });
-        let voters: Vec<(PeerId, VoterKey)> = voters.collect();
+        let voters: Vec<(PeerId, VoterKey)> = status
+            .membership
+            .voters
+            .iter()
+            .filter_map(|peer| {
+                let mut brokers = image.brokers.values();
+                let broker = brokers.find(|broker| broker.metadata_replica == *peer)?;
+                Some((*peer, key(broker)))
+            })
+            .collect();
+
         let (broker, is_excluded, single) = match change {
             VoterChange::Add(new) => {
                 if voters.iter().any(|(_, voter)| voter.broker == new.broker) {
@@ -147,6 +156,7 @@ impl Quorum {
                 (old.broker, true, single)
             }
         };
+
         let command = MetadataCommand::ExcludeFromVoting {
             broker,
             is_excluded,

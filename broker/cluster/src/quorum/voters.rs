@@ -129,8 +129,11 @@ pub fn plan_rack_swap(
         let has_rack = racks.contains_key(peer);
         has_rack.then(|| (voters_in_rack(voters, *peer, racks), *peer))
     };
-    let followers = voters.iter().filter(|voter| **voter != leader);
-    let old = followers.filter_map(with_count).max();
+    let old = voters
+        .iter()
+        .filter(|voter| **voter != leader)
+        .filter_map(with_count)
+        .max();
     let new = ready.iter().filter_map(with_count).min();
     match old.zip(new) {
         Some(((most, old), (fewest, new))) if most >= fewest + 2 => vec![
@@ -292,8 +295,8 @@ mod tests {
         let members = BTreeSet::from([1, 2, 3]);
         let admitted = |previous| {
             let changes = admit(&members, 9, previous);
-            let changes = changes.iter();
             changes
+                .iter()
                 .map(|change| (change.get_change_type(), change.node_id))
                 .collect::<Vec<_>>()
         };

@@ -83,6 +83,7 @@ pub fn replica_action(
     };
     let group = partition.group;
     let is_corrupt = local.is_corrupt(group);
+
     // This does not depend on `created`, which a late command from the old replica may have set.
     if let Some(election) = partition.unclean_election
         && local.predates(group, election)
@@ -93,6 +94,7 @@ pub fn replica_action(
             (false, _) => ReplicaAction::DeleteStale,
         };
     }
+
     match (
         local.has_replica(group),
         partition.created.contains(&broker),

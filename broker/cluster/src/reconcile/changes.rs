@@ -59,6 +59,7 @@ impl Changes {
         {
             topics.entry(topic.id).or_default().insert(index);
         }
+
         let mut changes = Changes::default();
         for (id, mut indexes) in topics {
             let before = hosted.topic_by_id(&id);
@@ -68,6 +69,7 @@ impl Changes {
                     .extend(before.map(|before| before.topic.clone()));
                 continue;
             };
+
             let config =
                 match before.filter(|before| !is_full && before.topic.configs == topic.configs) {
                     Some(before) => {

@@ -84,7 +84,8 @@ impl DirectoryJobs {
             self.deferred.extend(groups);
             return None;
         }
-        let ((result_sender, result), (guard, running)) = (channel(), channel::<()>());
+        let (result_sender, result) = channel();
+        let (guard, running) = channel::<()>();
         let engine = self.engine.clone();
         let job = move || {
             let _ = result_sender.send(job(&engine));

@@ -33,7 +33,8 @@ impl EffectiveConfig {
         let own = image.configs(&ConfigResource::Broker(self.static_config.node_id));
         let all = image.configs(&ConfigResource::AllBrokers);
         let none = BTreeMap::new();
-        let (own, all) = (own.unwrap_or(&none), all.unwrap_or(&none));
+        let own = own.unwrap_or(&none);
+        let all = all.unwrap_or(&none);
         if self
             .overrides
             .as_ref()

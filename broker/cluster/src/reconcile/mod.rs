@@ -69,9 +69,11 @@ impl Replicas {
             metrics,
             tasks,
         );
+
         let image = images.borrow_and_update().clone();
         let (sender, hosted) = watch::channel(Arc::new(HostedTopics::default()));
         reconciler = reconcile_once(reconciler, image, &sender).await;
+
         let (stray_deletions, mut strays_to_delete) = mpsc::channel::<GroupId>(1);
         tasks.spawn(async move {
             loop {
@@ -90,6 +92,7 @@ impl Replicas {
                         }
                     }
                 };
+
                 tokio::select! {
                     () = stop.cancelled() => return,
                     is_open = changed => if !is_open { return },
@@ -99,6 +102,7 @@ impl Replicas {
                 reconciler = reconcile_once(reconciler, image, &sender).await;
             }
         });
+
         Replicas {
             hosted,
             engine,

@@ -92,6 +92,7 @@ impl Reconciler {
         let is_full = self.config.update(image) || level != self.millrace_version;
         self.millrace_version = level;
         let config = self.config.current().clone();
+
         let mut retried = self.jobs.begin();
         retried.append(&mut self.pending);
         retried.append(&mut self.unlabeled);
@@ -106,10 +107,12 @@ impl Reconciler {
                 .filter(|group| self.engine.has_replica(*group) || self.engine.is_corrupt(*group))
                 .collect()
         };
+
         // Throttle a new replica before it starts.
         self.apply_throttles(image, &changes, &config);
         let local = self.set_strays_aside(image, local);
         self.track_losses(image, changed);
+
         let mut is_complete = self.delete(unassigned(image, self.broker, local));
         is_complete &= self.delete_stale(changed);
         is_complete &= self.create_replicas(changed, &config);
@@ -118,6 +121,7 @@ impl Reconciler {
         is_complete &= is_marked;
         is_complete &= self.start(changed, &config, is_marked, image.last_rewind.term);
         is_complete &= self.record_cordon(image, &config);
+
         // Remove deleted topics first, to free their names and metric slots for new topics.
         changes
             .deleted
@@ -134,6 +138,7 @@ impl Reconciler {
         }
         starting.retain(awaits_leader);
         self.hosted.starting = starting.into();
+
         self.cluster
             .context()
             .replica_changes
@@ -202,8 +207,12 @@ impl Reconciler {
             changed,
             may_run,
         );
-        let strays = self.hosted.strays.iter();
-        labels.extend(strays.filter_map(|group| labeling::stray_label(&self.engine, *group)));
+        labels.extend(
+            self.hosted
+                .strays
+                .iter()
+                .filter_map(|group| labeling::stray_label(&self.engine, *group)),
+        );
         self.unlabeled = labeling::write(&mut self.jobs, labels);
         self.unlabeled.is_empty()
     }
@@ -211,7 +220,8 @@ impl Reconciler {
     /// Tells the controller whether all log directories are cordoned. Returns false if this must be
     /// retried.
     fn record_cordon(&mut self, image: &MetadataImage, config: &BrokerConfig) -> bool {
-        let (broker, is_cordoned) = (self.broker, config.are_all_log_dirs_cordoned());
+        let broker = self.broker;
+        let is_cordoned = config.are_all_log_dirs_cordoned();
         let is_recorded = image
             .brokers
             .get(&broker)
@@ -269,8 +279,12 @@ impl Reconciler {
     }
 
     fn local_groups(&self) -> BTreeSet<GroupId> {
-        let local = self.engine.partitions().into_iter();
-        let mut local: BTreeSet<GroupId> = local.map(|handle| handle.group()).collect();
+        let mut local: BTreeSet<GroupId> = self
+            .engine
+            .partitions()
+            .into_iter()
+            .map(|handle| handle.group())
+            .collect();
         local.extend(self.engine.dormant());
         // Include replicas that were corrupt at startup and never ran.
         local.extend(
@@ -323,12 +337,13 @@ impl Reconciler {
     /// Deletes the data of raft peers that were replaced. The new peer cannot reuse that log,
     /// because its membership is obsolete.
     fn delete_stale(&mut self, changed: &[UpdatedTopic]) -> bool {
-        let partitions = changed
+        let stale: Vec<GroupId> = changed
             .iter()
             .flat_map(UpdatedTopic::partitions)
-            .map(|(_, partition)| partition);
-        let stale = partitions.filter(|it| self.action(it) == ReplicaAction::DeleteStale);
-        let stale: Vec<GroupId> = stale.map(|partition| partition.group).collect();
+            .map(|(_, partition)| partition)
+            .filter(|it| self.action(it) == ReplicaAction::DeleteStale)
+            .map(|partition| partition.group)
+            .collect();
         let is_complete = self.delete(stale.clone());
         for group in stale {
             if !self.jobs.is_deferred(group) && self.engine.directory_of(group).is_none() {
@@ -367,10 +382,12 @@ impl Reconciler {
                 }
             }
         }
+
         let mut is_complete = self.replace_lost(lost);
         if new.is_empty() {
             return is_complete;
         }
+
         let jobs = &mut self.jobs;
         // An engine has at least one directory, so placement does not fail.
         let is_cordoned = |path: &str| config.is_cordoned(Path::new(path));
@@ -456,6 +473,7 @@ impl Reconciler {
         let mut survivors = Vec::new();
         let mut leaderless = Vec::new();
         let mut is_complete = true;
+
         for updated @ UpdatedTopic { config, topic, .. } in changed {
             let min_term = min_term.max(topic.first_term());
             for (_, partition) in updated.partitions() {
@@ -473,6 +491,7 @@ impl Reconciler {
                     config: self.engine_config(config, broker),
                     won_election: partition.election_won_by(peer),
                 };
+
                 if let Some(handle) = self.engine.partition(group) {
                     self.engine.set_members(group, members.clone());
                     if handle.peer() != peer && self.action(partition) == ReplicaAction::TakeOver {
@@ -492,6 +511,7 @@ impl Reconciler {
                 }
             }
         }
+
         let restarted = self.jobs.run_by_directory(survivors, restart_survivors);
         is_complete &= restarted.into_iter().all(|is_done| is_done);
         self.jobs.run_by_directory(terms, raise_terms);
@@ -506,6 +526,7 @@ impl Reconciler {
                 }
             }
         }
+
         self.start_elections(leaderless);
         is_complete
     }
@@ -532,6 +553,7 @@ impl Reconciler {
                 self.throttled_topics.insert(topic.id, lists)
             };
         }
+
         let me = self.broker;
         let throttled = |rate, select: fn(&ThrottledLists) -> &ThrottledReplicas| -> ThrottleSpec {
             let topics = self
@@ -546,6 +568,7 @@ impl Reconciler {
             });
             (rate, groups.collect())
         };
+
         let added = image
             .topics
             .reassigning()

@@ -65,10 +65,13 @@ pub enum StrayError {
 impl Replicas {
     /// Describes this broker's strays. May block on a directory's locks.
     pub fn strays(&self) -> Vec<Stray> {
-        let (hosted, image) = (self.hosted(), self.metadata.image());
+        let hosted = self.hosted();
+        let image = self.metadata.image();
         let describe = |group: GroupId| {
-            let label = self.engine.label(group);
-            let label = label.filter(|label| !label.topic_id.is_nil());
+            let label = self
+                .engine
+                .label(group)
+                .filter(|label| !label.topic_id.is_nil());
             let located = image.topics.locate(group);
             let (topic, partition) = label
                 .map(|label| (label.topic.clone(), label.partition))
@@ -114,10 +117,11 @@ impl Replicas {
             return Err(StrayError::NotFound);
         }
         let engine = self.engine.clone();
-        let log = tokio::task::spawn_blocking(move || engine.stored_log(group)).await;
-        let log = log.map_err(|_| StrayError::Stopped)?;
-        let log = log.filter(|log| log.is_electable);
-        let log = log.ok_or(StrayError::Unusable)?;
+        let log = tokio::task::spawn_blocking(move || engine.stored_log(group))
+            .await
+            .map_err(|_| StrayError::Stopped)?
+            .filter(|log| log.is_electable)
+            .ok_or(StrayError::Unusable)?;
         let image = self.metadata.image();
         let label = self.engine.label(group).unwrap_or_default();
         if !label.topic_id.is_nil() && is_assigned(&image, self.cluster.me(), group, &label) {
@@ -156,8 +160,10 @@ fn plan(
     label: &ReplicaLabel,
     name: Option<String>,
 ) -> Result<Adoption, StrayError> {
-    let ranges = label.group_ranges.iter();
-    let groups = ranges.flat_map(|(first, length)| *first..*first + u64::from(*length));
+    let groups = label
+        .group_ranges
+        .iter()
+        .flat_map(|(first, length)| *first..*first + u64::from(*length));
     let mut adoption = Adoption {
         broker,
         group,
@@ -169,6 +175,7 @@ fn plan(
         surveyed: image.partition_of(group).cloned(),
         term: 0,
     };
+
     if let Some((topic, _)) = image.topics.locate(group) {
         if !label.topic_id.is_nil() && label.topic_id != topic.id {
             return Err(StrayError::GroupInUse(topic.name.clone()));
@@ -184,6 +191,7 @@ fn plan(
         if name == metadata::TOPIC || metadata::is_internal(&name) {
             return Err(StrayError::InvalidName(format!("'{name}' is reserved")));
         }
+
         let mut groups = adoption.groups.iter();
         let is_topic_taken = match image.topic_by_id(&label.topic_id) {
             Some(topic) => topic.name != name,
@@ -198,5 +206,6 @@ fn plan(
     } else if adoption.groups.is_empty() {
         return Err(StrayError::NeedsName);
     }
+
     Ok(adoption)
 }

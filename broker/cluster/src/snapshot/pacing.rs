@@ -193,7 +193,8 @@ mod tests {
 
     /// Sends `batch` every second for an hour, and counts the seconds with a limit.
     fn limited_seconds(max: Duration, batch: AcceptedBatch) -> usize {
-        let (mut pacing, start) = (ProducerPacing::new(max), Instant::now());
+        let mut pacing = ProducerPacing::new(max);
+        let start = Instant::now();
         (0..3_600u32)
             .filter_map(|n| pacing.on_batch(TARGET, batch, start + SECOND * n))
             .count()
@@ -201,7 +202,8 @@ mod tests {
 
     #[test]
     fn follower_overtakes_producers_that_are_ten_times_faster() {
-        let (mut pacing, start) = (ProducerPacing::new(MAX), Instant::now());
+        let mut pacing = ProducerPacing::new(MAX);
+        let start = Instant::now();
         let mut batch = BATCH;
         for n in 0..200u32 {
             let limit = pacing.on_batch(TARGET, batch, start + SECOND * n);
@@ -236,7 +238,8 @@ mod tests {
 
     #[test]
     fn repeated_short_rounds_pause_producers_at_intervals() {
-        let (mut pacing, start) = (ProducerPacing::new(MAX), Instant::now());
+        let mut pacing = ProducerPacing::new(MAX);
+        let start = Instant::now();
         let mut pauses = Vec::new();
         for n in 0..20u32 {
             let now = start + SECOND * n;

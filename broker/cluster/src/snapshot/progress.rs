@@ -97,8 +97,10 @@ impl CatchUps {
             self.pruned_at = Some(now);
             self.by_target.retain(|_, catch_up| !catch_up.is_over(now));
         }
-        let earlier = self.by_target.remove(&target);
-        let earlier = earlier.filter(|catch_up| !catch_up.is_over(now));
+        let earlier = self
+            .by_target
+            .remove(&target)
+            .filter(|catch_up| !catch_up.is_over(now));
         let mut catch_up = earlier.unwrap_or(CatchUp {
             backlog_end: None,
             smallest_round_bytes: u64::MAX,
@@ -167,8 +169,9 @@ impl CatchUps {
     /// Returns the number of stalled followers for each of [`StallReason::ALL`].
     pub fn stalled(&self, now: Instant) -> [u64; 4] {
         StallReason::ALL.map(|reason| {
-            let all = self.by_target.values();
-            all.filter(|catch_up| catch_up.stall == Some(reason) && !catch_up.is_over(now))
+            self.by_target
+                .values()
+                .filter(|catch_up| catch_up.stall == Some(reason) && !catch_up.is_over(now))
                 .count() as u64
         })
     }
@@ -182,7 +185,8 @@ mod tests {
 
     #[test]
     fn rounds_that_do_not_shrink_are_reported_until_the_follower_catches_up() {
-        let (mut catch_ups, now) = (CatchUps::default(), Instant::now());
+        let mut catch_ups = CatchUps::default();
+        let now = Instant::now();
         let mut round = |bytes: u64| {
             let has_priority = catch_ups.on_queued(TARGET, now);
             let backlog_end = catch_ups.on_started(TARGET, Offset(bytes as i64));

@@ -187,15 +187,18 @@ pub(super) fn unpack(
     let mut entries = Vec::new();
     let mut aborted = Vec::new();
     let mut at = base;
+
     while !encoded.is_empty() {
         if encoded.len() < ENTRY_HEADER_BYTES {
             return Err(MalformedRequest::TruncatedEntry);
         }
-        let (entry, length) = (Offset(encoded.get_i64()), encoded.get_u32() as usize);
+        let entry = Offset(encoded.get_i64());
+        let length = encoded.get_u32() as usize;
         if length > encoded.len() {
             return Err(MalformedRequest::TruncatedEntry);
         }
         let data = encoded.split_to(length);
+
         if entry == ABORTED_SECTION {
             aborted =
                 AbortedTransaction::decode_all(&data).ok_or(MalformedRequest::TruncatedEntry)?;
@@ -204,6 +207,7 @@ pub(super) fn unpack(
             }
             continue;
         }
+
         if entry < at || data.is_empty() {
             return Err(MalformedRequest::Order(entry));
         }
@@ -220,6 +224,7 @@ pub(super) fn unpack(
         }
         entries.push((entry, data));
     }
+
     if at > next {
         Err(MalformedRequest::Order(at))
     } else {

@@ -131,7 +131,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn group_that_leaves_the_throttle_stops_waiting() {
-        let (throttle, group) = (ReplicationThrottle::new(), GroupId(1));
+        let throttle = ReplicationThrottle::new();
+        let group = GroupId(1);
         throttle.set(1, [group].into());
         throttle.wait_for(group, 5_000).await;
         let started_at = Instant::now();

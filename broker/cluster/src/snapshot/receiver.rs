@@ -168,6 +168,7 @@ impl IncomingTransfer {
                 data: BytesMut::new(),
             });
         }
+
         let batch = self
             .batch
             .as_mut()
@@ -181,6 +182,7 @@ impl IncomingTransfer {
         if data.len() as u64 > left || (data.is_empty() && left > 0) {
             return Err("the chunk is empty, or extends past the end of its transfer batch");
         }
+
         batch.data.extend_from_slice(data);
         if (batch.data.len() as u64) < batch.bytes {
             return Ok(None);
@@ -281,7 +283,8 @@ impl Inner {
     }
 
     async fn begin(&self, from: BrokerId, begin: &Begin) -> Result<TransferResponse, String> {
-        let (header, source) = (begin.header(), begin.source());
+        let header = begin.header();
+        let source = begin.source();
         if begin.log_start < 0 || begin.next_offset < begin.log_start {
             return Err("the snapshot's offset range is invalid".to_owned());
         }
@@ -387,10 +390,12 @@ impl Inner {
             next,
             bytes,
         } = complete;
+
         let unpacked = blocking(VALIDATION_TIMEOUT, move || unpack(base, next, bytes)).await;
         let import = unpacked
             .ok_or("timed out validating the transfer batch")?
             .map_err(|error| error.to_string())?;
+
         let handle = self
             .handle(group)
             .filter(|handle| handle.peer() == to)
@@ -403,6 +408,7 @@ impl Inner {
             .map_err(|_| "timed out importing the transfer batch")?
             .map_err(|_| "the log directory is closing")?
             .map_err(|error| error.to_string())?;
+
         let handle = self
             .handle(group)
             .ok_or("the replica was removed from this broker")?;

@@ -319,11 +319,13 @@ impl Inner {
             .broker_of(message.to)
             .ok_or(TransferError::NoBroker)?;
         let header = header.ok_or(TransferError::NoHeader)?;
-        let (target, end) = ((group, message.to), header.next_offset);
+        let target = (group, message.to);
+        let end = header.next_offset;
         let backlog_end = self.queue.state.lock().catch_ups.on_started(target, end);
         let handle = self.leader_handle(group, message.from)?;
-        let mark = blocking(READ_TIMEOUT, move || handle.purge_mark()).await;
-        let mark = mark.ok_or(TransferError::ReadTimeout)??;
+        let mark = blocking(READ_TIMEOUT, move || handle.purge_mark())
+            .await
+            .ok_or(TransferError::ReadTimeout)??;
         let mut transfer = OutgoingTransfer {
             inner: self,
             id: uuid::Uuid::new_v4().as_u64_pair().0,
@@ -361,6 +363,7 @@ impl OutgoingTransfer<'_> {
         let mut previous = None;
         let mut reply = self.begin().await?;
         let started_at = Instant::now();
+
         loop {
             let requested = match reply {
                 TransferResponse::Complete => return Ok(()),
@@ -372,6 +375,7 @@ impl OutgoingTransfer<'_> {
                     return Err(TransferError::InvalidResponse);
                 }
             };
+
             match previous {
                 // A follower that is pruning may use only the first part of a batch.
                 Some(previous) if requested <= previous => {
@@ -390,6 +394,7 @@ impl OutgoingTransfer<'_> {
             if requested >= self.header.next_offset {
                 return Err(TransferError::InvalidResponse);
             }
+
             // A follower that accepts nothing must not postpone purges with each attempt.
             let is_failing = self
                 .inner
@@ -400,7 +405,9 @@ impl OutgoingTransfer<'_> {
                 .is_failing(self.target());
             self.held_from = (previous.is_some() || !is_failing).then_some(requested);
             previous = Some(requested);
-            let (read_at, sent_before) = (Instant::now(), self.sent);
+
+            let read_at = Instant::now();
+            let sent_before = self.sent;
             let batch = self.read(requested).await?;
             reply = self.send(&batch).await?;
             if matches!(
@@ -422,7 +429,8 @@ impl OutgoingTransfer<'_> {
     /// The snapshot that raft sends next covers only the records that are not in the bucket.
     async fn skip_uploaded_records(&self, requested: Offset) -> Result<(), TransferError> {
         let handle = self.inner.leader_handle(self.group, self.from)?;
-        let (config, tiered_end) = (handle.config(), handle.positions().tiered_end);
+        let config = handle.config();
+        let tiered_end = handle.positions().tiered_end;
         let is_wanted = config.fills_replicas_from_tiered_end && config.tiering.is_some();
         if is_wanted && requested == self.header.log_start && requested < tiered_end {
             let advanced = handle.submit_tiered(TieredCommand::SetLocalStart(tiered_end));
@@ -519,7 +527,8 @@ impl OutgoingTransfer<'_> {
         let handle = self.inner.leader_handle(self.group, self.from)?;
         let bytes = handle.bytes_between(from, self.header.next_offset, u64::MAX);
         if bytes >= LARGE_TRANSFER_BYTES {
-            let (group, broker) = (self.group, self.broker);
+            let group = self.group;
+            let broker = self.broker;
             tracing::info!(
                 %group,
                 broker,
@@ -562,7 +571,8 @@ impl OutgoingTransfer<'_> {
         let handle = self.inner.leader_handle(self.group, self.from)?;
         let upto = self.header.next_offset;
         let max_bytes = self.inner.settings.batch_bytes;
-        let (to, held_from) = (self.to, self.held_from);
+        let to = self.to;
+        let held_from = self.held_from;
         let export = move || -> Result<_, storage::Error> {
             if let Some(held_from) = held_from {
                 handle.hold_purges(to, held_from, BATCH_PURGE_HOLD_MS)?;
@@ -582,6 +592,7 @@ impl OutgoingTransfer<'_> {
         let batch = pack(import);
         let throttle = &self.inner.throttled_out;
         let mut at = 0;
+
         loop {
             let chunk_bytes = throttle.chunk_bytes(self.group, self.inner.settings.chunk_bytes);
             let data = batch.slice(at..batch.len().min(at + chunk_bytes));
@@ -594,6 +605,7 @@ impl OutgoingTransfer<'_> {
                 batch_bytes: batch.len() as u64,
                 at: at as u64,
             });
+
             let throttled_at = Instant::now();
             throttle.wait_for(self.group, data.len() as u64).await;
             self.throttled += throttled_at.elapsed();
@@ -604,6 +616,7 @@ impl OutgoingTransfer<'_> {
                 self.inner.rate_limiter.wait_for(data.len() as u64).await;
                 self.rate_limited += limited_at.elapsed();
             }
+
             self.inner.leader_handle(self.group, self.from)?;
             let timeout = if is_last {
                 IMPORT_TIMEOUT
@@ -618,6 +631,7 @@ impl OutgoingTransfer<'_> {
                 }
                 reply => reply,
             };
+
             self.sent += data.len() as u64;
             let sent = &self.inner.counters.sent_bytes;
             sent.fetch_add(data.len() as u64, Ordering::Relaxed);

@@ -92,8 +92,11 @@ fn candidate_of_an_unclean_election_rejects_transfers() {
     let before = summary();
     harness.net.inject(|_| ChunkFault::None);
     wait_until("a rejected import", || {
-        let mut chunks = harness.net.chunks().into_iter();
-        chunks.any(|(_, response)| format!("{response:?}").contains("unclean election"))
+        harness
+            .net
+            .chunks()
+            .into_iter()
+            .any(|(_, response)| format!("{response:?}").contains("unclean election"))
     });
     let after = summary();
     assert!(!after.has_unfinished_import);
@@ -124,19 +127,19 @@ fn interrupted_transfer_resumes_where_it_stopped() {
     let transfer_id = chunks[0].0.transfer_id;
     let arrived = chunks
         .iter()
-        .filter(|(chunk, _)| chunk.transfer_id == transfer_id);
-    let arrived = arrived.filter_map(|(_, reply)| match reply {
-        TransferResponse::Needs(offset) => Some(*offset),
-        _ => None,
-    });
-    let arrived = arrived
+        .filter(|(chunk, _)| chunk.transfer_id == transfer_id)
+        .filter_map(|(_, reply)| match reply {
+            TransferResponse::Needs(offset) => Some(*offset),
+            _ => None,
+        })
         .max()
         .expect("a batch completed before the interruption");
     assert!(arrived > 0);
-    let later = chunks
+    let first = chunks
         .iter()
-        .filter(|(chunk, _)| chunk.transfer_id != transfer_id);
-    let first = later.map(|(chunk, _)| chunk.base).min();
+        .filter(|(chunk, _)| chunk.transfer_id != transfer_id)
+        .map(|(chunk, _)| chunk.base)
+        .min();
     assert_eq!(
         first,
         Some(arrived),
@@ -184,8 +187,8 @@ fn new_leader_completes_an_interrupted_transfer() {
     harness.net.release();
     harness.await_contents(follower, &expected);
     let after = harness.net.chunks();
-    let from_old_leader = after[before..].iter();
-    let from_old_leader = from_old_leader
+    let from_old_leader = after[before..]
+        .iter()
         .filter(|(chunk, _)| chunk.transfer_id == transfer_id)
         .count();
     assert!(
@@ -238,15 +241,15 @@ fn corrupt_chunk_is_rejected_and_resent() {
     harness.net.inject(from_chunk(5, 1, ChunkFault::Corrupted));
     harness.restart(follower);
     harness.await_contents(follower, &expected);
-    let rejections = harness
+    let rejections: Vec<String> = harness
         .net
         .chunks()
         .into_iter()
         .filter_map(|(_, reply)| match reply {
             TransferResponse::Rejected(reason) => Some(reason),
             _ => None,
-        });
-    let rejections: Vec<String> = rejections.collect();
+        })
+        .collect();
     assert_eq!(rejections, ["the request's checksum does not match"]);
 }
 

@@ -437,7 +437,9 @@ pub fn page() -> String {
             name => format!("`{name}`"),
         };
         let kind = format!("{:?}", metric.kind).to_lowercase();
-        let (series, labels, help) = (metric.series(), labels.join(", "), metric.help);
+        let series = metric.series();
+        let labels = labels.join(", ");
+        let help = metric.help;
         // Writing to a `String` cannot fail.
         let _ = writeln!(
             page,

@@ -157,15 +157,17 @@ fn mounted_assignments(root: &Path, errors: &mut ConfigErrors) -> Vec<Assignment
             return Vec::new();
         }
     };
-    let assignments = file.properties.iter().map(|entry| Assignment {
-        name: entry.name.clone(),
-        value: entry.value.clone(),
-        origin: ConfigOrigin::File {
-            path: file.path.clone(),
-            line: entry.line,
-        },
-    });
-    assignments.collect()
+    file.properties
+        .iter()
+        .map(|entry| Assignment {
+            name: entry.name.clone(),
+            value: entry.value.clone(),
+            origin: ConfigOrigin::File {
+                path: file.path.clone(),
+                line: entry.line,
+            },
+        })
+        .collect()
 }
 
 /// Returns true if no setting of this node restricts access. A process then gains nothing by
@@ -177,8 +179,10 @@ fn is_unsecured(config: &BrokerConfig) -> bool {
 /// Kafka replicates through the inter-broker listener, and Millrace through the controller
 /// listener, which Apache's TLS examples leave unencrypted.
 fn unencrypted_replication_warning(config: &BrokerConfig) -> Option<ConfigWarning> {
-    let mut listeners = config.listeners.iter();
-    let listener = listeners.find(|listener| listener.name == config.inter_broker_listener)?;
+    let listener = config
+        .listeners
+        .iter()
+        .find(|listener| listener.name == config.inter_broker_listener)?;
     let is_unencrypted = config.has_other_controllers() && config.peer_tls.is_none();
     (listener.protocol.uses_tls() && is_unencrypted).then(|| ConfigWarning {
         origin: ConfigOrigin::Environment("KAFKA_INTER_BROKER_LISTENER_NAME".to_owned()),

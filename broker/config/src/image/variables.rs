@@ -35,7 +35,9 @@ pub(super) fn assignments(
     root: &Path,
     parsed: &mut ParsedSources,
 ) -> Vec<Assignment> {
-    let (mut assignments, mut secrets) = (Vec::new(), Vec::new());
+    let mut assignments = Vec::new();
+    let mut secrets = Vec::new();
+
     for (variable, value) in kafka_variables(environment) {
         let origin = ConfigOrigin::Environment(variable.clone());
         let name = setting_name(variable);
@@ -71,6 +73,7 @@ pub(super) fn assignments(
             parsed.warnings.push(warning(variable, reason));
         }
     }
+
     // As in Apache's image, KAFKA_SSL_KEYSTORE_FILENAME replaces KAFKA_SSL_KEYSTORE_LOCATION.
     assignments.extend(secrets);
     assignments

@@ -103,10 +103,8 @@ fn topic_lists_overrides_and_broker_fallbacks() {
 
 #[test]
 fn new_topic_reports_the_source_of_each_value() {
-    let (config, topic) = (
-        broker(&["log.retention.hours=100"]),
-        TopicSettings::default(),
-    );
+    let config = broker(&["log.retention.hours=100"]);
+    let topic = TopicSettings::default();
     let source = |entries: Vec<ConfigEntry>| {
         let mut entries = entries.into_iter();
         let found = entries.find(|entry| entry.name == "retention.ms");

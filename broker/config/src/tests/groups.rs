@@ -182,7 +182,8 @@ fn group_defaults_match_their_broker_fallbacks() {
     for row in table::GROUP {
         for synonym in row.synonyms {
             let fallback = table::broker_setting(synonym.name).expect("a synonym is in the table");
-            let (support, fallback_support) = (row.support, fallback.support);
+            let support = row.support;
+            let fallback_support = fallback.support;
             assert_eq!(
                 support == Support::Supported,
                 fallback_support == Support::Supported,

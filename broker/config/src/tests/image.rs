@@ -247,8 +247,11 @@ fn unencrypted_replication_is_reported() {
             "{CLUSTER} KAFKA_SSL_KEYSTORE_FILENAME=key KAFKA_SSL_TRUSTSTORE_FILENAME=trust \
              KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SSL,CONTROLLER:{protocol}"
         ));
-        let mut warnings = startup.loaded.warnings.iter();
-        let is_reported = warnings.any(|warning| warning.reason.contains("not encrypted"));
+        let is_reported = startup
+            .loaded
+            .warnings
+            .iter()
+            .any(|warning| warning.reason.contains("not encrypted"));
         assert_eq!(is_reported, expected);
     }
 }

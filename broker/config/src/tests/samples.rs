@@ -54,8 +54,8 @@ fn the_samples_of_three_brokers_make_one_cluster() {
         let own = config
             .quorum_voters
             .iter()
-            .find(|voter| voter.id == config.node_id);
-        let own = own.map(|voter| (voter.host.clone(), voter.port));
+            .find(|voter| voter.id == config.node_id)
+            .map(|voter| (voter.host.clone(), voter.port));
         let address = config
             .peer_advertised
             .clone()

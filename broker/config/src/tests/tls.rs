@@ -177,7 +177,8 @@ fn brokers_require_certificates_unless_a_secret_replaces_them() {
             .expect("TLS is enabled")
             .client_auth
     };
-    let (none, secret) = ("ssl.client.auth=none", "millrace.peer.secret.files=/secret");
+    let none = "ssl.client.auth=none";
+    let secret = "millrace.peer.secret.files=/secret";
     assert_eq!(
         client_auth(&[secret, "ssl.client.auth=required"]),
         ClientAuth::Required

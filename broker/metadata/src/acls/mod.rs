@@ -94,8 +94,9 @@ impl Acls {
         name: &'a str,
     ) -> impl Iterator<Item = &'a PatternAcls> {
         let literal = self.patterns.get(&(resource_type, PatternType::Literal));
-        let literals = [name, WILDCARD].into_iter();
-        let literals = literals.filter_map(move |name| literal?.get(name));
+        let literals = [name, WILDCARD]
+            .into_iter()
+            .filter_map(move |name| literal?.get(name));
         let prefixed = self.patterns.get(&(resource_type, PatternType::Prefixed));
         let prefixes = prefixed
             .into_iter()
@@ -108,8 +109,8 @@ impl Acls {
         &self,
         resource_type: ResourceType,
     ) -> impl Iterator<Item = (PatternType, &str)> {
-        let sections = self.patterns.iter();
-        sections
+        self.patterns
+            .iter()
             .filter(move |((of, _), _)| *of == resource_type)
             .flat_map(|((_, pattern_type), names)| {
                 names.keys().map(|name| (*pattern_type, &**name))
@@ -127,6 +128,7 @@ impl Acls {
                     .is_none_or(|only| only == *resource_type)
                     && !matches!(filter.pattern, PatternFilter::Only(only) if only != *pattern_type)
             });
+
         sections.flat_map(move |(&(resource_type, pattern_type), names)| {
             let exact_name = filter
                 .name
@@ -141,22 +143,25 @@ impl Acls {
                         PatternType::Prefixed => name.starts_with(pattern),
                     })
             };
+
             let names = names.range::<str, _>(only(exact_name));
             names
                 .filter(move |(name, _)| applies(name))
                 .flat_map(move |(name, acls)| {
                     let principals = acls.0.range::<str, _>(only(filter.principal.as_deref()));
                     principals.flat_map(move |(principal, entries)| {
-                        let entries = entries.iter().filter(|entry| matches_entry(filter, entry));
-                        entries.map(move |entry| Acl {
-                            resource_type,
-                            pattern_type,
-                            name: name.to_string(),
-                            principal: principal.to_string(),
-                            host: entry.host.to_string(),
-                            operation: entry.operation,
-                            permission: entry.permission,
-                        })
+                        entries
+                            .iter()
+                            .filter(|entry| matches_entry(filter, entry))
+                            .map(move |entry| Acl {
+                                resource_type,
+                                pattern_type,
+                                name: name.to_string(),
+                                principal: principal.to_string(),
+                                host: entry.host.to_string(),
+                                operation: entry.operation,
+                                permission: entry.permission,
+                            })
                     })
                 })
         })

@@ -29,8 +29,10 @@ pub(super) fn set_cordoned(
     broker: BrokerId,
     is_cordoned: bool,
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
-    let known = image.brokers.get(&broker);
-    let known = known.ok_or(MetadataRejection::UnknownBroker(broker))?;
+    let known = image
+        .brokers
+        .get(&broker)
+        .ok_or(MetadataRejection::UnknownBroker(broker))?;
     let broker = Broker {
         is_cordoned,
         ..Broker::clone(known)

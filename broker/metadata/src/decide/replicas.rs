@@ -91,11 +91,13 @@ pub(super) fn elect_unclean(
 }
 
 pub(super) fn on_broker(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {
-    let topics = topics.into_iter().map(|(id, partitions)| TopicReplicas {
-        id: id.as_bytes().to_vec(),
-        partitions,
-    });
-    let topics = topics.collect();
+    let topics = topics
+        .into_iter()
+        .map(|(id, partitions)| TopicReplicas {
+            id: id.as_bytes().to_vec(),
+            partitions,
+        })
+        .collect();
     ReplicasCreated { broker, topics }
 }
 

@@ -151,7 +151,8 @@ fn assign_replicas(
     placement: Placement,
     replication_factor: Option<usize>,
 ) -> Result<Vec<Vec<BrokerId>>, MetadataRejection> {
-    let (first, count) = (first as usize, count as usize);
+    let first = first as usize;
+    let count = count as usize;
     match placement {
         Placement::Automatic {
             replicas,

@@ -30,7 +30,7 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// The part of [`MetadataImage::apply`] that does not concern the owners.
+    /// Applies one record like [`MetadataImage::apply`], but leaves `owners` unchanged.
     pub(crate) fn apply_record(
         &mut self,
         index: u64,
@@ -76,8 +76,11 @@ impl MetadataImage {
                 }
             }
             ChangeKind::PartitionsAdded(record) => {
-                let added = record.partitions.iter().map(Partition::from_record);
-                let added = added.collect::<Result<Vec<_>, _>>()?;
+                let added = record
+                    .partitions
+                    .iter()
+                    .map(Partition::from_record)
+                    .collect::<Result<Vec<_>, _>>()?;
                 self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
                     topic.partitions.extend(added);
                     topic.is_pinned |= record.is_manual;
@@ -119,6 +122,7 @@ impl MetadataImage {
                 self.excluded_from_voting.remove(&record.id);
             }
         }
+
         self.version = index;
         Ok(())
     }
@@ -191,8 +195,11 @@ impl MetadataImage {
         record: &PartitionReassigned,
         carry_over: fn(&Partition, &mut Partition),
     ) -> Result<(), MetadataFault> {
-        let next = record.assignment.as_ref().map(Partition::from_record);
-        let next = next.transpose()?;
+        let next = record
+            .assignment
+            .as_ref()
+            .map(Partition::from_record)
+            .transpose()?;
         self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
             let partition = topic.partitions.get_mut(record.partition as usize);
             if let (Some(partition), Some(mut next)) = (partition, next) {

@@ -31,6 +31,30 @@ use uuid::Uuid;
 
 /// The cluster metadata at one point in time. Brokers, topics and configs are behind `Arc`s, so a
 /// clone does not copy them.
+///
+/// Every node builds its image by applying the committed entries of the metadata log in order. The
+/// active controller makes all choices, such as the placement of replicas, before it writes an
+/// entry, so all nodes reach the same image.
+///
+/// # Example
+///
+/// A topic with two partitions is created and deleted. Each partition is a raft group, whose ID
+/// comes from `next_group`, which is 5 at first.
+///
+/// ```text
+/// Index | Change                     | Image afterward
+/// ------|----------------------------|-----------------------------------------------
+///   20  | TopicCreated "orders"      | version 20, next_group 7
+///       |                            | orders-0: group 5, replicas [1, 2], created []
+///       |                            | orders-1: group 6, replicas [2, 3], created []
+///   21  | ReplicasCreated, broker 2  | version 21, both partitions have created [2]
+///   22  | a new leader's empty entry | unchanged, still version 21
+///   23  | TopicDeleted "orders"      | version 23, no topic "orders", next_group 7
+/// ```
+///
+/// A reader that took the image at version 21 still sees the topic, because an image that is in use
+/// is copied before it changes. Unlike Kafka's image, this one has no partition leaders and no
+/// ISRs: each partition's raft group elects its own leader.
 #[derive(Clone, Debug)]
 pub struct MetadataImage {
     /// The log index of the last applied change.
@@ -153,8 +177,10 @@ impl MetadataImage {
 
     /// Returns a feature's current level.
     pub fn level(&self, feature: &str) -> i16 {
-        let recorded = self.features.get(feature).copied();
-        recorded.unwrap_or_else(|| features::lowest_level(feature))
+        self.features
+            .get(feature)
+            .copied()
+            .unwrap_or_else(|| features::lowest_level(feature))
     }
 }
 

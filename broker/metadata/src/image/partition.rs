@@ -50,8 +50,10 @@ impl Partition {
 
     /// Returns the raft peer ID and broker of each replica.
     pub fn members(&self) -> impl Iterator<Item = (PeerId, BrokerId)> + '_ {
-        let peers = self.peers.iter().copied();
-        peers.zip(self.replicas.iter().copied())
+        self.peers
+            .iter()
+            .copied()
+            .zip(self.replicas.iter().copied())
     }
 
     pub fn peer_of(&self, broker: BrokerId) -> Option<PeerId> {
@@ -75,8 +77,10 @@ impl Partition {
 
     /// Returns the new replicas that remain once the reassignment completes.
     pub fn incoming_replicas(&self) -> impl Iterator<Item = BrokerId> {
-        let added = self.adding.iter().copied();
-        added.filter(|broker| !self.removing.contains(broker))
+        self.adding
+            .iter()
+            .copied()
+            .filter(|broker| !self.removing.contains(broker))
     }
 
     /// Returns the number of replicas before or after the reassignment, whichever is lower. It caps

@@ -61,6 +61,7 @@ impl MetadataImage {
                 MetadataSnapshot::FORMAT
             )));
         }
+
         for record in &snapshot.brokers {
             image
                 .brokers
@@ -72,12 +73,14 @@ impl MetadataImage {
         for record in &snapshot.configs {
             image.change_configs(snapshot.version, record)?;
         }
+
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
         image.last_rewind = snapshot.last_rewind.unwrap_or_default();
         image.remote = Arc::new(snapshot.remote.clone().unwrap_or_default());
         image.topics.restart_journal(snapshot.version);
+
         image.change_broker_states(&snapshot.broker_states)?;
         image.change_quotas(&snapshot.quotas)?;
         image.change_acls(&AclsChanged {

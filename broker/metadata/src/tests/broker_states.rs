@@ -189,7 +189,8 @@ fn snapshot_keeps_states_roles_pins_and_reassignments() {
     ] {
         controller.submit(command).unwrap();
     }
-    let (restored, image) = (controller.restored(), controller.image());
+    let restored = controller.restored();
+    let image = controller.image();
     let states = [0, 1, 2].map(|id| restored.broker_state(id));
     assert_eq!(states, [Active, Draining, Cordoned]);
     assert_eq!(restored.replicas_at_state_change(1), Some(2));

@@ -44,7 +44,8 @@ fn elect(controller: &TestController, survivor: BrokerId) -> MetadataCommand {
 #[test]
 fn unclean_election_renumbers_every_replica_once() {
     let mut controller = cluster();
-    let (command, rival) = (elect(&controller, 1), elect(&controller, 2));
+    let command = elect(&controller, 1);
+    let rival = elect(&controller, 2);
     controller.submit(command.clone()).unwrap();
     let entries = controller.log.len();
     controller.submit(command).unwrap();

@@ -302,7 +302,8 @@ fn records_of(
 
 /// Returns the record's offset after checking that it is inside the batch's range.
 fn offset_of(header: &BatchHeader, record: &Record) -> Result<i64, Error> {
-    let (offset_delta, last_offset_delta) = (record.offset_delta, header.last_offset_delta);
+    let offset_delta = record.offset_delta;
+    let last_offset_delta = header.last_offset_delta;
     if !(0..=last_offset_delta).contains(&offset_delta) {
         return Err(Error::OffsetOutsideBatch {
             base_offset: header.base_offset,

@@ -59,6 +59,7 @@ impl Partition {
         {
             return None;
         }
+
         let placed = match self.place(header.next_offset(), append) {
             Ok(placed) => placed,
             Err(rejection) => return Some(Err(rejection)),
@@ -74,6 +75,7 @@ impl Partition {
         if placed.batches.iter().any(is_duplicate) {
             return None;
         }
+
         let batches = std::mem::take(&mut append.batches);
         let time = self.log_append_time_ms(append);
         let part = self

@@ -29,6 +29,28 @@ use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedComman
 use raft::eraftpb::{Entry, Snapshot};
 use std::sync::Arc;
 
+/// The state of one replica of a Kafka partition: its offsets, producers, transactions and leader
+/// epochs. It does no I/O and holds no records, which are in the storage layer.
+///
+/// # Example
+///
+/// An idempotent producer sends a batch of three records to the leader, and retries it twice. The
+/// raft worker makes these calls:
+///
+/// ```text
+/// Call                 | Result                            | Log end | High watermark
+/// ---------------------|-----------------------------------|---------|---------------
+///                      |                                   |   100   |      100
+/// prepare(term, batch) | Entry, offsets 100..=102          |   100   |      100
+/// proposed(term, 11)   | entry 11 joins the tail           |   103   |      100
+/// prepare(term, retry) | After entry 11, offsets 100..=102 |   103   |      100
+/// apply(entry 11)      | entry 11 leaves the tail          |   103   |      103
+/// prepare(term, retry) | Done, offsets 100..=102           |   103   |      103
+/// ```
+///
+/// `Entry`, `After` and `Done` are the variants of [`PreparedCommand`]. Neither retry adds an
+/// entry: the first waits for the original, and the second is answered at once. A follower sees
+/// only the call to `apply`, and reaches the same committed state.
 #[derive(Debug)]
 pub struct Partition {
     config: Arc<TopicConfig>,
@@ -252,11 +274,14 @@ fn ended_transactions(command: &Command) -> Vec<(i64, i16)> {
         return Vec::new();
     };
     let bump = i16::from(transaction_version >= 2);
-    let ended = append.effects.iter().filter_map(|effect| match effect {
-        BatchEffect::Marker(marker) => Some((marker.producer_id, marker.epoch - bump)),
-        BatchEffect::Plain | BatchEffect::Records(_) => None,
-    });
-    ended.collect()
+    append
+        .effects
+        .iter()
+        .filter_map(|effect| match effect {
+            BatchEffect::Marker(marker) => Some((marker.producer_id, marker.epoch - bump)),
+            BatchEffect::Plain | BatchEffect::Records(_) => None,
+        })
+        .collect()
 }
 
 impl StateMachine for Partition {
@@ -280,12 +305,14 @@ impl StateMachine for Partition {
             .filter(|tail| tail.term == term)
             .ok_or(PartitionRejection::NotLeader { term })?;
         self.check_version(&command)?;
+
         self.pending_ends = ended_transactions(&command);
         let result = match command {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
             Command::Tiered(command) => self.prepare_tiered(tail, command),
         };
+
         // The coordinator does not repeat a marker that is rejected for its epoch. The verification
         // must end now, or it would admit a batch once the partition has forgotten that epoch.
         if let Err(PartitionRejection::Producer(ProducerRejection::InvalidProducerEpoch {
@@ -294,6 +321,7 @@ impl StateMachine for Partition {
         {
             self.cancel_ended_verifications();
         }
+
         let (prepared, pending) = result?;
         self.pending = pending;
         Ok(prepared)
@@ -392,6 +420,7 @@ impl StateMachine for Partition {
         } else if changes.is_new_epoch || changes.is_new_log_start || changes.is_restore {
             self.view.publish_epochs(&self.committed.epochs);
         }
+
         // Publish the manifest first, so that a reader finds every offset below the local start.
         if changes.is_new_manifest {
             self.view.publish_manifest(&self.committed.manifest);
@@ -402,6 +431,7 @@ impl StateMachine for Partition {
             self.view.publish_abort(aborted);
         }
         self.publish_committed(entry.term);
+
         // Trim after the local start has advanced, so that a reader can tell what may be missing.
         if changes.is_new_local_start {
             self.view.trim_aborted(self.committed.local_start);

@@ -35,12 +35,14 @@ impl Partition {
         if append.is_canceled() {
             return Err(PartitionRejection::Canceled);
         }
+
         let placed = self.place(tail.log_end, &append)?;
         if append.origin == AppendOrigin::Client
             && let Some(prepared) = self.duplicate_result(tail, &placed.batches)
         {
             return Ok((prepared, None));
         }
+
         let producers = self.check_producers(tail, &[], &placed.batches, &append)?;
         let may_grow = may_grow(&append);
         let time = self.log_append_time_ms(&append);
@@ -80,8 +82,10 @@ impl Partition {
             max_timestamp_ms: log_append_time_ms.unwrap_or(append.max_timestamp_ms),
             append_time_ms: needs_append_time.then_some(append.now_ms),
         };
-        let batches = append.effects.iter();
-        let batches = batches.map(|batch| batch.shifted(base_offset, log_append_time_ms));
+        let batches = append
+            .effects
+            .iter()
+            .map(|batch| batch.shifted(base_offset, log_append_time_ms));
         Ok(PlacedAppend {
             header,
             batches: batches.collect(),
@@ -105,7 +109,8 @@ impl Partition {
         log_append_time_ms: Option<i64>,
     ) -> Result<(Bytes, Output), PartitionRejection> {
         let header = &placed.header;
-        let (base_offset, epoch) = (header.base_offset, tail.leader_epoch);
+        let base_offset = header.base_offset;
+        let epoch = tail.leader_epoch;
         let data = append::assign(batches, base_offset, epoch, log_append_time_ms)
             .map_err(|error| PartitionRejection::CorruptBatch { position: 0, error })?;
         let output = Output::Appended(AppendInfo {
@@ -140,6 +145,7 @@ impl Partition {
                 Some(_) => return None,
             });
         }
+
         let (first, last) = originals?;
         let output = Output::Appended(AppendInfo {
             base_offset: first.base_offset,
@@ -225,9 +231,11 @@ impl Partition {
         batches: &[BatchEffect],
         append: &Append,
     ) -> Result<Vec<(i64, Producer)>, PartitionRejection> {
-        let (origin, guard) = (append.origin, append.guard);
+        let origin = append.origin;
+        let guard = append.guard;
         let mut producers: Vec<(i64, Producer)> = Vec::new();
         let is_client = origin == AppendOrigin::Client;
+
         for batch in batches {
             match batch {
                 BatchEffect::Plain => {}

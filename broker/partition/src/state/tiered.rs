@@ -18,6 +18,7 @@ impl Partition {
     ) -> Result<(PreparedCommand<Output>, Option<PendingEntry>), PartitionRejection> {
         let committed = &self.committed;
         let done = Ok((PreparedCommand::Done(Output::Tiered), None));
+
         let (kind, offset, data) = match command {
             TieredCommand::SetLocalStart(offset) => {
                 let offset = offset.min(committed.tiered_end());
@@ -51,6 +52,7 @@ impl Partition {
                 (EntryKind::Restore, end, restored.encode())
             }
         };
+
         let header = EntryHeader::without_records(kind, offset);
         let prepared = PreparedCommand::Entry {
             context: header.encode(),

@@ -106,7 +106,8 @@ fn rejected_flood_defers_only_the_unknown_producers_of_its_own_tenant() {
 #[test]
 fn overload_defers_only_the_unknown_producers_of_the_rejected_tenant() {
     let mut leader = Replica::leader();
-    let (view, mallory) = (leader.partition.view(), Holder::tenant("mallory"));
+    let view = leader.partition.view();
+    let mallory = Holder::tenant("mallory");
     view.record_result::<()>(&Err(RaftError::Overloaded), Some(&mallory));
     leader.submit(write_as("mallory", 1, 5)).unwrap_err();
     leader.submit(write_as("alice", 2, 5)).unwrap();

@@ -264,7 +264,8 @@ proptest! {
             .into_iter()
             .filter(|step| !matches!(step, HistoryOp::Apply(_) | HistoryOp::DeleteTo(_)))
             .collect();
-        let (mut apart, mut together) = (Replica::leader(), Replica::leader());
+        let mut apart = Replica::leader();
+        let mut together = Replica::leader();
         together.coalesce = true;
         run(&mut apart, &mut clients(first), &steps);
         run(&mut together, &mut clients(first), &steps);

@@ -109,8 +109,10 @@ fn follower_with_hung_disk_holds_one_heartbeat_response() {
     let node = cluster.node(2);
     super::network::sync_all(&mut node.worker, &node.disk);
     let responses = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
-    let kinds = responses.iter().map(|(_, message)| message.get_msg_type());
-    let heartbeat_responses = kinds.filter(|kind| *kind == MessageType::MsgHeartbeatResponse);
+    let heartbeat_responses = responses
+        .iter()
+        .map(|(_, message)| message.get_msg_type())
+        .filter(|kind| *kind == MessageType::MsgHeartbeatResponse);
     assert_eq!(heartbeat_responses.count(), 1);
 }
 
@@ -422,10 +424,8 @@ fn a_follower_behind_the_start_of_the_log_gets_a_snapshot() {
         cluster.append(1, text, 2);
         cluster.settle();
     }
-    let (applied, state) = (
-        cluster.status(1).applied - 1,
-        cluster.ledger(1).applied[..3].to_vec(),
-    );
+    let applied = cluster.status(1).applied - 1;
+    let state = cluster.ledger(1).applied[..3].to_vec();
     let state = super::ledger::Ledger {
         applied: state,
         ..Default::default()
@@ -520,7 +520,8 @@ fn overloaded_follower_drops_appends_and_catches_up_later() {
             .find(|message| message.to == 2)
             .expect("a message for replica 2")
     };
-    let (first, second) = (sent(&mut cluster), sent(&mut cluster));
+    let first = sent(&mut cluster);
+    let second = sent(&mut cluster);
     let slow = cluster.worker(2);
     assert_eq!(slow.message(GROUP, first), Delivery::Accepted);
     while slow.run_ready() {}
@@ -606,7 +607,8 @@ fn a_snapshot_from_before_a_replica_joined_is_not_sent_to_it() {
         cluster.append(1, text, 2);
         cluster.settle();
     }
-    let (applied, state) = (cluster.status(1).applied, cluster.ledger(1).state());
+    let applied = cluster.status(1).applied;
+    let state = cluster.ledger(1).state();
     cluster
         .node(1)
         .disk

@@ -53,8 +53,10 @@ impl Ledger {
     }
 
     pub(super) fn commands(&self) -> Vec<&str> {
-        let commands = self.applied.iter().map(|(_, command)| command.as_str());
-        commands.collect()
+        self.applied
+            .iter()
+            .map(|(_, command)| command.as_str())
+            .collect()
     }
 }
 

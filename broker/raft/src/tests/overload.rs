@@ -152,9 +152,9 @@ impl Simulation {
 
     /// Returns the leader of a group and its term.
     fn leader(&mut self, group: GroupId) -> Option<(PeerId, u64)> {
-        let statuses = self.workers().filter_map(|worker| worker.status(group));
-        let leaders = statuses.filter(|status| status.role == RaftRole::Leader);
-        leaders
+        self.workers()
+            .filter_map(|worker| worker.status(group))
+            .filter(|status| status.role == RaftRole::Leader)
             .map(|status| (status.peer, status.term))
             .max_by_key(|(_, term)| *term)
     }
@@ -256,7 +256,8 @@ fn late_requests_to_campaign_do_not_disturb_elected_leaders() {
 #[test]
 fn failed_transfer_times_out_while_many_groups_are_awake() {
     let mut simulation = Simulation::new();
-    let (group, timeout) = (GroupId(0), simulation.settings.election_ticks);
+    let group = GroupId(0);
+    let timeout = simulation.settings.election_ticks;
     let (leader, _) = simulation.leader(group).unwrap();
     let worker = simulation.broker(leader).worker.as_mut().unwrap();
     worker.wake(groups());
@@ -298,8 +299,9 @@ fn losing_a_broker_that_leads_nothing_sends_no_messages() {
 #[test]
 fn coordinators_and_requested_groups_get_their_leaders_first() {
     let mut simulation = Simulation::new();
-    let led_by_first = groups().zip(simulation.leaders());
-    let led_by_first = led_by_first.filter(|(_, leader)| leader.unwrap().0 == 1);
+    let led_by_first = groups()
+        .zip(simulation.leaders())
+        .filter(|(_, leader)| leader.unwrap().0 == 1);
     let lost = Vec::from_iter(led_by_first.map(|(group, _)| group));
     let [.., ordinary, requested, coordinator] = lost[..] else {
         panic!("broker 1 leads only {} groups", lost.len());

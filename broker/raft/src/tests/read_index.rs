@@ -31,7 +31,8 @@ fn a_leader_that_was_replaced_without_noticing_is_not_confirmed() {
     cluster.worker(2).campaign(GROUP);
     cluster.settle();
     assert_eq!(cluster.leaders(), [1, 2]);
-    let (old, new) = (cluster.confirm_leadership(1), cluster.confirm_leadership(2));
+    let old = cluster.confirm_leadership(1);
+    let new = cluster.confirm_leadership(2);
     cluster.settle();
     assert_eq!((old.get(), new.get()), (None, Some(Ok(()))));
     cluster.partitioned.clear();

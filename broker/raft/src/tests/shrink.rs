@@ -7,8 +7,10 @@ const PEERS: [u64; 3] = [1, 2, 3];
 /// Returns the capacity of raft's buffers for unstable entries and in-flight appends.
 fn buffer_capacity(cluster: &mut Cluster, peer: u64) -> usize {
     let raft = &cluster.worker(peer).node(GROUP).unwrap().raft;
-    let followers = raft.prs().iter();
-    let in_flight = followers.map(|(_, progress)| progress.ins.buffer_capacity());
+    let in_flight = raft
+        .prs()
+        .iter()
+        .map(|(_, progress)| progress.ins.buffer_capacity());
     raft.raft_log.unstable.entries.capacity() + in_flight.sum::<usize>()
 }
 

@@ -164,8 +164,10 @@ impl Simulation {
             return;
         }
         let broker = leaders[self.rng.random_range(0..leaders.len())];
-        let commits = (1..=BROKERS).map(|broker| self.cluster.status(broker).commit);
-        let committed = commits.max().unwrap_or(0);
+        let committed = (1..=BROKERS)
+            .map(|broker| self.cluster.status(broker).commit)
+            .max()
+            .unwrap_or(0);
         let response = self.cluster.confirm_leadership(broker);
         self.confirmations.push((broker, committed, response));
     }
@@ -335,7 +337,8 @@ fn run(seed: u64) -> (u64, usize, usize) {
 
 #[test]
 fn replicas_agree_on_one_history_under_faults() {
-    let (mut entries, mut confirmed) = (0, 0);
+    let mut entries = 0;
+    let mut confirmed = 0;
     // Seed 1163 demotes the leader of two voters while the other voter is partitioned.
     for seed in (0..SEEDS).chain([1163]) {
         let (_, committed, confirmations) = run(seed);

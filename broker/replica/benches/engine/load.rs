@@ -194,11 +194,14 @@ impl Bench {
         rate: Option<u32>,
         mut should_continue: impl FnMut(u64) -> bool,
     ) -> RunResult {
-        let (before, cpu) = (self.stats(), cpu_seconds());
+        let before = self.stats();
+        let cpu = cpu_seconds();
         let window = (self.window_bytes / self.batch.len()).max(MIN_WINDOW);
         let acks = Arc::new(AckCollector::default());
         let mut latencies = Latencies::default();
-        let (mut sent, mut in_flight, mut n) = (0, 0usize, 0u32);
+        let mut sent = 0;
+        let mut in_flight = 0usize;
+        let mut n = 0u32;
         let start = Instant::now();
         while should_continue(sent) {
             let mut due = Instant::now();

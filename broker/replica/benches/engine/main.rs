@@ -149,7 +149,10 @@ fn append(options: &Options) {
             bench.window_bytes = options.window_bytes;
             bench.run(Duration::from_secs_f64(options.seconds / 3.0), None);
             let mut ratio = Ratio::default();
-            let (mut group, mut amplification, mut p50, mut p99) = (vec![], vec![], vec![], vec![]);
+            let mut group = vec![];
+            let mut amplification = vec![];
+            let mut p50 = vec![];
+            let mut p99 = vec![];
             let mut cpu = vec![];
             for _ in 0..options.rounds {
                 let run = bench.run(Duration::from_secs_f64(options.seconds), None);
@@ -197,7 +200,9 @@ fn sustained(options: &Options) {
         (64 << 10, 1000),
     ] {
         let mut ratio = Ratio::default();
-        let (mut amplification, mut expired, mut cpu) = (vec![], vec![], vec![]);
+        let mut amplification = vec![];
+        let mut expired = vec![];
+        let mut cpu = vec![];
         for _ in 0..options.rounds.min(3) {
             let bench = Bench::new(
                 &options.dir,
@@ -238,7 +243,8 @@ fn latency(options: &Options) {
         (1 << 20, 20),
     ] {
         let mut ratio = Ratio::default();
-        let (mut engine_result, mut baseline) = (vec![], vec![]);
+        let mut engine_result = vec![];
+        let mut baseline = vec![];
         for _ in 0..options.rounds {
             let bench = Bench::new(
                 &options.dir,

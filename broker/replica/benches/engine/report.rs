@@ -78,7 +78,8 @@ pub fn thread_cpu_seconds() -> f64 {
 }
 
 pub fn idle_cpu_percent(time: Duration) -> f64 {
-    let (cpu, start) = (cpu_seconds(), Instant::now());
+    let cpu = cpu_seconds();
+    let start = Instant::now();
     std::thread::sleep(time);
     (cpu_seconds() - cpu) / start.elapsed().as_secs_f64() * 100.0
 }

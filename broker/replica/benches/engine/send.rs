@@ -45,7 +45,8 @@ pub fn compare(dir: &Path, rounds: usize) {
     println!("\n## sending 64 KiB entries from the page cache to a socket");
     println!("| method | MB/s | of the first | sender's CPU s/GB |\n|---|---|---|---|");
     for ((name, _), (speeds, cpu)) in METHODS.iter().zip(results) {
-        let (megabytes, ratio) = (speeds.megabytes(), speeds.text());
+        let megabytes = speeds.megabytes();
+        let ratio = speeds.text();
         println!("| {name} | {megabytes} | {ratio} | {:.2} |", median(&cpu));
     }
     println!(
@@ -62,7 +63,8 @@ fn measure(file: &File, method: Method) -> (f64, f64) {
         let mut response = vec![0; RESPONSE_BYTES];
         while receiver.read_exact(&mut response).is_ok() {}
     });
-    let (start, cpu) = (Instant::now(), thread_cpu_seconds());
+    let start = Instant::now();
+    let cpu = thread_cpu_seconds();
     for offset in (0..FILE_BYTES).step_by(RESPONSE_BYTES) {
         method(file, offset as u64, &mut sender);
     }
@@ -96,7 +98,8 @@ fn read_and_verify(file: &File, offset: u64, buffer: &mut [u8]) {
 
 fn copy_response(file: &File, start: u64, socket: &mut TcpStream) {
     let read_partition = |start| {
-        let (mut records, mut entry) = (Vec::with_capacity(PARTITION_BYTES), vec![0; ENTRY_BYTES]);
+        let mut records = Vec::with_capacity(PARTITION_BYTES);
+        let mut entry = vec![0; ENTRY_BYTES];
         for offset in offsets(start, PARTITION_BYTES, ENTRY_BYTES) {
             read_and_verify(file, offset, &mut entry);
             records.extend_from_slice(&entry);
@@ -153,8 +156,12 @@ fn send_extent(file: &File, mut offset: u64, mut bytes: usize, socket: &TcpStrea
 
 /// Overwrites a range after `sendfile` has returned, as recycling a log segment would.
 fn later_write_reaches_receiver(path: &Path) -> bool {
-    let file = File::options().read(true).write(true).open(path);
-    let (file, (sender, mut receiver)) = (file.expect("open"), socket_pair());
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .open(path)
+        .expect("open");
+    let (sender, mut receiver) = socket_pair();
     let mut received = [0; 4096];
     send_extent(&file, 0, received.len(), &sender);
     file.write_all_at(&[8; 4096], 0).expect("write");

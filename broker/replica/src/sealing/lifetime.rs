@@ -87,8 +87,9 @@ impl ShortLivedRule {
         erase_delay: Duration,
         now: Instant,
     ) -> ShortLivedRule {
-        let (budget, log) = (log_dir.log_budget_bytes(), &log_dir.log);
-        if !log.may_index() || budget / 2 < log.bounds().budget_bytes {
+        let budget = log_dir.log_budget_bytes();
+        let log = &log_dir.log;
+        if budget / 2 < log.bounds().budget_bytes {
             return ShortLivedRule::None;
         }
         if log_dir.options().max_log_budget_bytes < budget {

@@ -68,9 +68,12 @@ pub(super) fn run(
     stop: &Receiver<()>,
     urgent: &AtomicBool,
 ) {
-    let (log_dir, mut wait) = (&host.log_dir, POLL_INTERVAL);
+    let log_dir = &host.log_dir;
+    let mut wait = POLL_INTERVAL;
     let mut pace = LogPace::new(log_dir.options(), Instant::now());
-    let (mut released_at, mut written_at_step) = (Instant::now(), 0);
+    let mut released_at = Instant::now();
+    let mut written_at_step = 0;
+
     while stop.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
         wait = POLL_INTERVAL;
         if host.log_thread.has_failed() {
@@ -78,11 +81,13 @@ pub(super) fn run(
         }
         let written = log_dir.log.written_bytes();
         pace.record(Instant::now(), written);
+
         let mut result = Ok(false);
         if log_dir.log.over_budget() {
             let rule = ShortLivedRule::new(log_dir, &pace, erase_delay, Instant::now());
             result = seal_older_half(host, &rule, urgent);
         }
+
         if log_dir.log.has_indexed_segments() {
             let budget = log_dir.log_budget_bytes();
             if written - written_at_step >= budget / GROWTH_STEPS_PER_BUDGET {
@@ -96,11 +101,13 @@ pub(super) fn run(
                     .map(|()| true);
             }
         }
+
         if released_at.elapsed() >= RELEASE_INTERVAL {
             released_at = Instant::now();
             // Errors have been logged, and the next interval retries.
             let _ = release_unused_files(&Sealer::lock(host, urgent), log_dir);
         }
+
         match result {
             Ok(true) => wait = Duration::ZERO,
             Ok(false) => {}
@@ -127,15 +134,17 @@ fn seal_older_half(
     rule: &ShortLivedRule,
     urgent: &AtomicBool,
 ) -> Result<bool, NoProgress> {
-    let (sealer, log_dir) = (Sealer::lock(host, urgent), &host.log_dir);
+    let sealer = Sealer::lock(host, urgent);
+    let log_dir = &host.log_dir;
     let before = log_dir.log.replay_start();
     let is_short_lived = |group: &GroupId| {
         let tail_bytes = || log_dir.groups.tail_bytes(*group).unwrap_or(0);
         let config = host.find(*group).map(|shared| shared.config.read().clone());
         config.is_some_and(|config| rule.applies_to(&config, tail_bytes))
     };
-    let ids = seal::groups_pinning_oldest_segment(log_dir).into_iter();
-    let (indexed, copied) = ids.partition(is_short_lived);
+    let (indexed, copied) = seal::groups_pinning_oldest_segment(log_dir)
+        .into_iter()
+        .partition(is_short_lived);
     let round = sealer.seal_or_index(copied, indexed, SealScope::OlderHalf)?;
     let unpinned = if log_dir.log.over_budget() {
         sealer.unpin(&round.stuck)?

@@ -61,14 +61,17 @@ impl<'a> Sealer<'a> {
         indexed: Vec<GroupId>,
         scope: SealScope,
     ) -> Result<SealRound, NoProgress> {
-        let (host, log_dir) = (self.host, &self.host.log_dir);
-        let (copied, indexed) = (host.checkpoints(copied), host.checkpoints(indexed));
+        let host = self.host;
+        let log_dir = &self.host.log_dir;
+        let copied = host.checkpoints(copied);
+        let indexed = host.checkpoints(indexed);
         let bytes = seal::max_bytes(log_dir, copied.len(), scope);
         let sealed = seal::in_place(log_dir, &indexed, scope).and_then(|in_place| {
             let throttle = IoThrottle::new(log_dir, self.urgent, bytes);
             let copy = |throttle: Throttle<'_>| seal::throttled(log_dir, &copied, scope, throttle);
             Ok([in_place, self.paced(throttle, copy)?])
         });
+
         let checkpoints = || copied.iter().chain(&indexed);
         for checkpoint in checkpoints().filter(|checkpoint| !checkpoint.aborted.is_empty()) {
             if let Ok(sealed_end) = log_dir.groups.sealed_end_offset(checkpoint.group) {
@@ -77,8 +80,10 @@ impl<'a> Sealer<'a> {
                 });
             }
         }
+
         let reports = self.logged("cannot seal records", sealed)?;
         self.release_segments()?;
+
         let stuck =
             checkpoints().filter(|checkpoint| log_dir.groups.has_nothing_to_seal(checkpoint));
         let mut round = SealRound {
@@ -110,7 +115,8 @@ impl<'a> Sealer<'a> {
 
     /// Seals all committed records, even if a run is smaller than a segment and frees none.
     pub fn seal_all(&self) -> Result<(), NoProgress> {
-        let (log, options) = (&self.host.log_dir.log, self.host.log_dir.options());
+        let log = &self.host.log_dir.log;
+        let options = self.host.log_dir.options();
         // Any two consecutive runs hold more than `run_bytes`. The rounds are bounded because
         // concurrent appends could otherwise keep this running forever.
         let rounds = 1 + 2 * log.replayed_bytes() / options.max_run_bytes.max(1);
@@ -145,7 +151,8 @@ impl<'a> Sealer<'a> {
     /// Drops the expired indexed runs that pin the oldest segment, or else copies those runs to the
     /// column families.
     pub fn copy_out(&self, scope: SealScope) -> Result<(), NoProgress> {
-        let (host, log_dir) = (self.host, &self.host.log_dir);
+        let host = self.host;
+        let log_dir = &self.host.log_dir;
         let (ids, bytes) = indexed::pinning_oldest_segment(log_dir);
         let before = log_dir.log.oldest_segment();
         let expired = retention::expire_groups(log_dir, &host.checkpoints(ids), u64::MAX);

@@ -21,8 +21,9 @@ fn defer(dir: &Path, keys: [&str; 5]) -> (Engine, PartitionHandle, DeferredRead)
     for key in keys {
         append(&handle, batch(key, &[&key.repeat(10_000)])).expect("append");
     }
-    let deferred = handle.defer_read(Offset(0), FetchIsolation::HighWatermark, MAX_BYTES);
-    let deferred = deferred.expect("the batches are large and cached");
+    let deferred = handle
+        .defer_read(Offset(0), FetchIsolation::HighWatermark, MAX_BYTES)
+        .expect("the batches are large and cached");
     assert_eq!(deferred.end_offset(), Offset(3));
     (engine, handle, deferred)
 }

@@ -23,10 +23,8 @@ fn large_budget(dir: &Path) -> EngineOptions {
 
 /// Appends `mib` MiB, and lets the sealing thread catch up after each one.
 fn write(engine: &Engine, handle: &PartitionHandle, mib: usize) {
-    let (batch, log) = (
-        batch("k", &[&"v".repeat(RECORD_BYTES)]),
-        &engine.log_dirs[0].host.log_dir.log,
-    );
+    let batch = batch("k", &[&"v".repeat(RECORD_BYTES)]);
+    let log = &engine.log_dirs[0].host.log_dir.log;
     for _ in 0..mib {
         for _ in 0..(1 << 20) / RECORD_BYTES {
             append(handle, batch.clone()).expect("append");
@@ -42,7 +40,6 @@ fn records_are_copied_only_when_the_whole_log_exceeds_its_budget() {
     let dir = tempfile::tempdir().expect("a folder");
     let options = large_budget(dir.path());
     let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
-    engine.allow_indexed_runs();
     write(&engine, &handle, 5);
     let stats = engine.stats()[0];
     assert!(
@@ -86,7 +83,6 @@ fn growth_of_the_log_triggers_retention_only_after_the_initial_delay() {
             ..TopicConfig::default()
         };
         let (engine, handle) = open_with_leader(&options, &config);
-        engine.allow_indexed_runs();
         // The second request is handled after the scheduled round, if that one is due.
         (0..2).for_each(|_| engine.run_compaction());
         write(&engine, &handle, 5);
@@ -110,7 +106,6 @@ fn default_budget_keeps_only_short_lived_records_in_the_log() {
             ..TopicConfig::default()
         };
         let (engine, handle) = open_with_leader(&options, &config);
-        engine.allow_indexed_runs();
         write(&engine, &handle, 4);
         let stats = engine.stats()[0];
         assert_eq!(

@@ -38,7 +38,8 @@ fn open_with_leader(options: &EngineOptions, config: &TopicConfig) -> (Engine, P
 
 #[test]
 fn handle_of_a_deleted_replica_does_not_read_its_replacement() {
-    let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+    let dir = tempfile::tempdir().expect("dir");
+    let config = TopicConfig::default();
     let (engine, old) = open_with_leader(&options(&[dir.path()]), &config);
     append(&old, batch("k", &["a"])).expect("append");
     assert!(old.offset_for_timestamp(0).expect("a lookup").is_some());
@@ -51,7 +52,8 @@ fn handle_of_a_deleted_replica_does_not_read_its_replacement() {
 
 #[test]
 fn deletion_waits_for_a_running_import() {
-    let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+    let dir = tempfile::tempdir().expect("dir");
+    let config = TopicConfig::default();
     let (engine, handle) = open_with_leader(&options(&[dir.path()]), &config);
     let host = &engine.log_dirs[0].host;
     std::thread::scope(|scope| {
@@ -400,10 +402,8 @@ fn timestamp_lookup_finds_sealed_and_unsealed_records() {
 
 #[test]
 fn one_failed_directory_leaves_the_other_online() {
-    let (good, bad) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
-    );
+    let good = tempfile::tempdir().expect("a folder");
+    let bad = tempfile::tempdir().expect("a folder");
     {
         let engine = open(&[good.path(), bad.path()]);
         let handles = engine
@@ -521,7 +521,8 @@ fn closed_engine_releases_its_directory_immediately() {
 #[test]
 fn missing_metadata_is_not_recreated_while_partitions_exist() {
     let (first, second) = (tempfile::tempdir(), tempfile::tempdir());
-    let (data, metadata) = (first.expect("a directory"), second.expect("a directory"));
+    let data = first.expect("a directory");
+    let metadata = second.expect("a directory");
     let mut options = options(&[data.path(), metadata.path()]);
     options.metadata_directory = Some(metadata.path().to_owned());
     let open = || Engine::open(&options, &|_| TopicConfig::default()).expect("the engine opens");

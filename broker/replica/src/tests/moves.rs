@@ -41,10 +41,8 @@ fn other_directory<'a>(dirs: &[&'a Path; 2], handle: &PartitionHandle) -> &'a Pa
 
 #[test]
 fn move_under_load_loses_nothing_and_stays_readable() {
-    let (a, b) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
-    );
+    let a = tempfile::tempdir().expect("a folder");
+    let b = tempfile::tempdir().expect("a folder");
     let dirs = [a.path(), b.path()];
     let (engine, handle) = open_with_two_partitions(&dirs);
     let value = "x".repeat(5_000);
@@ -110,10 +108,8 @@ fn move_under_load_loses_nothing_and_stays_readable() {
 
 #[test]
 fn producer_state_survives_a_move() {
-    let (a, b) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
-    );
+    let a = tempfile::tempdir().expect("a folder");
+    let b = tempfile::tempdir().expect("a folder");
     let (engine, handle) = open_with_two_partitions(&[a.path(), b.path()]);
     let mut settings = BatchSettings::default();
     (settings.producer_id, settings.producer_epoch) = (7, 0);
@@ -133,10 +129,8 @@ fn producer_state_survives_a_move() {
 
 #[test]
 fn move_is_cancelled_by_moving_back_or_by_deletion() {
-    let (a, b) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
-    );
+    let a = tempfile::tempdir().expect("a folder");
+    let b = tempfile::tempdir().expect("a folder");
     let dirs = [a.path(), b.path()];
     let (engine, handle) = open_with_two_partitions(&dirs);
     let value = "x".repeat(200_000);
@@ -166,10 +160,8 @@ fn move_is_cancelled_by_moving_back_or_by_deletion() {
 
 #[test]
 fn unknown_directory_or_partition_is_rejected() {
-    let (a, b) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
-    );
+    let a = tempfile::tempdir().expect("a folder");
+    let b = tempfile::tempdir().expect("a folder");
     let (engine, handle) = open_with_two_partitions(&[a.path(), b.path()]);
     assert!(engine.move_to(MOVED, "elsewhere").is_err());
     assert!(engine.move_to(GroupId(9), &name(b.path())).is_err());

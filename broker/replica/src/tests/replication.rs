@@ -44,9 +44,11 @@ impl Transport for InProcessNetwork {
 
 impl RaftTransport for InProcessNetwork {
     fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
-        let members = members.iter();
-        self.routes
-            .extend(members.map(|(peer, broker)| ((group, *peer), *broker)));
+        self.routes.extend(
+            members
+                .iter()
+                .map(|(peer, broker)| ((group, *peer), *broker)),
+        );
     }
 
     fn remove_route(&mut self, group: GroupId) {
@@ -223,10 +225,11 @@ fn metadata_is_replicated_to_all_brokers() {
             .expect("the metadata is online")
     };
     let at = at.expect("a leader was found");
-    let done = runtime.block_on(
-        metadata(at).submit_local(millrace_metadata::MetadataCommand::AllocateProducerIds),
-    );
-    let done = done.expect("the leader commits the command");
+    let done = runtime
+        .block_on(
+            metadata(at).submit_local(millrace_metadata::MetadataCommand::AllocateProducerIds),
+        )
+        .expect("the leader commits the command");
     for broker in BROKERS {
         wait_until("the change", || {
             metadata(broker).image().version >= done.version
@@ -261,7 +264,8 @@ fn uncommitted_tail_does_not_stop_sealing_for_other_partitions() {
         leader.is_some()
     });
     let leader = leader.expect("a leader was found");
-    let (stuck, follower) = (pair[leader].clone(), 1 - leader as BrokerId);
+    let stuck = pair[leader].clone();
+    let follower = 1 - leader as BrokerId;
     drop(pair);
     // Cut the follower off first, because the leader steps down soon after losing it.
     let mut registry = cluster.registry.lock();

@@ -103,7 +103,8 @@ fn intact_block_at_the_wrong_position_is_detected() {
 #[test]
 fn files_with_the_same_layout_do_not_share_cached_blocks() {
     let dir = tempfile::tempdir().unwrap();
-    let (db, path) = (open(dir.path()), dir.path().join("table.sst"));
+    let db = open(dir.path());
+    let path = dir.path().join("table.sst");
     for n in 0..3 {
         write(&path, &Rows::from([(vec![n], vec![n; 100])]), 1);
         db.ingest_external_file(vec![&path]).unwrap();

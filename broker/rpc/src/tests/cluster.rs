@@ -259,7 +259,8 @@ pub async fn pair() -> (Broker, Broker) {
 }
 
 pub async fn pair_of(one: PeerSettings, two: PeerSettings) -> (Broker, Broker) {
-    let (one, two) = (Broker::start(one).await, Broker::start(two).await);
+    let one = Broker::start(one).await;
+    let two = Broker::start(two).await;
     one.set_peers(&[(two.id, two.addr)]);
     two.set_peers(&[(one.id, one.addr)]);
     one.until_up(two.id).await;

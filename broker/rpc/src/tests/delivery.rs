@@ -157,9 +157,11 @@ impl StalledBulkPeer {
     async fn start() -> StalledBulkPeer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let at = listener.local_addr().expect("it is bound");
-        let (received, bulk) = (Arc::default(), Arc::default());
+        let received = Arc::default();
+        let bulk = Arc::default();
         let it = StalledBulkPeer { at, received, bulk };
-        let (received, bulk) = (it.received.clone(), it.bulk.clone());
+        let received = it.received.clone();
+        let bulk = it.bulk.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(StalledBulkPeer::serve(

@@ -184,7 +184,8 @@ fn silence_is_zero_on_an_idle_link_and_grows_while_a_frame_is_expected() {
 #[test]
 fn ping_is_answered_at_once_unless_every_tick_pings_its_sender() {
     let mut cluster = Cluster::idle(SIZE);
-    let (detector, order) = (cluster.detector(0), ring_order());
+    let detector = cluster.detector(0);
+    let order = ring_order();
     assert_eq!(
         detector.immediate_answer(order[50]),
         Some(Action::Keepalive)
@@ -202,14 +203,14 @@ fn changed_payload_is_sent_to_every_broker_on_the_next_tick() {
 }
 
 #[test]
-fn broker_of_the_previous_release_gets_keepalives_on_both_lanes() {
+fn broker_connected_in_one_direction_gets_keepalives_on_both_lanes() {
     let mut cluster = Cluster::idle(SIZE);
-    let old = ring_order()[50];
+    let one_way = ring_order()[50];
     let detector = cluster.detector(0);
-    detector.set_link(old, LinkState::AlwaysMonitored);
+    detector.set_link(one_way, LinkState::AlwaysMonitored);
     let mut actions = Vec::new();
     for _ in 0..40 {
-        actions.extend(detector.tick().into_iter().filter(|(to, _)| *to == old));
+        actions.extend(detector.tick().into_iter().filter(|(to, _)| *to == one_way));
         (1..SIZE).for_each(|broker| detector.on_received(broker, false));
     }
     let count = |kind| actions.iter().filter(|(_, action)| *action == kind).count();

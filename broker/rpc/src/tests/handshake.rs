@@ -17,7 +17,6 @@ fn hello(broker: BrokerId, target_broker: BrokerId) -> Hello {
         instance: 77,
         broker_info: Bytes::new(),
         advertised_address: None,
-        answers_pings: true,
         target: Some(DialTarget {
             target_broker,
             lane: Lane::Urgent,
@@ -160,7 +159,8 @@ async fn tampered_handshake(
 ) -> (bool, bool, [usize; 2]) {
     let (mut dialer, left) = duplex(1 << 16);
     let (right, mut acceptor) = duplex(1 << 16);
-    let (dialer_secrets, acceptor_secrets) = (secrets(&[1]), secrets(&[1]));
+    let dialer_secrets = secrets(&[1]);
+    let acceptor_secrets = secrets(&[1]);
     let dials = async {
         let result = dial(&mut dialer, None, dialer_secrets.at(0), &hello(2, 1)).await;
         drop(dialer);
@@ -243,7 +243,7 @@ async fn reflected_proof_is_rejected() {
             .expect("the read succeeds");
         let opening = read_part(&mut mirror).await;
         let nonce = &opening[8..];
-        let mut message = b"MLRC\0\0\x02\0\0".to_vec();
+        let mut message = b"MLRC\0\0\x03\0\0".to_vec();
         message.extend((nonce.len() as u32).to_be_bytes());
         message.extend(nonce);
         mirror
@@ -282,7 +282,7 @@ async fn broker_that_dials_itself_is_rejected() {
 async fn version_mismatch_reports_both_ranges() {
     let one = Broker::start(settings(1)).await;
     for opening in [
-        b"MLRC\0\x01\0\x01\0\0\0\x03old",
+        b"MLRC\0\x02\0\x02\0\0\0\x03old",
         b"MLRC\0\x07\0\x09\0\0\0\x03new",
     ] {
         let mut stream = TcpStream::connect(one.addr).await.expect("it listens");
@@ -294,7 +294,7 @@ async fn version_mismatch_reports_both_ranges() {
         )
         .await
         .expect("the read succeeds");
-        assert_eq!(response, b"MLRC\x01\0\x02\0\x02\0\0\0\0");
+        assert_eq!(response, b"MLRC\x01\0\x03\0\x03\0\0\0\0");
     }
 
     let (mut dialer, mut other) = duplex(1 << 16);
@@ -308,6 +308,6 @@ async fn version_mismatch_reports_both_ranges() {
         .err();
     assert_eq!(
         error.expect("there is no common version").to_string(),
-        "no common protocol version: this broker supports 2 to 2, the peer supports 7 to 9"
+        "no common protocol version: this broker supports 3 to 3, the peer supports 7 to 9"
     );
 }

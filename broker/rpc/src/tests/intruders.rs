@@ -26,7 +26,7 @@ async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
 async fn non_broker_client_is_disconnected_without_a_response() {
     let one = Broker::start(settings(1)).await;
     let api_versions = b"\0\0\0\x0f\0\x12\0\x03\0\0\0\x01\0\x05kafka";
-    let endless_part = b"MLRC\0\x02\0\x02\xff\xff\xff\xff";
+    let endless_part = b"MLRC\0\x03\0\x03\xff\xff\xff\xff";
     for bytes in [
         &api_versions[..],
         b"GET / HTTP/1.1\r\n\r\n",
@@ -67,7 +67,8 @@ impl Tap {
         let at = listener.local_addr().expect("it is bound");
         let recorded: Arc<Mutex<Vec<Arc<Mutex<Vec<u8>>>>>> = Arc::default();
         let corrupt_next = Arc::new(std::sync::atomic::AtomicBool::new(false));
-        let (all, corrupt_flag) = (recorded.clone(), corrupt_next.clone());
+        let all = recorded.clone();
+        let corrupt_flag = corrupt_next.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let Ok(to) = TcpStream::connect(target).await else {
@@ -92,7 +93,8 @@ async fn pass(
     record: Arc<Mutex<Vec<u8>>>,
     corrupt_next: Arc<std::sync::atomic::AtomicBool>,
 ) {
-    let (mut forward, mut back) = ([0; 4096], [0; 4096]);
+    let mut forward = [0; 4096];
+    let mut back = [0; 4096];
     loop {
         tokio::select! {
             read = left.read(&mut forward) => {
@@ -117,10 +119,8 @@ async fn pass(
 
 #[tokio::test]
 async fn replayed_connection_delivers_nothing() {
-    let (one, two) = (
-        Broker::start(settings(1)).await,
-        Broker::start(settings(2)).await,
-    );
+    let one = Broker::start(settings(1)).await;
+    let two = Broker::start(settings(2)).await;
     let tap = Tap::on(two.addr).await;
     one.set_peers(&[(2, tap.at)]);
     two.set_peers(&[(1, one.addr)]);
@@ -148,10 +148,8 @@ async fn replayed_connection_delivers_nothing() {
 
 #[tokio::test]
 async fn corrupted_frame_causes_a_reconnect() {
-    let (one, two) = (
-        Broker::start(settings(1)).await,
-        Broker::start(settings(2)).await,
-    );
+    let one = Broker::start(settings(1)).await;
+    let two = Broker::start(settings(2)).await;
     let tap = Tap::on(two.addr).await;
     one.set_peers(&[(2, tap.at)]);
     two.set_peers(&[(1, one.addr)]);

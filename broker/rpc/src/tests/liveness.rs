@@ -28,7 +28,6 @@ fn hello(broker: BrokerId) -> Hello {
         instance: 77,
         broker_info: Bytes::new(),
         advertised_address: None,
-        answers_pings: true,
         target: None,
     }
 }
@@ -53,7 +52,8 @@ async fn accept_urgent(one: &Broker, hello: &Hello) -> FrameReader<TcpStream> {
 
 /// Opens an urgent connection to `one`, retrying if a busy machine makes the handshake time out.
 async fn dial_urgent(one: &Broker, broker: BrokerId) -> (TcpStream, FrameMac) {
-    let (secrets, mut hello) = (secrets(&[1]), hello(broker));
+    let secrets = secrets(&[1]);
+    let mut hello = hello(broker);
     hello.target = Some(TO_ONE);
     let attempts = async {
         loop {
@@ -135,21 +135,15 @@ async fn only_six_neighbors_are_pinged_regularly_but_all_get_a_new_payload() {
 }
 
 #[tokio::test]
-async fn pings_are_sent_only_to_a_broker_that_declares_them() {
-    for (answers_pings, expected) in [(false, FrameKind::Keepalive), (true, FrameKind::Ping)] {
-        let one = Broker::start(settings(1)).await;
-        let hello = Hello {
-            answers_pings,
-            ..hello(2)
-        };
-        let mut reader = accept_urgent(&one, &hello).await;
-        let mut kinds = Vec::new();
-        for _ in 0..3 {
-            let frame = within("a frame arrives", reader.next(|| {})).await;
-            kinds.push(frame.expect("it is valid").expect("it is open").kind);
-        }
-        assert_eq!(kinds[1..], [expected; 2]);
+async fn broker_is_pinged_before_it_connects_back() {
+    let one = Broker::start(settings(1)).await;
+    let mut reader = accept_urgent(&one, &hello(2)).await;
+    let mut kinds = Vec::new();
+    for _ in 0..3 {
+        let frame = within("a frame arrives", reader.next(|| {})).await;
+        kinds.push(frame.expect("it is valid").expect("it is open").kind);
     }
+    assert_eq!(kinds[1..], [FrameKind::Ping; 2]);
 }
 
 #[tokio::test]
@@ -194,7 +188,8 @@ async fn broker_whose_frames_wait_for_a_blocked_reader_stays_up() {
 
 #[tokio::test]
 async fn reader_frees_its_buffer_while_it_waits_for_a_frame() {
-    let (reporter, suspects) = (1, vec![2, -3]);
+    let reporter = 1;
+    let suspects = vec![2, -3];
     let report = SilenceReport { reporter, suspects };
     let bytes = encode(&report.frame(), &mut FrameMac::for_tls());
     let (mut to, from) = tokio::io::duplex(1_000);

@@ -22,10 +22,8 @@ async fn authenticated_probe_identifies_the_broker() {
         advertised_address: Some(advertised.clone()),
         ..settings(2)
     };
-    let (one, two) = (
-        Broker::start(settings(1)).await,
-        Broker::start_at(two, listener),
-    );
+    let one = Broker::start(settings(1)).await;
+    let two = Broker::start_at(two, listener);
     let found = probe_one(&one, &address(two.addr))
         .await
         .expect("the broker is found");
@@ -87,7 +85,8 @@ async fn dialing_broker_is_discovered_at_its_advertised_address() {
         advertised_address: Some(advertised.clone()),
         ..settings(2)
     };
-    let (one, two) = (Broker::start(settings(1)).await, Broker::start(two).await);
+    let one = Broker::start(settings(1)).await;
+    let two = Broker::start(two).await;
     two.set_peers(&[(1, one.addr)]);
     let observed = PeerAddress {
         host: "127.0.0.1".to_owned(),

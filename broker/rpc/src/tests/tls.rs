@@ -41,7 +41,8 @@ async fn accepts(
         Some(tls) => secure::accept(tls, stream).await?,
         None => PeerStream::Plain(stream),
     };
-    let (binding, secrets) = (stream.binding()?, secrets(&[1]));
+    let binding = stream.binding()?;
+    let secrets = secrets(&[1]);
     let dialer = handshake::accept(&mut stream, binding, &secrets).await?;
     let hello = dialer.hello.clone();
     dialer.accept(&mut stream, &hello).await?;
@@ -64,7 +65,6 @@ async fn dials(
         broker_info: Bytes::new(),
         target: None,
         advertised_address: None,
-        answers_pings: true,
     };
     let binding = stream.binding()?;
     handshake::dial(&mut stream, binding, secrets(&[1]).at(0), &hello).await?;
@@ -81,16 +81,15 @@ async fn check(dialer: Option<&PeerTls>, acceptor: Option<&PeerTls>, expected: E
         Ok(_) => "ok".to_owned(),
         Err(error) => error.to_string(),
     };
-    let (dialed, accepted) = (describe(dialed), describe(accepted));
+    let dialed = describe(dialed);
+    let accepted = describe(accepted);
     expected.assert_eq(&format!("dialer: {dialed}\nacceptor: {accepted}\n"));
 }
 
 #[tokio::test]
 async fn both_sides_verify_certificates_and_explain_failures() {
-    let (mill, other) = (
-        CertificateAuthority::new("mill"),
-        CertificateAuthority::new("other"),
-    );
+    let mill = CertificateAuthority::new("mill");
+    let other = CertificateAuthority::new("other");
     let good = tls(&mill, mill.sign("127.0.0.1", CertificateFlaw::None));
     check(
         Some(&good),
@@ -233,10 +232,8 @@ async fn new_certificates_are_used_from_the_next_connection_on() {
         let keystore = authority.sign("127.0.0.1", CertificateFlaw::None);
         authority.settings(folder.path(), &keystore);
     };
-    let (old, new) = (
-        CertificateAuthority::new("old"),
-        CertificateAuthority::new("new"),
-    );
+    let old = CertificateAuthority::new("old");
+    let new = CertificateAuthority::new("new");
     write(&old);
     let load = || PeerTls {
         certificates: Arc::new(

@@ -100,6 +100,7 @@ pub fn cluster(
     let image = broker.metadata.image();
     let up_count = image.brokers.keys().filter(|id| up.contains(id)).count();
     let counts = PartitionCounts::collect(broker, &up);
+
     families.extend([
         by_state(&table::BROKERS, Some((up_count, image.brokers.len()))),
         MetricFamily::single(&table::UNDER_REPLICATED, counts.under_replicated),
@@ -116,6 +117,7 @@ pub fn cluster(
             cluster.leadership().unclean_elections(),
         ),
     ]);
+
     let balancer = cluster.balancer().stats();
     families.extend([
         MetricFamily::single(
@@ -130,6 +132,7 @@ pub fn cluster(
         ),
         MetricFamily::single(&table::BALANCER_BLOCKED, balancer.blocked_replicas),
     ]);
+
     metadata(families, quorum);
     families.push(by_state(
         &table::BOOTSTRAP_SERVERS,

@@ -36,9 +36,12 @@ impl Collector for Page {
                 if labels.is_empty() {
                     encode_value(&mut family, metric.kind, value)?
                 } else {
-                    let names = metric.labels.iter().copied();
-                    let pairs: Vec<(&str, &str)> =
-                        names.zip(labels.iter().map(String::as_str)).collect();
+                    let pairs: Vec<(&str, &str)> = metric
+                        .labels
+                        .iter()
+                        .copied()
+                        .zip(labels.iter().map(String::as_str))
+                        .collect();
                     encode_value(&mut family.encode_family(&pairs)?, metric.kind, value)?;
                 }
             }

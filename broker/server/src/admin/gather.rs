@@ -286,9 +286,11 @@ fn traffic(families: &mut Vec<MetricFamily>, topics: &[TopicTraffic]) {
 
 fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
     let engine = broker.replicas.engine();
-    let (open, moves) = (engine.directories(), engine.moves());
+    let open = engine.directories();
+    let moves = engine.moves();
     let transfers = broker.replicas.cluster().snapshot_stats();
     let erase_delay = MetricValue::Float(broker.static_config.erase_delay_ms as f64 / 1000.0);
+
     let online = broker.static_config.log_dirs.iter().map(|path| {
         let path = path.display().to_string();
         let is_online = open
@@ -296,6 +298,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
             .any(|directory| directory.path == path && !directory.has_failed);
         (vec![path], MetricValue::Integer(is_online.into()))
     });
+
     let each = |metric, value: fn(&LogDirStatus) -> Option<MetricValue>| {
         let series = open
             .iter()
@@ -304,8 +307,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
     };
     let stalled = millrace_cluster::StallReason::ALL
         .into_iter()
-        .zip(transfers.stalled);
-    let stalled = stalled
+        .zip(transfers.stalled)
         .map(|(reason, count)| (vec![reason.label().to_owned()], MetricValue::Integer(count)));
     let incoming_moves = open.iter().map(|directory| {
         let incoming = moves.iter().filter(|pending| pending.to == directory.path);
@@ -314,6 +316,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
             MetricValue::Integer(incoming.count() as u64),
         )
     });
+
     families.extend([
         MetricFamily::new(&table::DIRECTORY_ONLINE, online),
         each(&table::DIRECTORY_FREE, |directory| {

@@ -35,7 +35,8 @@ impl Liveness {
     /// Describes the first stuck thread, if there is one.
     pub fn check(&self) -> Result<(), String> {
         for timer in &self.timers {
-            let (thread, elapsed) = (timer.thread(), timer.elapsed());
+            let thread = timer.thread();
+            let elapsed = timer.elapsed();
             if elapsed >= self.timeout {
                 let ms = elapsed.as_millis();
                 return Err(format!(

@@ -222,8 +222,10 @@ impl AdminPorts {
             servers.push(HttpServer::spawn(name, listener, router)?);
             Ok(Some(address))
         };
-        let control = self.control.as_ref();
-        let control = control.map(|port| control::router(admin.clone(), filter, port));
+        let control = self
+            .control
+            .as_ref()
+            .map(|port| control::router(admin.clone(), filter, port));
         Ok(AdminServers {
             metrics_address: serve(self.metrics, "metrics", probes::router(admin.clone()))?,
             control_address: serve(self.control, "control", control.unwrap_or_default())?,

@@ -17,7 +17,8 @@ fn ledgers(broker: &Broker) -> Vec<(&'static str, Ledger)> {
 }
 
 pub(super) fn pools(families: &mut Vec<MetricFamily>, broker: &Broker) {
-    let (mut held, mut capacities) = (Vec::new(), Vec::new());
+    let mut held = Vec::new();
+    let mut capacities = Vec::new();
     let value = |amount: usize| MetricValue::Integer(amount as u64);
     for (pool, ledger) in ledgers(broker) {
         capacities.push((vec![pool.to_owned()], value(ledger.capacity())));
@@ -32,7 +33,9 @@ pub(super) fn pools(families: &mut Vec<MetricFamily>, broker: &Broker) {
 }
 
 pub(super) fn work(families: &mut Vec<MetricFamily>, broker: &Broker) {
-    let (mut jobs, mut queued, mut seconds) = (Vec::new(), Vec::new(), Vec::new());
+    let mut jobs = Vec::new();
+    let mut queued = Vec::new();
+    let mut seconds = Vec::new();
     for (pool, stats) in broker.work.stats() {
         for (principal, count) in stats.holders {
             jobs.push((

@@ -11,6 +11,7 @@ pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) 
     let single = |metric: &'static Metric, value: fn(&RemoteStorage) -> u64| {
         MetricFamily::optional(metric, storage.map(value).map(MetricValue::Integer))
     };
+
     let mut errors = Vec::new();
     if let Some(stats) = storage.map(RemoteStorage::stats) {
         for operation in Operation::ALL {
@@ -21,6 +22,7 @@ pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) 
             }));
         }
     }
+
     families.extend([
         single(&table::REMOTE_UP, |it| it.is_up().into()),
         single(&table::REMOTE_UPLOADED_BYTES, |it| {

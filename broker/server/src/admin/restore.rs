@@ -63,8 +63,11 @@ async fn execute(broker: Arc<Broker>, command: RestoreCommand) -> Outcome {
             }
             let impact = broker.replicas.cluster().impact();
             let report = impact.reports_since(tokio::time::Instant::now()).await;
-            let problems = report.remote_storage_health(&image).problems.into_iter();
-            let problems = problems.map(|it| format!("broker {}: {}", it.broker, it.reason));
+            let problems = report
+                .remote_storage_health(&image)
+                .problems
+                .into_iter()
+                .map(|it| format!("broker {}: {}", it.broker, it.reason));
             Ok(serde_json::to_string(&RestoreProgress {
                 remaining_partitions,
                 problems: problems.collect(),

@@ -38,8 +38,9 @@ pub(super) fn serve_clients(
 ) -> Result<Vec<(String, SocketAddr)>, ServerError> {
     let mut addresses = Vec::new();
     for ((listener, port), security) in reserved.into_iter().zip(&broker.listeners) {
-        let bound = port.listen(broker.connections.backlog);
-        let bound = bound.map_err(listen_error(&listener))?;
+        let bound = port
+            .listen(broker.connections.backlog)
+            .map_err(listen_error(&listener))?;
         tracing::info!(
             listener = listener.name,
             protocol = listener.protocol.name(),

@@ -11,7 +11,6 @@ use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_storage::log_dir::LogDirOptions;
-use millrace_wire::features::{MILLRACE_VERSION, MillraceVersion};
 use rustix::process::{Resource, getrlimit};
 use std::num::NonZero;
 use std::sync::Arc;
@@ -82,8 +81,7 @@ pub(super) async fn close_engine(engine: Arc<Engine>) {
     }
 }
 
-/// Passes the dynamic broker settings and the feature level on to the maintenance threads, now and
-/// after each change.
+/// Passes the dynamic broker settings on to the maintenance threads, now and after each change.
 pub(super) async fn follow_maintenance_settings(broker: Arc<Broker>, stop: CancellationToken) {
     let mut images = broker.metadata.watch();
     let mut applied: Option<Arc<BrokerConfig>> = None;
@@ -96,11 +94,6 @@ pub(super) async fn follow_maintenance_settings(broker: Arc<Broker>, stop: Cance
             let options = engine_options(&config).maintenance;
             broker.replicas.engine().set_maintenance_options(&options);
             applied = Some(config);
-        }
-        if broker.metadata.image().level(MILLRACE_VERSION.name)
-            >= MillraceVersion::IndexedRuns.level()
-        {
-            broker.replicas.engine().allow_indexed_runs();
         }
         tokio::select! {
             Ok(()) = images.changed() => {}
@@ -151,7 +144,8 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
 
 /// Applies `millrace.log.budget.bytes` and `millrace.log.limit.bytes`, each of which may be -1.
 fn set_log_bounds(config: &BrokerConfig, options: &mut LogDirOptions) {
-    let (default_budget, default_limit) = (options.log_budget_bytes, options.log_limit_bytes);
+    let default_budget = options.log_budget_bytes;
+    let default_limit = options.log_limit_bytes;
     let given = |bytes: i64| u64::try_from(bytes).ok();
     let (budget, limit) = match (
         given(config.log_budget_bytes),

@@ -51,7 +51,8 @@ impl Server {
     /// Returns whether this broker was drained and then removed from the cluster. Another broker
     /// may have fenced it before the local metadata shows the removal.
     pub fn is_decommissioned(&self, failure: &ServerError) -> bool {
-        let (image, id) = (self.broker.metadata.image(), self.broker.id());
+        let image = self.broker.metadata.image();
+        let id = self.broker.id();
         let is_draining = image.broker_state(id) == metadata::BrokerState::Draining;
         matches!(failure, ServerError::Engine(replica::Error::MetadataFailed { reason, .. }) if **reason == *cluster::FENCED_REASON)
             && (is_draining || !image.brokers.contains_key(&id))

@@ -27,7 +27,7 @@ pub(super) async fn start_cluster(
     stop: &CancellationToken,
     tasks: &TaskTracker,
 ) -> Result<(Cluster, Option<Endpoint>), ServerError> {
-    let controllers = identity
+    let controllers: Vec<InitialController> = identity
         .initial_controllers
         .iter()
         .map(|controller| InitialController {
@@ -36,28 +36,34 @@ pub(super) async fn start_cluster(
                 host: controller.host.clone(),
                 port: controller.port,
             },
-        });
-    let controllers: Vec<InitialController> = controllers.collect();
-    let bootstrap = config.other_bootstrap_servers().map(|server| PeerAddress {
-        host: server.host.clone(),
-        port: server.port,
-    });
-    let bootstrap: Vec<PeerAddress> = bootstrap.collect();
+        })
+        .collect();
+    let bootstrap: Vec<PeerAddress> = config
+        .other_bootstrap_servers()
+        .map(|server| PeerAddress {
+            host: server.host.clone(),
+            port: server.port,
+        })
+        .collect();
     let is_standalone = bootstrap.is_empty()
         && controllers
             .iter()
             .all(|controller| controller.id == config.node_id);
+
     let address = listener.map(|listener| listener.address);
     peer_listener::check_authentication(config, address, !is_standalone)?;
     let is_closed = is_standalone && peer_listener::needs_secret(config);
     let secrets = peer_secrets::load(config, &identity.cluster_id, is_standalone, is_closed)?;
+
     let mut peers = rpc::PeerSettings::new(config.node_id, identity.cluster_id.clone(), secrets);
     if !config.peer_secret_files.is_empty() {
-        let (files, secrets) = (config.peer_secret_files.clone(), peers.secrets.clone());
+        let files = config.peer_secret_files.clone();
+        let secrets = peers.secrets.clone();
         tasks.spawn(peer_secrets::reload_loop(files, secrets, stop.clone()));
     }
     peers.keepalive_interval = Duration::from_millis(config.peer_keepalive_ms);
     peers.idle_timeout = Duration::from_millis(config.peer_timeout_ms);
+
     if let Some(settings) = &config.peer_tls {
         let certificates = load_certificates(settings)?;
         tasks.spawn(certificates.clone().reload_loop(stop.clone()));
@@ -72,6 +78,7 @@ pub(super) async fn start_cluster(
             allows_plaintext: config.peer_allow_plaintext,
         });
     }
+
     let mut endpoint = None;
     if let Some(PeerListener {
         listener, address, ..
@@ -96,6 +103,7 @@ pub(super) async fn start_cluster(
         });
         peers.advertised_address = Some(advertised_address);
     }
+
     let settings = cluster::ClusterSettings {
         peers,
         metadata_replica: identity.metadata_replica,
@@ -122,8 +130,8 @@ async fn advertised_address(
     let advertised = config.peer_advertised.as_ref();
     let host = advertised
         .map(|advertised| &advertised.host)
-        .filter(|host| !host.is_empty());
-    let host = host.unwrap_or(&listener.host);
+        .filter(|host| !host.is_empty())
+        .unwrap_or(&listener.host);
     PeerAddress {
         host: match host.as_str() {
             "" | "0.0.0.0" | "::" => local_host_name().await,

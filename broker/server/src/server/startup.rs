@@ -10,7 +10,7 @@
 use super::client_listeners::{connection_limits, endpoints, reserve_all, serve_clients};
 use super::engine::{follow_maintenance_settings, open_engine};
 use super::peers::start_cluster;
-use super::registration::{load_recovery, record_recovery, register, register_memory};
+use super::registration::{load_recovery, record_recovery, register};
 use super::{Server, ServerError};
 use crate::admin::{Admin, AdminPorts};
 use crate::identity;
@@ -48,24 +48,29 @@ impl Server {
     ) -> Result<Server, ServerError> {
         let started = Instant::now();
         let config = Arc::new(config);
+
         // Bind first, so that a second broker on the same port fails before it opens any directory.
         let reserved = reserve_all(&config).await?;
+
         let metrics = Arc::new(Metrics::new(config.metrics_max_topics));
-        let listeners = config.listeners.iter();
-        let listeners =
-            listeners.map(|it| ListenerSecurity::load(&config, &it.name, &metrics).map(Arc::new));
-        let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
+        let listeners = config
+            .listeners
+            .iter()
+            .map(|it| ListenerSecurity::load(&config, &it.name, &metrics).map(Arc::new))
+            .collect::<Result<Vec<_>, _>>()?;
         let admin_state = Arc::new(Admin::new(metrics.clone()));
         let admin = AdminPorts::bind(&config)
             .await?
             .serve(&admin_state, filter.clone())
             .map_err(ServerError::AdminThread)?;
+
         admin_state.set_starting("opening the directories");
         let new_cluster_id = || uuid::to_text(uuid::random());
         let identity = identity::establish(&config, new_cluster_id)?;
         let peer_listener = peer_listener::bind(&config, &identity).await?;
         let peer_address = peer_listener.as_ref().map(|listener| listener.address);
         let recovery = load_recovery(&config, &identity)?;
+
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
         for listener in &listeners {
@@ -80,11 +85,13 @@ impl Server {
             path: config.log_dirs[0].display().to_string(),
         };
         let metadata = engine.metadata().ok_or_else(no_metadata)?;
+
         admin_state.set_starting("joining the cluster");
         let peer_listeners = Vec::from_iter(peer_listener.map(|listener| listener.socket));
         cluster
             .join(peer_listeners, engine.clone(), &metadata)
             .await?;
+
         admin_state.set_starting("registering with the metadata");
         let mut effective = EffectiveConfig::new(config.clone());
         effective.update(&metadata.image());
@@ -106,22 +113,22 @@ impl Server {
             // The replica stops if it catches up to a feature level that this release lacks.
             failure = engine.metadata_failed() => return Err(failure.into()),
         }
+
         // The settings of a cluster's first broker need not name the brokers that joined it.
         let has_other_brokers = metadata.image().brokers.len() > 1;
         peer_listener::check_authentication(&config, peer_address, has_other_brokers)?;
         if let Some(recovery) = recovery {
             record_recovery(recovery, &metadata, &config).await?;
         }
+
         cluster.spawn_tasks(&metadata);
-        let registration =
-            register_memory(metadata.clone(), config.node_id, plan.total_bytes as u64);
-        tasks.spawn(stop.clone().run_until_cancelled_owned(registration));
         if config.auto_leader_rebalance_enable {
             let seconds = config.leader_imbalance_check_interval_seconds;
             cluster
                 .leadership()
                 .spawn_leader_rebalancer(Duration::from_secs(seconds.unsigned_abs()));
         }
+
         admin_state.set_starting("starting the replicas");
         let replicas = Replicas::start(
             engine,
@@ -137,7 +144,9 @@ impl Server {
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
         replicas.cluster().spawn_balancer(config.clone());
-        let (total_plan, plan) = (plan, memory::local_plan(&config));
+
+        let total_plan = plan;
+        let plan = memory::local_plan(&config);
         let memory = MemoryPools::new(plan, &config);
         let groups = GroupCoordinators::start(
             replicas.clone(),
@@ -156,6 +165,7 @@ impl Server {
             stop.clone(),
             &tasks,
         );
+
         let remote_storage = RemoteStorage::start(RemoteStorageParts {
             config: config.clone(),
             cluster_id: identity.cluster_id.clone(),
@@ -176,6 +186,7 @@ impl Server {
             // Clients must find the restored topics, or they would create empty ones.
             replicas.as_of(metadata.image().version).await;
         }
+
         let limits = Arc::new(connection_limits(&config, total_plan));
         let broker = Arc::new(Broker::new(BrokerParts {
             config,
@@ -194,10 +205,12 @@ impl Server {
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
         tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
+
         // Registering has brought the local metadata up to date, so the ACLs are loaded by now.
         let addresses = serve_clients(reserved, &broker, &stop, &tasks)?;
         broker.replicas.cluster().impact().set_serving(true);
         admin_state.set_serving(&broker, &limits);
+
         tracing::info!(
             node_id = broker.id(),
             cluster_id = broker.cluster_id,

@@ -117,11 +117,11 @@ async fn features(
         .with_client_software_name(text("test"))
         .with_client_software_version(text("1.0"));
     let response = client.call(version, &request).await;
-    let supported = response.supported_features.iter();
-    let supported =
-        supported.map(|entry| (entry.name.to_string(), entry.min_version, entry.max_version));
-    let finalized = response.finalized_features.iter();
-    let finalized = finalized.map(|entry| {
+    let supported = response
+        .supported_features
+        .iter()
+        .map(|entry| (entry.name.to_string(), entry.min_version, entry.max_version));
+    let finalized = response.finalized_features.iter().map(|entry| {
         assert_eq!(entry.min_version_level, entry.max_version_level);
         (entry.name.to_string(), entry.max_version_level)
     });

@@ -156,7 +156,8 @@ async fn records_arrive_exactly_once_and_in_order_per_key() {
             let bytes = bytes.clone().expect("not null");
             String::from_utf8_lossy(&bytes).parse().expect("a number")
         };
-        let (key, value) = (text(&record.key), text(&record.value));
+        let key = text(&record.key);
+        let value = text(&record.value);
         assert!(
             last[key].is_none_or(|last| value == last + 10),
             "{value} follows {:?}",
@@ -325,8 +326,7 @@ async fn list_offsets_reflects_produced_and_deleted_records() {
         .delete_records(&[(missing.clone(), 1)])
         .await
         .expect("a response")
-        .remove(&missing);
-    let rejected = rejected
+        .remove(&missing)
         .expect("a result for the partition")
         .expect_err("the partition does not exist");
     assert_eq!(rejected.code(), Some(ErrorCode::UnknownTopicOrPartition));

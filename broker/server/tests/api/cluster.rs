@@ -45,10 +45,10 @@ async fn describe_cluster_serves_only_broker_endpoints() {
 }
 
 fn topic_requests(names: &[&str]) -> Vec<TopicRequest> {
-    let topics = names
+    names
         .iter()
-        .map(|topic| TopicRequest::default().with_name(name(topic)));
-    topics.collect()
+        .map(|topic| TopicRequest::default().with_name(name(topic)))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -269,8 +269,9 @@ fn topic_request(name: Option<&str>, id: Uuid) -> MetadataRequestTopic {
 }
 
 fn topic_names(response: &MetadataResponse) -> Vec<Option<String>> {
-    let topics = response.topics.iter();
-    topics
+    response
+        .topics
+        .iter()
         .map(|topic| topic.name.as_ref().map(|name| name.to_string()))
         .collect()
 }

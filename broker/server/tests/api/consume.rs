@@ -15,14 +15,14 @@ use std::time::{Duration, Instant};
 
 /// Returns the record values of each partition in a response.
 fn fetched_values(response: &FetchResponse) -> Vec<(i32, Vec<String>)> {
-    let partitions = response
+    let fetched = response
         .responses
         .iter()
-        .flat_map(|topic| &topic.partitions);
-    let fetched = partitions.map(|partition| {
-        let records = partition.records.clone().unwrap_or_default();
-        (partition.partition_index, values(records))
-    });
+        .flat_map(|topic| &topic.partitions)
+        .map(|partition| {
+            let records = partition.records.clone().unwrap_or_default();
+            (partition.partition_index, values(records))
+        });
     fetched.collect()
 }
 
@@ -329,14 +329,17 @@ async fn create_backlog(client: &mut Client) -> FetchRequest {
 }
 
 fn total_bytes(fetched: &[(i32, Vec<String>)]) -> usize {
-    let values = fetched.iter().flat_map(|(_, values)| values);
-    values.map(String::len).sum()
+    fetched
+        .iter()
+        .flat_map(|(_, values)| values)
+        .map(String::len)
+        .sum()
 }
 
 fn log_segments(broker: &Broker) -> Vec<PathBuf> {
     let files = std::fs::read_dir(broker.directory().join("log")).unwrap();
-    let paths = files.map(|file| file.unwrap().path());
-    paths
+    files
+        .map(|file| file.unwrap().path())
         .filter(|path| path.extension() == Some("log".as_ref()))
         .collect()
 }

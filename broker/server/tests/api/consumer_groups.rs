@@ -44,8 +44,9 @@ fn join(id: &str, member: &str, topic: &str) -> ConsumerGroupHeartbeatRequest {
 
 fn assigned(response: &ConsumerGroupHeartbeatResponse) -> Vec<(Uuid, Vec<i32>)> {
     let assignment = response.assignment.as_ref().expect("an assignment");
-    let topics = assignment.topic_partitions.iter();
-    topics
+    assignment
+        .topic_partitions
+        .iter()
         .map(|topic| (topic.topic_id, topic.partitions.clone()))
         .collect()
 }

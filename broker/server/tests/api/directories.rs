@@ -41,7 +41,8 @@ struct ReplicaLocation {
 /// Returns the current and future locations of `t-0`.
 async fn locations(client: &mut Client) -> (ReplicaLocation, Option<ReplicaLocation>) {
     let all = DescribeLogDirsRequest::default().with_topics(None);
-    let (mut current, mut future) = (Vec::new(), Vec::new());
+    let mut current = Vec::new();
+    let mut future = Vec::new();
     for directory in client.call(4, &all).await.results {
         assert_eq!(error(directory.error_code), ErrorCode::None);
         let topics = directory.topics.iter().filter(|topic| **topic.name == *"t");

@@ -202,8 +202,10 @@ async fn list_resources(
 ) -> (ErrorCode, Vec<(i8, String)>) {
     let request = ListConfigResourcesRequest::default().with_resource_types(kinds.to_vec());
     let response = client.call(version, &request).await;
-    let resources = response.config_resources.iter();
-    let resources = resources.map(|entry| (entry.resource_type, entry.resource_name.to_string()));
+    let resources = response
+        .config_resources
+        .iter()
+        .map(|entry| (entry.resource_type, entry.resource_name.to_string()));
     (error(response.error_code), resources.collect())
 }
 

@@ -128,8 +128,9 @@ async fn try_fetch_committed(
     if found.error_code != 0 {
         return Err(error(found.error_code));
     }
-    let partitions = found.topics[0].partitions.iter();
-    Ok(partitions
+    Ok(found.topics[0]
+        .partitions
+        .iter()
         .map(|partition| partition.committed_offset)
         .collect())
 }
@@ -142,18 +143,14 @@ async fn two_members_get_assignments_and_a_third_triggers_rebalance() {
         "group.initial.rebalance.delay.ms=3000",
     ])
     .await;
-    let (mut a, mut b, mut c) = (
-        broker.connect().await,
-        broker.connect().await,
-        broker.connect().await,
-    );
+    let mut a = broker.connect().await;
+    let mut b = broker.connect().await;
+    let mut c = broker.connect().await;
     wait_for_coordinator(&mut a, "g").await;
     a.send(2, &join("g", "")).await;
     b.send(2, &join("g", "")).await;
-    let (first, second) = (
-        a.receive::<JoinGroupRequest>(2).await,
-        b.receive::<JoinGroupRequest>(2).await,
-    );
+    let first = a.receive::<JoinGroupRequest>(2).await;
+    let second = b.receive::<JoinGroupRequest>(2).await;
     assert_eq!((first.generation_id, second.generation_id), (1, 1));
     assert_eq!(first.leader, second.leader);
     let (leader, follower) = if first.leader == first.member_id {

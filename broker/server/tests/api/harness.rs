@@ -117,8 +117,8 @@ impl Client {
 
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) {
         self.correlation_id += 1;
-        let frame = encode_request(self.correlation_id, Some("test"), version, request);
-        let frame = frame.expect("encode request");
+        let frame = encode_request(self.correlation_id, Some("test"), version, request)
+            .expect("encode request");
         self.send_frame(&frame).await;
     }
 

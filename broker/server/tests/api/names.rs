@@ -1,10 +1,7 @@
 //! The limits on the length of names.
 
-use crate::configs::{DELETE, GROUP, SET, alter, change};
+use crate::configs::{GROUP, SET, alter, change};
 use crate::harness::{Broker, error, name, text, wait_for_coordinator};
-use millrace_group::classic::MemberIdentity;
-use millrace_group::state_machine::CommitParams;
-use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use millrace_wire::messages::offset_commit_request::{
@@ -42,7 +39,7 @@ async fn member_with_a_long_name_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_group_id_is_rejected_unless_the_group_exists() {
+async fn long_group_id_is_rejected() {
     let broker = Broker::start(&["offsets.topic.num.partitions=1"]).await;
     let mut client = broker.connect().await;
     client.create_topic("t", 1, &[]).await;
@@ -74,42 +71,6 @@ async fn long_group_id_is_rejected_unless_the_group_exists() {
     ] {
         assert_eq!(error(code), ErrorCode::InvalidGroupId);
     }
-
-    let params = CommitParams {
-        owner: "".into(),
-        identity: MemberIdentity {
-            member_id: "",
-            instance_id: None,
-            generation: -1,
-        },
-        version: 8,
-        retention_ms: -1,
-        partitions: Vec::new(),
-    };
-    let coordinator = broker
-        .server
-        .broker
-        .groups
-        .coordinator_for(&group)
-        .await
-        .unwrap();
-    let created =
-        coordinator.step(|groups, now, effects| groups.commit(now, effects, &group, params));
-    created.await.unwrap().unwrap();
-    // A classic group with a pending member cannot be upgraded, so the heartbeat comes first.
-    assert_eq!(
-        client.call(8, &commit).await.topics[0].partitions[0].error_code,
-        0
-    );
-    assert_eq!(client.call(1, &beat).await.error_code, 0);
-    assert_eq!(
-        client.call(1, &beat.with_member_epoch(-1)).await.error_code,
-        0
-    );
-    assert_eq!(
-        error(client.call(5, &join).await.error_code),
-        ErrorCode::MemberIdRequired
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,23 +93,14 @@ async fn long_transactional_id_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn config_of_a_long_group_id_can_be_deleted_but_not_created() {
+async fn config_of_a_long_group_id_is_rejected() {
     let broker = Broker::start(&[]).await;
-    let (group, key) = ("g".repeat(30_000), "consumer.session.timeout.ms");
-    let existing = MetadataCommand::ChangeConfigs {
-        resource: ConfigResource::Group(group.clone()),
-        changes: [(key.to_owned(), Some("50000".to_owned()))].into(),
-    };
-    broker
-        .server
-        .broker
-        .metadata
-        .submit(existing)
-        .await
-        .unwrap();
+    let group = "g".repeat(30_000);
+    let key = "consumer.session.timeout.ms";
     let mut client = broker.connect().await;
-    for (operation, expected) in [(DELETE, ErrorCode::None), (SET, ErrorCode::InvalidGroupId)] {
-        let change = change(GROUP, &group, &[(operation, key, Some("50000"))]);
-        assert_eq!(alter(&mut client, vec![change]).await.0, expected);
-    }
+    let change = change(GROUP, &group, &[(SET, key, Some("50000"))]);
+    assert_eq!(
+        alter(&mut client, vec![change]).await.0,
+        ErrorCode::InvalidGroupId
+    );
 }

@@ -42,8 +42,7 @@ async fn alter(
         .with_entries(entries)
         .with_validate_only(validate_only);
     let response = client.call(1, &request).await;
-    let entries = response.entries.into_iter();
-    let results = entries.map(|entry| {
+    let results = response.entries.into_iter().map(|entry| {
         let message = entry.error_message.map(|message| message.to_string());
         (error(entry.error_code), message.unwrap_or_default())
     });
@@ -80,21 +79,23 @@ async fn matching_quotas(
 ) -> Vec<String> {
     let response = describe(client, components, strict).await;
     assert_eq!(error(response.error_code), ErrorCode::None);
-    let entries = response
+    let results = response
         .entries
         .expect("a successful response has entries")
-        .into_iter();
-    let results = entries.map(|entry| {
-        let parts = entry.entity.iter().map(|part| {
-            let name = part.entity_name.as_deref().unwrap_or("<default>");
-            format!("{}={name}", &*part.entity_type)
+        .into_iter()
+        .map(|entry| {
+            let parts = entry.entity.iter().map(|part| {
+                let name = part.entity_name.as_deref().unwrap_or("<default>");
+                format!("{}={name}", &*part.entity_type)
+            });
+            let values = entry
+                .values
+                .iter()
+                .map(|value| format!("{}={}", &*value.key, value.value));
+            let parts: Vec<String> = parts.collect();
+            let values: Vec<String> = values.collect();
+            format!("{}: {}", parts.join(","), values.join(","))
         });
-        let values = entry.values.iter();
-        let values = values.map(|value| format!("{}={}", &*value.key, value.value));
-        let parts: Vec<String> = parts.collect();
-        let values: Vec<String> = values.collect();
-        format!("{}: {}", parts.join(","), values.join(","))
-    });
     results.collect()
 }
 
@@ -118,10 +119,8 @@ async fn quotas_survive_restart_and_match_every_filter_type() {
     .await;
     let broker = broker.restart().await;
     let mut client = broker.connect().await;
-    let (a, default) = (
-        "user=a: producer_byte_rate=1",
-        "user=<default>: producer_byte_rate=2",
-    );
+    let a = "user=a: producer_byte_rate=1";
+    let default = "user=<default>: producer_byte_rate=2";
     let user_and_client_quota = "user=a,client-id=c: producer_byte_rate=3,request_percentage=0.5";
     let client_quota = "client-id=c: producer_byte_rate=4";
     let ip_quota = "ip=10.0.0.1: connection_creation_rate=5";

@@ -112,7 +112,8 @@ async fn consumer_over_quota_gets_empty_responses() {
         Some(30_000.0),
     )
     .await;
-    let (mut offset, mut throttled) = (0, 0);
+    let mut offset = 0;
+    let mut throttled = 0;
     let deadline = Instant::now() + TIMEOUT;
     while offset < 4 {
         assert!(

@@ -30,8 +30,8 @@ async fn topic_is_created_as_requested_in_every_version() {
             let configs = created.configs.as_ref().unwrap();
             let retention = configs
                 .iter()
-                .find(|config| &*config.name == "retention.ms");
-            let retention = retention.unwrap();
+                .find(|config| &*config.name == "retention.ms")
+                .unwrap();
             assert_eq!(retention.value.as_deref(), Some("1000"));
             assert_eq!(retention.config_source, 1, "the source is the topic config");
         }
@@ -229,11 +229,14 @@ async fn topics_are_deleted_by_name_and_by_id() {
         client.produce_records("t", 0, 1).await;
         let request = DeleteTopicsRequest::default().with_topic_names(vec![name("t"), name("no")]);
         let response = client.call(version, &request).await;
-        let codes = response.responses.iter().map(|result| {
-            let name = result.name.as_ref().unwrap().to_string();
-            (name, error(result.error_code))
-        });
-        let mut codes: Vec<_> = codes.collect();
+        let mut codes: Vec<_> = response
+            .responses
+            .iter()
+            .map(|result| {
+                let name = result.name.as_ref().unwrap().to_string();
+                (name, error(result.error_code))
+            })
+            .collect();
         codes.sort_by(|a, b| b.0.cmp(&a.0));
         assert_eq!(codes[0], ("t".to_owned(), ErrorCode::None));
         assert_eq!(

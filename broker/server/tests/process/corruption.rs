@@ -80,8 +80,10 @@ impl Log {
     fn lines_with(&self, needle: &str) -> Vec<String> {
         let text = self.0.lock().clone();
         let text = String::from_utf8(text).expect("valid UTF-8");
-        let lines = text.lines().filter(|line| line.contains(needle));
-        lines.map(str::to_owned).collect()
+        text.lines()
+            .filter(|line| line.contains(needle))
+            .map(str::to_owned)
+            .collect()
     }
 }
 
@@ -124,8 +126,7 @@ fn create_filled(engine: &Engine, ids: &[u64], records: usize) -> Vec<PartitionH
 #[track_caller]
 fn check_all_records(handle: &PartitionHandle, records: usize) {
     wait_until_ready(handle, records);
-    let found = contents(handle);
-    let found = found.unwrap_or_else(|error| panic!("{}: {error}", handle.group()));
+    let found = contents(handle).unwrap_or_else(|error| panic!("{}: {error}", handle.group()));
     assert_eq!(found.len(), records);
     for (n, record) in found.iter().enumerate() {
         let expected = format!("{}:{n}:", handle.group());
@@ -318,8 +319,7 @@ fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
     let mut written = 0;
     {
         let engine = open(&[dir.path()]).expect("open");
-        let ids = [corrupt, adjacent].into_iter().chain(neighbors);
-        let ids: Vec<u64> = ids.collect();
+        let ids: Vec<u64> = [corrupt, adjacent].into_iter().chain(neighbors).collect();
         create_filled(&engine, &ids, 0);
         seal_more(&engine, &ids, &mut written);
     }

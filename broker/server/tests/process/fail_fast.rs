@@ -72,8 +72,9 @@ fn failed_ingest_takes_only_its_directory_offline() {
     let mut options = options(&root.path().join("a"));
     options.directories.push(root.path().join("b"));
     let engine = Engine::open(&options, &|_| config()).expect("the engine opens");
-    let handles = engine.create(&[1, 2].map(|id| (GroupId(id), config())));
-    let handles = handles.expect("each directory gets one partition");
+    let handles = engine
+        .create(&[1, 2].map(|id| (GroupId(id), config())))
+        .expect("each directory gets one partition");
     for handle in &handles {
         wait_until_ready(handle, 0);
         append(handle, 0).expect("the directory is online");
@@ -104,8 +105,10 @@ fn failed_background_compaction_is_reported_but_rejected_ingest_is_not() {
         families.put(&rows).and_then(|()| families.flush())
     };
     flush_rows().expect("the first file is written");
-    let files = std::fs::read_dir(dir.path()).expect("list").flatten();
-    let mut tables = files.filter(|file| file.path().extension().is_some_and(|e| e == "sst"));
+    let mut tables = std::fs::read_dir(dir.path())
+        .expect("list")
+        .flatten()
+        .filter(|file| file.path().extension().is_some_and(|e| e == "sst"));
     let table = tables.next().expect("one SST file").path();
     let table = std::fs::File::options()
         .write(true)
@@ -146,7 +149,8 @@ fn probe(port: u16, path: &str) -> std::io::Result<bool> {
 #[test]
 fn client_connections_leave_file_descriptors_for_probes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (clients, metrics) = (free_port(), free_port());
+    let clients = free_port();
+    let metrics = free_port();
     let text = format!(
         "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:{clients}\nlog.dirs={}\n\
          millrace.metrics.listener=127.0.0.1:{metrics}\nmillrace.control.listener=\n\

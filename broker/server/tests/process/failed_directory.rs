@@ -109,8 +109,7 @@ struct Client {
 
 impl Client {
     fn send<R: Request>(&mut self, version: i16, request: &R) {
-        let frame = encode_request(1, Some("test"), version, request);
-        let frame = frame.expect("encode request");
+        let frame = encode_request(1, Some("test"), version, request).expect("encode request");
         self.stream.write_all(&frame).expect("write request");
     }
 

@@ -73,8 +73,8 @@ fn broker_that_lacks_a_finalized_level_exits_with_the_reason() {
         Arc::new(families),
         LogDirOptions::default(),
         1,
-    );
-    let log_dir = log_dir.expect("open the directory");
+    )
+    .expect("open the directory");
     let created = rewrite::create_at(&log_dir, GROUP, (1, 1), ConfState::default(), state.into());
     created.expect("create the metadata replica");
     drop(log_dir);

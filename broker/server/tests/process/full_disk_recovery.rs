@@ -72,8 +72,9 @@ fn deleting_unsealed_records_frees_a_full_disk() {
         options.log_dir.min_free_bytes = 34 * MIB;
         let open = || Engine::open(&options, &|_| config()).expect("the engine opens");
         let engine = open();
-        let handles = engine.create(&[1, 2].map(|id| (GroupId(id), config())));
-        let handles = handles.expect("partitions are created");
+        let handles = engine
+            .create(&[1, 2].map(|id| (GroupId(id), config())))
+            .expect("partitions are created");
         handles
             .iter()
             .for_each(|handle| wait_until_ready(handle, 0));
@@ -132,7 +133,8 @@ impl Network for ChannelNetwork {
 fn replication_does_not_use_up_the_reserve_of_a_follower() {
     let test = "full_disk_recovery::replication_does_not_use_up_the_reserve_of_a_follower";
     let on_disk = |mounted: &Path| {
-        let (group, other) = (GroupId(1), tempfile::tempdir().expect("a directory"));
+        let group = GroupId(1);
+        let other = tempfile::tempdir().expect("a directory");
         let (sender, messages) = channel();
         let dirs = [
             other.path().join("1"),
@@ -171,8 +173,10 @@ fn replication_does_not_use_up_the_reserve_of_a_follower() {
         };
         wait_until("a leader", || leader().is_some());
         let follower = start(3);
-        let local = engines[2].create(&[(GroupId(2), config())]);
-        let local = local.expect("the partition is created").remove(0);
+        let local = engines[2]
+            .create(&[(GroupId(2), config())])
+            .expect("the partition is created")
+            .remove(0);
         wait_until_ready(&local, 0);
         append(&local, 0).expect("the disk has free space");
 

@@ -28,8 +28,12 @@ async fn create(server: &Server, name: &str) -> (Uuid, Vec<PartitionHandle>) {
     };
     change(server, MetadataCommand::CreateTopic(new)).await;
     let hosted = server.broker.replicas.hosted();
-    let partitions = hosted.topic(name).expect("the topic").partitions.iter();
-    let running = partitions.map(|handle| handle.clone().expect("the replica runs"));
+    let running = hosted
+        .topic(name)
+        .expect("the topic")
+        .partitions
+        .iter()
+        .map(|handle| handle.clone().expect("the replica runs"));
     (id, running.collect())
 }
 

@@ -82,9 +82,10 @@ async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBoo
             .expect("the producer accepts the record");
         let acknowledged = acknowledged.clone();
         deliveries.spawn(async move {
-            let at = delivery.wait().await;
-            let at =
-                at.unwrap_or_else(|error| panic!("delivery of record {number} failed: {error}"));
+            let at = delivery
+                .wait()
+                .await
+                .unwrap_or_else(|error| panic!("delivery of record {number} failed: {error}"));
             assert_eq!(at.partition.partition, partition);
             // All records sent earlier to this partition must precede this one.
             let expected = (number / PARTITIONS as u64) as i64;

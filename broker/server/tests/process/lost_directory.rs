@@ -43,10 +43,8 @@ fn served(server: &Server) -> Vec<bool> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_directory_takes_its_partitions_offline() {
     let (first, second) = (tempfile::tempdir(), tempfile::tempdir());
-    let (metadata, lost) = (
-        first.expect("create temporary directory"),
-        second.expect("create temporary directory"),
-    );
+    let metadata = first.expect("create temporary directory");
+    let lost = second.expect("create temporary directory");
     let directories = [metadata.path(), lost.path()];
     let server = start(&directories).await;
     let new = NewTopic {

@@ -50,8 +50,8 @@ async fn alter(
 
 /// Checks the peak resident memory, which is an upper bound on the anonymous memory.
 fn assert_memory_is_bounded(server: &ServerProcess) {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", server.id()));
-    let status = status.expect("read process status");
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.id()))
+        .expect("read process status");
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
     let peak = kib.expect("status contains VmHWM") << 10;

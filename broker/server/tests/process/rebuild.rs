@@ -41,9 +41,12 @@ impl Harness {
     async fn start() -> Harness {
         let client_ports: Vec<u16> = (0..BROKERS).map(|_| free_port()).collect();
         let peer_ports: Vec<u16> = (0..BROKERS).map(|_| free_port()).collect();
-        let voters = peer_ports.iter().enumerate();
-        let voters = voters.map(|(n, port)| format!("{n}@127.0.0.1:{port}"));
-        let voters = voters.collect::<Vec<_>>().join(",");
+        let voters = peer_ports
+            .iter()
+            .enumerate()
+            .map(|(n, port)| format!("{n}@127.0.0.1:{port}"))
+            .collect::<Vec<_>>()
+            .join(",");
         let dirs: Vec<TempDir> = (0..BROKERS)
             .map(|_| tempfile::tempdir().expect("create temporary directory"))
             .collect();
@@ -61,7 +64,8 @@ impl Harness {
                 initial_controllers: None,
             };
             meta.write(&data).expect("format directory");
-            let (client, peer) = (client_ports[n], peer_ports[n]);
+            let client = client_ports[n];
+            let peer = peer_ports[n];
             let overrides = [
                 format!("node.id={n}"),
                 "process.roles=broker,controller".to_owned(),
@@ -83,8 +87,9 @@ impl Harness {
             loaded.config
         });
         let configs: Vec<BrokerConfig> = configs.collect();
-        let starting = configs.iter().cloned();
-        let starting: Vec<_> = starting
+        let starting: Vec<_> = configs
+            .iter()
+            .cloned()
             .map(|config| tokio::spawn(Server::start(config)))
             .collect();
         let mut servers = Vec::new();
@@ -92,8 +97,9 @@ impl Harness {
             let started = task.await.expect("startup does not panic");
             servers.push(Some(started.expect("the broker starts")));
         }
-        let addresses = client_ports.iter();
-        let addresses = addresses.map(|port| Address::new("127.0.0.1".to_owned(), *port));
+        let addresses = client_ports
+            .iter()
+            .map(|port| Address::new("127.0.0.1".to_owned(), *port));
         Harness {
             client: Client::new(ClientConfig::new(addresses.collect())),
             dirs,
@@ -201,8 +207,10 @@ impl Harness {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let described = self.client.describe_topics(&[topic.to_owned()], 100).await;
-            let found = described.ok().and_then(|mut topics| topics.pop());
-            let found = found.and_then(|mut topic| topic.partitions.pop());
+            let found = described
+                .ok()
+                .and_then(|mut topics| topics.pop())
+                .and_then(|mut topic| topic.partitions.pop());
             if found
                 .as_ref()
                 .is_some_and(|partition| partition.in_sync.len() == BROKERS)

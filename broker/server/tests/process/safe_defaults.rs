@@ -48,8 +48,9 @@ async fn three_brokers_start_on_one_host_from_sample_files() {
     let voters =
         format!("controller.quorum.voters=0@localhost:{a},1@localhost:{b},2@localhost:{c}");
     let starting = (0..3).map(|n| start(sample(&brokers, n, ports[n], &[&voters])));
-    let servers = futures_util::future::try_join_all(starting).await;
-    let servers = servers.expect("all brokers start");
+    let servers = futures_util::future::try_join_all(starting)
+        .await
+        .expect("all brokers start");
     for (server, port) in servers.iter().zip(ports) {
         assert!(server.admin.metrics_address.is_some() && server.admin.control_address.is_some());
         // A listener on all interfaces would accept this address too.

@@ -122,7 +122,8 @@ impl Cluster {
 
     /// Reassigns the partition, and waits until `replicas` are its only voters.
     async fn reassign(&self, replicas: &[i32]) {
-        let (client, deadline) = (self.client(), Instant::now() + TIMEOUT);
+        let client = self.client();
+        let deadline = Instant::now() + TIMEOUT;
         let target = [(TopicPartition::new(TOPIC, 0), Some(replicas.to_vec()))].into();
         let results = client.alter_reassignments(&target, true).await;
         let mut results = results.expect("a response").into_values();

@@ -198,6 +198,7 @@ impl Broker {
                 "group {group} is corrupt: {error}"
             )));
         }
+
         let queue = WriteQueue::default();
         let outgoing = OutgoingMessages::default();
         let visible_peers = VisiblePeers::default();
@@ -235,11 +236,13 @@ impl Broker {
             process: ProcessState::default(),
         };
         self.running = Some(running);
+
         let stored_groups: BTreeSet<GroupId> =
             self.running().log_dir.groups.ids().into_iter().collect();
         if plan.is_full_cluster {
             return self.start_metadata_replica(&stored_groups, seed);
         }
+
         // These groups were partly created or deleted when the broker crashed, so no other
         // component knows about them.
         for group in stored_groups
@@ -249,6 +252,7 @@ impl Broker {
             let deleted = self.running().log_dir.delete(*group);
             deleted.map_err(OpenError::LogDir)?;
         }
+
         for (group, peer) in self.local_replicas.clone() {
             if !stored_groups.contains(&group) {
                 return Err(OpenError::Group(format!("group {group} is missing")));
@@ -297,7 +301,9 @@ impl Broker {
             .map_err(OpenError::LogDir)?;
         let max_entry_bytes = running.log_dir.log.max_entry_bytes();
         let fail = |error: String| OpenError::Group(format!("group {group}: {error}"));
-        let (row, config) = (&start.state_machine, config.clone());
+
+        let row = &start.state_machine;
+        let config = config.clone();
         let state = match (group, row.is_empty()) {
             (metadata::GROUP, true) => State::Metadata(metadata::MetadataStateMachine::new()),
             (metadata::GROUP, false) => metadata::MetadataStateMachine::from_snapshot_row(row)
@@ -308,6 +314,7 @@ impl Broker {
                 .map(State::Partition)
                 .map_err(|error| fail(error.to_string()))?,
         };
+
         let machine = ObservedStateMachine {
             state,
             group,

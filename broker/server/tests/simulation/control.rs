@@ -16,8 +16,11 @@ impl World {
 
     /// Returns the highest index that any replica has ever applied.
     fn last_applied(&self, group: GroupId) -> u64 {
-        let live = (0..self.brokers.len()).filter_map(|broker| self.status(broker, group));
-        let live = live.map(|status| status.applied).max().unwrap_or(0);
+        let live = (0..self.brokers.len())
+            .filter_map(|broker| self.status(broker, group))
+            .map(|status| status.applied)
+            .max()
+            .unwrap_or(0);
         let before = self.applied.get(&group).copied().unwrap_or(0);
         live.max(before)
             .max(self.oracle.model(group).last_applied())
@@ -159,6 +162,7 @@ impl World {
                 return self.create_replica(*broker, group, peer, Vec::new());
             }
         }
+
         let Some((leader, status)) = self.leader(group) else {
             return Ok(());
         };
@@ -166,6 +170,7 @@ impl World {
         if !members.voters_outgoing.is_empty() {
             return Ok(());
         }
+
         let expected: BTreeSet<PeerId> = desired
             .iter()
             .filter_map(|broker| self.local_peer(group, *broker))
@@ -181,6 +186,7 @@ impl World {
                 && expected.contains(&progress.peer)
                 && progress.matched >= status.commit
         });
+
         let mut changes = Vec::new();
         if let Some(peer) = new_peer {
             changes.push((ConfChangeType::AddLearnerNode, peer));
@@ -204,6 +210,7 @@ impl World {
                 .collect();
             return self.delete_removed(group, &desired, &current_members);
         }
+
         self.trace_event(format!("group {group}: changing membership: {changes:?}"));
         let mut change = ConfChangeV2::default();
         let singles: Vec<ConfChangeSingle> = changes

@@ -50,6 +50,7 @@ impl World {
         if names.is_empty() {
             return;
         }
+
         let name = names[self.rng.random_range(0..names.len())].clone();
         let segment: u64 = name[..20].parse().unwrap_or(0);
         let contents = disk.contents(&name).unwrap_or_default();
@@ -61,14 +62,20 @@ impl World {
                 is_valid.then_some((at, block.synced as usize))
             })
             .collect();
+
         // Only trust the synced offset of a block that is itself known to be synced. Otherwise a
         // crash could remove the block, and with it the evidence of the sync.
         let max_synced = blocks.iter().map(|(_, synced)| *synced).max().unwrap_or(0);
-        let durable_blocks = blocks.iter().filter(|(at, _)| *at < max_synced);
-        let synced = durable_blocks.map(|(_, synced)| *synced).max().unwrap_or(0);
+        let synced = blocks
+            .iter()
+            .filter(|(at, _)| *at < max_synced)
+            .map(|(_, synced)| *synced)
+            .max()
+            .unwrap_or(0);
         if synced <= 4096 {
             return;
         }
+
         let offset = self.rng.random_range(4096..synced) as u64;
         let bit = self.rng.random_range(0..8);
         self.trace_event(format!(

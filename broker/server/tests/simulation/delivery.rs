@@ -18,6 +18,7 @@ impl World {
                 message.get_msg_type()
             ));
         }
+
         let destination = if self.plan.is_full_cluster {
             self.locate_peer(from, group, message.to)
         } else {
@@ -38,6 +39,7 @@ impl World {
                 ));
             }
         };
+
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
         let in_flight = InFlightMessage {
             from,
@@ -59,6 +61,7 @@ impl World {
                 }
             }
         }
+
         match self.network.put(in_flight) {
             Some(lost) => self.report_lost(lost),
             None => Ok(()),
@@ -114,7 +117,9 @@ impl World {
     }
 
     pub fn deliver(&mut self, in_flight: InFlightMessage) -> CheckResult {
-        let (from, to, group) = (in_flight.from, in_flight.to, in_flight.group);
+        let from = in_flight.from;
+        let to = in_flight.to;
+        let group = in_flight.group;
         let is_blocked =
             self.network.blocked.contains(&(from, to)) || self.network.blocked_group == Some(group);
         let target_is_alive = self.brokers[to].is_up()
@@ -131,7 +136,8 @@ impl World {
         if !self.brokers[to].is_up() {
             return Ok(());
         }
-        let (sender, target) = (in_flight.message.from, in_flight.message.to);
+        let sender = in_flight.message.from;
+        let target = in_flight.message.to;
         self.running(to).worker.message(group, in_flight.message);
         self.drive_worker(to)?;
         if is_snapshot
@@ -154,10 +160,12 @@ impl World {
                 && self.brokers[other].is_up()
                 && !links.iter().any(|link| self.network.blocked.contains(link))
         };
-        let locations = self.peer_locations.iter();
-        let visible = locations.filter(|(_, (_, destination))| is_visible(*destination));
-        let visible: BTreeSet<(GroupId, PeerId)> =
-            visible.map(|(peer, (group, _))| (*group, *peer)).collect();
+        let visible: BTreeSet<(GroupId, PeerId)> = self
+            .peer_locations
+            .iter()
+            .filter(|(_, (_, destination))| is_visible(*destination))
+            .map(|(peer, (group, _))| (*group, *peer))
+            .collect();
         let running = self.running(broker);
         let before = running.visible_peers.replace(visible.clone());
         if before == visible {

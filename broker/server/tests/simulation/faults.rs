@@ -59,10 +59,8 @@ impl World {
         let ops = self.rng.random_range(0..12);
         let in_disk = self.rng.random_bool(0.5);
         let broker = &mut self.brokers[broker];
-        let (disk, families) = (
-            broker.disk.ops() + ops,
-            broker.column_families.fake.ops() + ops,
-        );
+        let disk = broker.disk.ops() + ops;
+        let families = broker.column_families.fake.ops() + ops;
         if in_disk {
             broker.disk.fail_after_ops(disk)
         } else {

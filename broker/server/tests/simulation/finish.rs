@@ -191,7 +191,8 @@ impl World {
                 .map(|batch| (batch.sequence, batch.request))
                 .collect();
             if !pending.is_empty() {
-                let (id, group) = (producer.id, producer.group);
+                let id = producer.id;
+                let group = producer.group;
                 text += &format!("\n  producer {id} of group {group} waits for {pending:?}");
             }
         }

@@ -55,6 +55,7 @@ impl World {
         let all = self.rng.random_bool(0.4);
         let delays = self.rng.random_bool(0.2);
         let releases = self.rng.random_bool(0.8);
+
         let mut groups: Vec<GroupId> = if all {
             self.brokers[broker]
                 .local_replicas
@@ -78,6 +79,7 @@ impl World {
             let earlier = self.stale_checkpoints.insert(broker, checkpoints);
             checkpoints = earlier.unwrap_or_default();
         }
+
         self.trace_event(format!(
             "broker {broker} seals {} checkpoints",
             checkpoints.len()
@@ -98,11 +100,13 @@ impl World {
             None => Ok(()),
         };
         let mut result = sealed.and_then(first_corruption);
+
         if result.is_ok() && self.rng.random_bool(0.4) {
             let scope = [SealScope::All, SealScope::OldestSegment][self.rng.random_range(0..2)];
             result =
                 indexed::copy_out_oldest(&log_dir, scope, &mut |_| ()).and_then(first_corruption);
         }
+
         for checkpoint in &checkpoints {
             if let Ok(sealed_end) = log_dir.groups.sealed_end_offset(checkpoint.group) {
                 self.running(broker)
@@ -116,6 +120,7 @@ impl World {
                 result = retention::expire(&log_dir, checkpoint).map(|_| ());
             }
         }
+
         // Relocation must be safe for any group at any time, not only for one that is stuck.
         if result.is_ok() && self.rng.random_bool(0.3) {
             self.trace_event(format!("broker {broker} relocates {groups:?}"));
@@ -125,6 +130,7 @@ impl World {
                 None => Ok(()),
             });
         }
+
         while releases && result.is_ok() {
             match log_dir.release_oldest_segment() {
                 Ok(true) => {}
@@ -150,6 +156,7 @@ impl World {
         if !config.cleanup_policy.is_compact() {
             return Ok(());
         }
+
         let now_ms = self.now_ms();
         if self.plan.has_bug(InjectedBug::EarlyTombstoneRemoval) {
             config.delete_retention_ms = 0;
@@ -166,6 +173,7 @@ impl World {
             hash_key,
             is_overdue: false,
         };
+
         let machine = running.worker.machine(group);
         let Some(partition) = machine.and_then(|machine| machine.partition()) else {
             return Ok(());
@@ -180,6 +188,7 @@ impl World {
                 running.aborted_in(group, from, to)
             }
         };
+
         let drops_values = self.plan.has_bug(InjectedBug::LostValue);
         let column_families = &self.brokers[broker].column_families;
         column_families
@@ -195,6 +204,7 @@ impl World {
             &mut || should_continue,
         );
         column_families.drops_values.store(false, Ordering::Relaxed);
+
         match result {
             Ok(report) => {
                 if let Some(report) = report {

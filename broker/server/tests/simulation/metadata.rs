@@ -61,7 +61,8 @@ impl AdminClients {
         client_index: usize,
     ) -> Reply<state_machine::Output, state_machine::Rejection> {
         self.requests += 1;
-        let (id, responses) = (self.requests, self.responses.clone());
+        let id = self.requests;
+        let responses = self.responses.clone();
         self.all[client_index].request = Some(id);
         Reply::new(move |response| {
             let mut responses = responses.lock();
@@ -83,6 +84,7 @@ impl World {
             let client = &mut self.admin_clients.all[client_index];
             client.is_retry |= client.request.take().is_some();
         }
+
         let lacks_main =
             self.plan.is_full_cluster && !self.admin_clients.created.contains_key(&MAIN_TOPIC_ID);
         if (new || lacks_main)
@@ -94,6 +96,7 @@ impl World {
             self.admin_clients.all[client_index].pending_command = Some(pending_command);
             self.admin_clients.all[client_index].is_retry = false;
         }
+
         let client = &self.admin_clients.all[client_index];
         let Some(command) = client
             .pending_command
@@ -111,6 +114,7 @@ impl World {
         let Some(broker) = leader.or_else(|| self.random_broker(true)) else {
             return Ok(());
         };
+
         let reply = self.admin_clients.request(client_index);
         let ack = Ack::Committed { voters: 1 };
         let worker = &mut self.running(broker).worker;
@@ -126,6 +130,7 @@ impl World {
                 self.plan.groups as u32,
             ));
         }
+
         let brokers = self.brokers.len() as i32;
         let mut created: Vec<Uuid> = self.admin_clients.created.keys().copied().collect();
         created.retain(|id| *id != MAIN_TOPIC_ID);
@@ -208,6 +213,7 @@ impl World {
                 "producer ID block starting at {first} was allocated twice"
             ));
         }
+
         let client = &mut admins.all[client_index];
         if client.request != Some(id) {
             return Ok(());
@@ -216,6 +222,7 @@ impl World {
         let Some(command) = client.pending_command.take() else {
             return violation("received a response without a pending command");
         };
+
         match (command, response) {
             (MetadataCommand::CreateTopic(new), Ok(MetadataOutput::Topic(topic))) => {
                 if topic.id != new.id || topic.name != new.name {

@@ -192,6 +192,7 @@ impl Plan {
             brokers => brokers,
         };
         let is_cluster = brokers > 1;
+
         let mut weights = vec![
             (Event::Tick, rng.random_range(20..120)),
             (
@@ -209,6 +210,8 @@ impl Plan {
             (Event::Restart, rng.random_range(5..30)),
             (Event::Check, 2),
         ];
+
+        // Each of these events is enabled in `percent` percent of the plans that allow it.
         let mut maybe = |event: Event, possible: bool, from: u32, to: u32, percent: u32| {
             let weight = rng.random_range(from..=to);
             if rng.random_range(0..100) < percent && possible {
@@ -235,6 +238,8 @@ impl Plan {
         maybe(Event::FailSyncs, true, 1, 4, 30);
         maybe(Event::FillDisk, true, 1, 6, 30);
         maybe(Event::FreeDisk, true, 2, 10, 100);
+
+        // Favor the events that expose the injected bug.
         match injected_bug {
             Some(InjectedBug::EmptyVoter) => {
                 weights.retain(|(event, _)| *event != Event::LoseVolume);
@@ -278,6 +283,7 @@ impl Plan {
             )
             | None => {}
         }
+
         if is_full_cluster {
             let excluded = [
                 Event::Reconcile,
@@ -306,6 +312,7 @@ impl Plan {
         if scenario.has_tiered_storage {
             weights.push((Event::TieredStorage, rng.random_range(50..600)));
         }
+
         let total_weight = weights.iter().map(|(_, weight)| weight).sum();
         let segment_kib = [12, 16, 24, 32][rng.random_range(0..4)];
         let run_kib = [2, 8, 64][rng.random_range(0..3)];

@@ -84,6 +84,7 @@ impl World {
             return Ok(());
         }
         self.drain_other_brokers_responses(broker, producer)?;
+
         let now_ms = self.now_ms();
         let broker_ms = self.clock_ms(broker);
         let records = self.rng.random_range(1..=3);
@@ -111,13 +112,15 @@ impl World {
                 request: None,
             });
         }
+
         let voters = self.random_ack_count();
         for at in 0..self.clients.producers[producer].outstanding.len() {
             let outstanding = &self.clients.producers[producer].outstanding[at];
             if outstanding.request.is_some() {
                 continue;
             }
-            let (sequence, batches) = (outstanding.sequence, outstanding.bytes.clone());
+            let sequence = outstanding.sequence;
+            let batches = outstanding.bytes.clone();
             let epoch = self.clients.producers[producer].epoch;
             let request = Request::Idempotent {
                 producer,
@@ -177,7 +180,8 @@ impl World {
     /// disk is full.
     fn write_marker(&mut self, producer: usize) -> CheckResult {
         let state = &mut self.clients.producers[producer];
-        let (id, group) = (state.id, state.group);
+        let id = state.id;
+        let group = state.group;
         let transaction_version = state.transactions.as_ref().map_or(0, |t| t.version);
         let waiting = state
             .pending_marker()
@@ -214,6 +218,7 @@ impl World {
             .pending_marker()
             .copied()
             .filter(|pending_marker| pending_marker.request == Some(id));
+
         match response {
             Ok(Output::Appended(appended)) => {
                 let base = appended.base_offset.0;
@@ -311,8 +316,8 @@ impl World {
             .partition(|(id, _)| is_from_other_broker(id));
         self.clients.delayed_responses = others;
         let due: Vec<(u64, Response)> = due;
-        let mut due = due.into_iter();
-        due.try_for_each(|(id, response)| self.deliver_response(id, response))
+        due.into_iter()
+            .try_for_each(|(id, response)| self.deliver_response(id, response))
     }
 
     pub fn handle_response(
@@ -378,6 +383,7 @@ impl World {
             .outstanding
             .iter()
             .position(|batch| producer.epoch == epoch && batch.sequence == sequence);
+
         match response {
             Ok(Output::Appended(appended)) => {
                 let base = appended.base_offset.0;

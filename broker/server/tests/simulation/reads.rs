@@ -105,6 +105,7 @@ impl World {
         if from >= upto {
             return Ok(None);
         }
+
         let Some(fetched) = self.read_at(broker, group, from, upto, max_bytes)? else {
             return Ok(None);
         };
@@ -118,6 +119,7 @@ impl World {
                 return Ok(None);
             }
         };
+
         self.oracle
             .check_read_committed(group, from.0, &fetched, &aborted, &positions)
             .map_err(|Violation(message)| {

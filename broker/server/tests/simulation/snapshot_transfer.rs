@@ -19,7 +19,9 @@ impl World {
     /// Copies the records that a snapshot covers to its recipient. Returns false if that was not
     /// possible.
     pub fn transfer_snapshot_records(&mut self, in_flight: &InFlightMessage) -> CheckResult<bool> {
-        let (from, to, group) = (in_flight.from, in_flight.to, in_flight.group);
+        let from = in_flight.from;
+        let to = in_flight.to;
+        let group = in_flight.group;
         let sender_is_alive = self.brokers[from].is_up()
             && self.brokers[from].local_replicas.get(&group) == Some(&in_flight.message.from);
         let snapshot = in_flight.message.get_snapshot();
@@ -32,6 +34,7 @@ impl World {
         if !sender_is_alive || applied < snapshot.get_metadata().index {
             return Ok(false);
         }
+
         self.trace_event(format!(
             "group {group}: snapshot {} ({header:?}) from broker {from} to {to}",
             snapshot.get_metadata().index
@@ -56,6 +59,7 @@ impl World {
                     .map(|()| false);
             }
         };
+
         let imports = match collect_imports(&source, group, covered, header.next_offset) {
             Ok(Some(imports)) => imports,
             // The log start offset has advanced since the snapshot was taken. The next snapshot
@@ -93,6 +97,7 @@ impl World {
                 }
             }
         }
+
         match import::start_offset(&target, group, &header) {
             Ok(None) => Ok(true),
             other => violation(format!(

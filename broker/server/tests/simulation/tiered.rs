@@ -38,8 +38,10 @@ struct PendingPut {
 
 impl FakeDirectory {
     fn list(&self) -> Vec<ObjectName> {
-        let names = self.objects.keys();
-        names.flat_map(|name| ObjectName::parse(name)).collect()
+        self.objects
+            .keys()
+            .flat_map(|name| ObjectName::parse(name))
+            .collect()
     }
 
     fn object(&self, name: ObjectName) -> CheckResult<&Bytes> {
@@ -90,7 +92,8 @@ impl World {
                 (0..=9, None) => self.check_restore(group)?,
                 (10..=39, None) | (96.., _) => {
                     let model = self.oracle.model(group);
-                    let (manifest, end) = (model.manifest.clone(), model.local_start);
+                    let manifest = model.manifest.clone();
+                    let end = model.local_start;
                     let from = self.rng.random_range(model.log_start..=end);
                     self.check_objects(group, &manifest, from..end.min(from + 1))?;
                 }
@@ -119,15 +122,19 @@ impl World {
         group: GroupId,
         (positions, manifest): (Positions, Manifest),
     ) -> CheckResult {
-        let (max_bytes, now_ms) = (self.rng.random_range(1..1500), self.now_ms());
+        let max_bytes = self.rng.random_range(1..1500);
+        let now_ms = self.now_ms();
         let directory = self.directory(group);
         directory.attempts += 1;
-        let (log_start, attempt) = (positions.log_start, (positions.term, directory.attempts));
+        let log_start = positions.log_start;
+        let attempt = (positions.term, directory.attempts);
         let first_live = now(search::first_live(directory, &manifest, log_start));
         let mut writer = ObjectWriter::new(&manifest, log_start, first_live, attempt, now_ms);
+
         let mut object = Vec::new();
         while writer.next_offset() < positions.last_stable && !writer.is_full(max_bytes) {
-            let (running, from) = (self.brokers[broker].running(), writer.next_offset());
+            let running = self.brokers[broker].running();
+            let from = writer.next_offset();
             let read = running.read(group, from, positions.last_stable, 400);
             let block = read.and_then(|records| {
                 let to = millrace_replica::next_offset(&records, from);
@@ -140,14 +147,17 @@ impl World {
             writer.push(&records, &aborted);
             object.extend_from_slice(&records);
         }
+
         let footer = writer.finish(Vec::new());
         object.extend_from_slice(&footer.to_bytes());
         self.trace_event(format!("group {group}: PUT {:?}", footer.entry()));
         if self.plan.has_bug(InjectedBug::DropBeforeCommit) {
-            let (manifest, end) = (footer.manifest(), footer.manifest().end_offset());
+            let manifest = footer.manifest();
+            let end = footer.manifest().end_offset();
             self.submit_tiered(broker, group, TieredCommand::SetManifest(manifest.into()))?;
             self.submit_tiered(broker, group, TieredCommand::SetLocalStart(end))?;
         }
+
         self.directory(group).puts.push(PendingPut {
             broker,
             footer,
@@ -216,7 +226,8 @@ impl World {
             return Ok(());
         };
         let command = SimCommand::Partition(Command::Tiered(command));
-        let (ack, reply) = (Ack::Committed { voters: 1 }, Reply::new(|_| {}));
+        let ack = Ack::Committed { voters: 1 };
+        let reply = Reply::new(|_| {});
         running.worker.command(group, command, ack, reply);
         self.drive_worker(broker)
     }
@@ -228,7 +239,8 @@ impl World {
         manifest: &Manifest,
         offsets: std::ops::Range<i64>,
     ) -> CheckResult {
-        let (directory, model) = (&self.bucket[&group], self.oracle.model(group));
+        let directory = &self.bucket[&group];
+        let model = self.oracle.model(group);
         let committed = Positions {
             high_watermark: Offset(model.next_offset),
             ..Positions::default()
@@ -246,8 +258,9 @@ impl World {
             };
             let bytes = location.bytes.start as usize..location.bytes.end as usize;
             let object = directory.object(footer.entry().object)?;
-            let block = footer.verify(&location, object.slice(bytes));
-            let block = block.map_err(|error| Violation(error.to_string()))?;
+            let block = footer
+                .verify(&location, object.slice(bytes))
+                .map_err(|error| Violation(error.to_string()))?;
             let (records, to) = block.read(from, u64::MAX);
             let read = self.oracle.check_read(group, from.0, to.0, &records, 0)?;
             let aborted = block.aborted_in(from..to);
@@ -291,8 +304,12 @@ impl World {
             let manifest = state.1.clone();
             self.sweep(group, state);
             self.complete_store_requests(group)?;
-            let stored = self.bucket[&group].list().into_iter();
-            let stored = Vec::from_iter(stored.map(|name| name.sequence));
+            let stored = Vec::from_iter(
+                self.bucket[&group]
+                    .list()
+                    .into_iter()
+                    .map(|name| name.sequence),
+            );
             if stored != Vec::from_iter(manifest.first_sequence..=sequence) {
                 return violation(format!(
                     "group {group}: the bucket has the objects {stored:?} for {manifest:?}"

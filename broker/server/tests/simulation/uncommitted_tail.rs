@@ -22,7 +22,8 @@ impl World {
         let leader = self.append_without_quorum(stuck)?;
         self.flush(leader)?;
         // Write twice the limit, as seen by the broker that has the tail.
-        let (mut written, limit) = (0, self.plan.log_dir.log_limit_bytes);
+        let mut written = 0;
+        let limit = self.plan.log_dir.log_limit_bytes;
         for _ in 0..MAX_ROUNDS {
             self.step += 1;
             let before = self.running(leader).log_dir.log.written_bytes();
@@ -75,13 +76,16 @@ impl World {
         let log_dir = running.log_dir.clone();
         let mut round = || -> Result<bool, Error> {
             let pinning = seal::groups_pinning_oldest_segment(&log_dir).into_iter();
-            let checkpoints = pinning.filter_map(|group| running.checkpoint(group, false));
-            let checkpoints: Vec<Checkpoint> = checkpoints.collect();
+            let checkpoints: Vec<Checkpoint> = pinning
+                .filter_map(|group| running.checkpoint(group, false))
+                .collect();
             let sealed =
                 seal::throttled(&log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
-            let stuck = checkpoints.iter();
-            let stuck = stuck.filter(|it| relocates && log_dir.groups.has_nothing_to_seal(it));
-            let stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
+            let stuck: Vec<GroupId> = checkpoints
+                .iter()
+                .filter(|it| relocates && log_dir.groups.has_nothing_to_seal(it))
+                .map(|checkpoint| checkpoint.group)
+                .collect();
             relocate::tails(&log_dir, &stuck, &mut |_| ())?;
             let mut has_progressed = sealed.truncated > 0;
             has_progressed |=
@@ -91,6 +95,7 @@ impl World {
             }
             Ok(has_progressed)
         };
+
         while log_dir.log.over_budget() || log_dir.log.has_indexed_segments() {
             match round() {
                 Ok(true) => {}
@@ -98,7 +103,9 @@ impl World {
                 Err(error) => return violation(format!("broker {broker} cannot seal: {error}")),
             }
         }
-        let (bytes, limit) = (log_dir.log.bytes(), log_dir.options().log_limit_bytes);
+
+        let bytes = log_dir.log.bytes();
+        let limit = log_dir.options().log_limit_bytes;
         if bytes > limit {
             return violation(format!(
                 "the log of broker {broker} has {bytes} bytes, but its limit is {limit}"

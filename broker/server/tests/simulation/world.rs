@@ -16,7 +16,6 @@ use millrace_metadata as metadata;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
 use millrace_storage::seal::Checkpoint;
-use millrace_wire::features::MillraceVersion;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,13 +64,14 @@ impl World {
     pub fn new(seed: u64, scenario: Scenario, trace: Trace) -> CheckResult<World> {
         let mut rng = SmallRng::seed_from_u64(seed);
         let plan = Plan::generate(&mut rng, scenario);
+
         let groups: Vec<GroupId> = (1..=plan.groups).map(GroupId).collect();
         let mut configs = BTreeMap::from([(metadata::GROUP, TopicConfig::default())]);
-        let (mut compacted, mut bucket) = (BTreeMap::new(), BTreeMap::new());
+        let mut compacted = BTreeMap::new();
+        let mut bucket = BTreeMap::new();
         for group in &groups {
             let mut config = TopicConfig::default();
             if scenario.has_tiered_storage && bucket.len() < 2 {
-                config.millrace_version = MillraceVersion::TieredStorage.level();
                 bucket.insert(*group, FakeDirectory::default());
             } else if rng.random_bool(0.4) {
                 config.cleanup_policy = CleanupPolicy::CompactAndDelete;
@@ -81,6 +81,7 @@ impl World {
             }
             configs.insert(*group, config);
         }
+
         let mut world = World {
             seed,
             rng,
@@ -105,12 +106,14 @@ impl World {
             plan,
         };
         world.trace.record(format!("{:?}", world.plan));
+
         for broker in 0..world.plan.brokers {
             world.open(broker)?;
         }
         if !world.plan.is_full_cluster {
             world.create_group(metadata::GROUP)?;
         }
+
         for group in groups {
             if !world.plan.is_full_cluster {
                 world.create_group(group)?;
@@ -127,6 +130,7 @@ impl World {
                 world.clients.producers.push(producer);
             }
         }
+
         if world.plan.is_full_cluster && world.plan.fault_free_bootstrap {
             world.converge()?;
         }
@@ -245,6 +249,7 @@ impl World {
         if self.is_paused(broker) && event != Event::Deliver {
             return Ok(());
         }
+
         match event {
             Event::Tick => {
                 self.running(broker).worker.tick();
@@ -405,6 +410,7 @@ impl World {
         let Some(running) = running.as_mut() else {
             return Ok(());
         };
+
         for group in local.keys() {
             let Some(now) = running.positions(*group) else {
                 continue;
@@ -419,6 +425,7 @@ impl World {
             {
                 return violation(format!("broker {broker}, group {group}: {now:?}"));
             }
+
             let model = self.oracle.model(*group);
             let committed = model.next_offset;
             let stable = model
@@ -430,6 +437,7 @@ impl World {
                      {now:?}"
                 ));
             }
+
             let before = before.map(|before| before.high_watermark);
             if before.is_some_and(|before| before > now.high_watermark)
                 || now.high_watermark.0 > committed

@@ -131,7 +131,8 @@ impl DiskFile for OsFile {
 
     #[cfg(target_os = "linux")]
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> bool {
-        let (len, flags) = (buffer.len(), rustix::io::ReadWriteFlags::NOWAIT);
+        let len = buffer.len();
+        let flags = rustix::io::ReadWriteFlags::NOWAIT;
         rustix::io::preadv2(&self.0, &mut [io::IoSliceMut::new(buffer)], offset, flags) == Ok(len)
     }
 

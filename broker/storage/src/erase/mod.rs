@@ -168,11 +168,19 @@ impl Eraser {
             Ok(row) => row.map(|row| decode_number(&row).unwrap_or(overdue_ms)),
             Err(_) => Some(overdue_ms),
         };
-        let importing = log_dir.groups.ids().into_iter();
-        let importing = Vec::from_iter(importing.filter(|id| is_importing(log_dir, *id)));
+        let importing = Vec::from_iter(
+            log_dir
+                .groups
+                .ids()
+                .into_iter()
+                .filter(|id| is_importing(log_dir, *id)),
+        );
         log_dir.erasure.importing.lock().extend(importing);
-        let groups = log_dir.groups.all().into_iter();
-        let with_records = groups.filter(|group| group.log.log_end() > Offset(0));
+        let with_records = log_dir
+            .groups
+            .all()
+            .into_iter()
+            .filter(|group| group.log.log_end() > Offset(0));
         let mut eraser = Eraser {
             delay_ms,
             started_ms: now_ms,
@@ -203,6 +211,7 @@ impl Eraser {
                 .take()
                 .map(|at| (ErasurePass::default(), at));
         }
+
         // A removal that is noticed only now is left to the next pass, because truncated entries
         // may still be queued for the log.
         if host.take_log_start_moved() {
@@ -212,6 +221,7 @@ impl Eraser {
         let importing_replicas = count_importing(log_dir, host);
         self.publish(log_dir, importing_replicas);
         self.store(log_dir);
+
         let Some((pass, since_ms)) = &mut self.pass else {
             return false;
         };
@@ -233,6 +243,7 @@ impl Eraser {
                 self.failed_ms = Some(now_ms);
             }
         }
+
         self.pass = None;
         self.store(log_dir);
         self.publish(log_dir, importing_replicas);

@@ -130,7 +130,9 @@ impl ErasurePass {
         host: &dyn ErasureHost,
         from: GroupId,
     ) -> Result<PassProgress, Error> {
-        let (mut checkpoints, mut bytes, mut next) = (Vec::new(), 0, Some(from));
+        let mut checkpoints = Vec::new();
+        let mut bytes = 0;
+        let mut next = Some(from);
         let updates = log_dir.runs.lock_updates();
         for _ in 0..MAX_GROUPS_PER_STEP {
             let Some(at) = next.filter(|_| bytes < MAX_SEAL_BATCH_BYTES) else {

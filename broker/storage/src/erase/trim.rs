@@ -25,8 +25,10 @@ pub(super) fn bytes_to_trim(log_dir: &LogDir, checkpoint: &Checkpoint) -> u64 {
         .groups
         .sealed_runs(checkpoint.group)
         .map_or(0, |(runs, _)| {
-            let affected = runs.iter().filter(|run| run.base_offset < log_start);
-            affected.map(|run| run.bytes).sum()
+            runs.iter()
+                .filter(|run| run.base_offset < log_start)
+                .map(|run| run.bytes)
+                .sum()
         })
 }
 
@@ -37,9 +39,12 @@ pub(super) fn trim_runs(
     checkpoints: &[Checkpoint],
 ) -> Result<Vec<GroupId>, Error> {
     retention::expire_groups(log_dir, checkpoints, u64::MAX)?;
-    let (mut busy, mut replacements) = (Vec::new(), Vec::new());
+
+    let mut busy = Vec::new();
+    let mut replacements = Vec::new();
     for checkpoint in checkpoints {
-        let (id, log_start) = (checkpoint.group, checkpoint.log_start());
+        let id = checkpoint.group;
+        let log_start = checkpoint.log_start();
         let Ok(group) = log_dir.groups.get(id) else {
             continue;
         };
@@ -54,6 +59,7 @@ pub(super) fn trim_runs(
             busy.push(id);
             continue;
         }
+
         match group.if_still_listed(&run, trim_run(&log_dir.runs, id, &run, log_start)) {
             Ok(Some(Some(entries))) => replacements.push(RunReplacement {
                 group,
@@ -68,6 +74,7 @@ pub(super) fn trim_runs(
             Err(error) => return Err(error),
         }
     }
+
     busy.extend(compact::replace_runs_of_groups(log_dir, replacements)?);
     Ok(busy)
 }
@@ -79,7 +86,9 @@ fn trim_run(
     run: &SealedRun,
     log_start: Offset,
 ) -> Result<Option<Vec<RunEntry>>, Error> {
-    let (mut entries, mut is_changed, mut failure) = (Vec::new(), false, None);
+    let mut entries = Vec::new();
+    let mut is_changed = false;
+    let mut failure = None;
     runs.scan(id, run, &mut |base, data| {
         match trim_entry(data, log_start) {
             Ok(kept) => {

@@ -1,18 +1,59 @@
-//! The raft log of one group: an index of its entries' locations in the shared log, plus the newest
-//! entries in memory.
+//! The raft log of one raft group, which is a partition or the cluster metadata.
 //!
-//! The worker that owns the group stages writes, the log thread records where they were written,
-//! and readers and the sealer look entries up. Each holds the lock briefly, and never while reading
-//! from disk.
+//! A group has no log file of its own. All groups in a log directory append their entries to one
+//! [shared log](crate::log), and a [`GroupLog`] is the in-memory index that finds one group's
+//! entries there. It has one *slot* for each entry, with the entry's term, its location in the
+//! shared log, and the Kafka offset at which it ends. Raft indexes count entries and Kafka offsets
+//! count records, so the two differ: an entry can hold many records, or none.
+//!
+//! An entry goes through these steps:
+//!
+//! 1. The raft worker *stages* it: the entry gets a slot, and its data is kept in memory. Raft can
+//!    read it at once, although it is not on disk yet.
+//! 2. The log thread writes it to the shared log, and records the location in the slot. From then
+//!    on, the data may be *evicted* from memory and read back from disk.
+//! 3. Some time after the entry is committed and applied, it is [*sealed*](crate::seal): its
+//!    records move to storage that is searched by offset, and its slot is dropped.
+//!
+//! The last entry dropped is the *truncation point*, `truncated_index`, and the entries after it
+//! are the *tail*. The [*group row*](crate::rows) stores the truncation point durably, with a
+//! snapshot of the state machine. At startup, a `GroupLog` begins from that row, and rebuilds its
+//! slots by *replaying* the shared log.
+//!
+//! # Example
+//!
+//! This log is sealed through entry 10, which ended at offset 100. Entry 12 is the empty entry of
+//! a new leader, and entry 14 is only staged. Other groups' entries lie between the locations.
+//!
+//! ```text
+//! Index | Term | Offsets  | Location in the shared log | Data in memory
+//! ------|------|----------|----------------------------|---------------
+//!   11  |  2   | 100..103 | segment 7, byte 4136       | no
+//!   12  |  3   | none     | segment 7, byte 9000       | no
+//!   13  |  3   | 103..108 | segment 8, byte 4136       | yes
+//!   14  |  3   | 108..110 | not written yet            | yes
+//!
+//! first_index() = 11    tail_start() = 100
+//! last_index()  = 14    log_end()    = 110
+//! ```
+//!
+//! Sealing through entry 12 makes `first_index()` 13 and `tail_start()` 103, and leaves no slot in
+//! segment 7. If a leader of term 4 then sends another entry 14, staging it replaces the last slot.
+//!
+//! # Structure
+//!
+//! The raft worker, the log thread, readers and the sealer share one lock. Each holds it briefly,
+//! and never while reading from disk.
 //!
 //! - `slots.rs`: the in-memory index.
 //! - `queries.rs`: lookups for readers and the sealer.
 //! - `storage.rs`: the interface that raft uses.
-//! - `tail.rs`: access for relocation and salvage.
+//! - `tail.rs`: access to the whole tail, to copy it to the end of the shared log (*relocation*) or
+//!   to save a corrupt group's records in a file (*salvage*).
 //!
 //! **Invariants:** slots have consecutive indexes starting at `truncated_index + 1`.
-//! `truncated_index <= applied`. Each slot starts at the offset where the previous one ends, so
-//! offsets have no gaps.
+//! Only applied entries are sealed, so `truncated_index <= applied`. Each slot starts at the offset
+//! where the previous one ends, so offsets have no gaps.
 
 mod queries;
 mod slots;
@@ -130,6 +171,7 @@ impl GroupLog {
         if inner.gap.is_none() && slots.term_of(entry.index) == Some(entry.term) {
             return Ok(());
         }
+
         inner.gap = None;
         slots.truncate_from(entry.index);
         let pushed = slots.push_replayed(&entry, location);
@@ -168,6 +210,7 @@ impl GroupLog {
                 "the state machine has applied entry {applied}, but the log ends at {last}"
             ));
         }
+
         let last_term = inner.slots.term_of(last).unwrap_or_default();
         let hard_state = &mut inner.hard_state;
         hard_state.commit = hard_state.commit.min(last);

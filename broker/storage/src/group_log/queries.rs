@@ -115,11 +115,10 @@ impl GroupLog {
     /// first. The size counts only the record batches.
     pub(crate) fn tail_spans(&self) -> Vec<(Offset, u64, i64)> {
         let inner = self.shared.inner.lock();
-        let spans = inner
+        inner
             .slots
             .iter_from(0)
-            .filter(|(_, slot)| slot.has_records);
-        spans
+            .filter(|(_, slot)| slot.has_records)
             .map(|(_, slot)| {
                 let bytes = u64::from(slot.data_len);
                 (slot.next_offset, bytes, slot.max_timestamp_ms)

@@ -204,7 +204,8 @@ impl Slots {
         if let Some(header) = records
             && header.base_offset != expected
         {
-            let (index, base) = (entry.index, header.base_offset);
+            let index = entry.index;
+            let base = header.base_offset;
             return Err(format!(
                 "entry {index} starts at offset {base}, but the previous entry ends at {expected}"
             ));
@@ -366,7 +367,8 @@ mod tests {
 
     #[test]
     fn only_a_short_log_is_shrunk() {
-        let (mut short, mut long) = (slots(1..3), slots(1..41));
+        let mut short = slots(1..3);
+        let mut long = slots(1..41);
         short.shrink_if_short();
         long.shrink_if_short();
         assert_eq!((short.slots.capacity(), short.payloads.capacity()), (2, 2));

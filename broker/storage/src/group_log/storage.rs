@@ -19,6 +19,7 @@ impl GroupLog {
         if high > slots.last_index() + 1 {
             return Err(raft::Error::Store(StorageError::Unavailable));
         }
+
         let mut size = 0;
         let mut found = Vec::with_capacity((high - low) as usize);
         for index in low..high {
@@ -170,6 +171,7 @@ impl ports::GroupLog for GroupLog {
         if inner.rewinds > rewinds {
             self.shared.has_rewound.store(true, Ordering::SeqCst);
         }
+
         for entry in &write.entries {
             // The leader assigns contiguous offsets, and entries from a peer are validated before
             // raft steps them.

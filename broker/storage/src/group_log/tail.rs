@@ -37,9 +37,11 @@ impl GroupLog {
     /// those may replace entries that a crash would still need.
     pub(crate) fn settled_tail(&self, row: &GroupRow) -> Option<(TailVersion, u64)> {
         let inner = self.shared.inner.lock();
-        let lens = inner.slots.iter_from(0);
-        let lens = lens.map(|(_, slot)| Some(u64::from(slot.location()?.len)));
-        let bytes = lens.sum::<Option<u64>>()?;
+        let bytes = inner
+            .slots
+            .iter_from(0)
+            .map(|(_, slot)| Some(u64::from(slot.location()?.len)))
+            .sum::<Option<u64>>()?;
         (inner.slots.truncated_index == row.truncated_index).then(|| (inner.tail_version(), bytes))
     }
 
@@ -51,13 +53,15 @@ impl GroupLog {
     pub(crate) fn locations(&self) -> Vec<(u64, RecordLocation)> {
         let inner = self.shared.inner.lock();
         let slots = inner.slots.iter_from(0);
-        let written = slots.filter_map(|(index, slot)| Some((index, slot.location()?)));
-        written.collect()
+        slots
+            .filter_map(|(index, slot)| Some((index, slot.location()?)))
+            .collect()
     }
 
     /// Reads written entries from index `from` onward, until they total `min_bytes`.
     pub(crate) fn read_written(&self, from: u64, min_bytes: u64) -> Result<Vec<Entry>, log::Error> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         while bytes < min_bytes {
             let index = from + entries.len() as u64;
             let Some(location) = self.location_of(index) else {

@@ -82,12 +82,16 @@ pub fn copy_out_until(
     } else {
         u64::MAX
     };
+
     let mut report = SealReport::default();
     let mut remaining = runs.into_iter().peekable();
     while remaining.peek().is_some() && (report.runs == 0 || !should_yield()) {
         let _updates = log_dir.runs.lock_updates();
         let _placement = log_dir.runs.lock_placement();
-        let (mut copies, mut switches, mut bytes) = (Vec::new(), Vec::new(), 0);
+
+        let mut copies = Vec::new();
+        let mut switches = Vec::new();
+        let mut bytes = 0;
         while bytes < seal::max_batch_bytes(log_dir)
             && copies.len() < MAX_SEAL_BATCH_GROUPS
             && let Some((group, old)) = remaining.next()
@@ -105,6 +109,7 @@ pub fn copy_out_until(
                 Err(error) => return Err(error),
             }
         }
+
         if last_segment == oldest {
             log_dir.space.ensure_for_runs(bytes);
         }
@@ -119,6 +124,7 @@ pub fn copy_out_until(
         switch_runs(log_dir, copied, &mut report)?;
     }
     log_dir.counters.sealed(report.runs, report.bytes);
+
     while let Some(bytes) = log_dir.salvage.write_next_run(oldest)? {
         report.runs += 1;
         throttle(bytes);
@@ -148,6 +154,7 @@ fn plan(
     }
     let excluded = sealed.excluded.clone();
     drop(sealed);
+
     let id = group.log.id();
     let mut entries = entries(log_dir.runs.log_reader(), id, &old)?;
     let copied = entries.iter().rposition(|(_, entry)| {
@@ -157,6 +164,7 @@ fn plan(
     });
     let kept = entries.split_off(copied.map_or(entries.len(), |last| last + 1));
     let bytes = entries.iter().map(|(_, entry)| entry.data_len()).sum();
+
     let rest = first_segment(&kept).zip(old.index_location());
     // Both parts keep the timestamp of the whole run, which is an upper bound for each.
     let rest = rest.map(|(first_segment, index)| SealedRun {

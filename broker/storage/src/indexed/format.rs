@@ -17,7 +17,8 @@ pub(super) const MAX_ENTRY_BYTES: u64 = 6 * varint::MAX_LEN as u64;
 
 /// Encodes `entries`, all of which must refer to their locations.
 pub(super) fn encode(entries: &[(Offset, EntryRef)]) -> Vec<u8> {
-    let (mut out, mut previous) = (Vec::new(), [0; 3]);
+    let mut out = Vec::new();
+    let mut previous = [0; 3];
     for (base, entry) in entries {
         let (index, location) = entry.on_disk().expect("an index is planned from locations");
         let current = [base.0.cast_unsigned(), index, location.position.segment];
@@ -34,14 +35,17 @@ pub(super) fn encode(entries: &[(Offset, EntryRef)]) -> Vec<u8> {
 
 /// Returns `None` if `data` is malformed.
 pub(super) fn decode(mut data: &[u8]) -> Option<Vec<(Offset, EntryRef)>> {
-    let (mut entries, mut current) = (Vec::new(), [0_u64; 3]);
+    let mut entries = Vec::new();
+    let mut current = [0_u64; 3];
     while !data.is_empty() {
         for number in &mut current {
             *number = number.wrapping_add(varint::get(&mut data)?);
         }
         let [base, index, segment] = current;
         let mut next = || u32::try_from(varint::get(&mut data)?).ok();
-        let (offset, len, framing) = (next()?, next()?, next()?);
+        let offset = next()?;
+        let len = next()?;
+        let framing = next()?;
         let position = Position { segment, offset };
         let entry = EntryRef::OnDisk {
             index,

@@ -62,8 +62,9 @@ pub(crate) fn write_indexes(log_dir: &LogDir, runs: &mut [PlannedRun]) -> Result
 }
 
 fn first_segment(entries: &[(Offset, EntryRef)]) -> Option<u64> {
-    let locations = entries.iter().filter_map(|(_, entry)| entry.on_disk());
-    locations
+    entries
+        .iter()
+        .filter_map(|(_, entry)| entry.on_disk())
         .map(|(_, location)| location.position.segment)
         .min()
 }

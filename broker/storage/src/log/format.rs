@@ -282,8 +282,12 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
         }
         kind => return Err(RecordError::UnknownKind(kind)),
     };
+
     let mut number = || varint::get(&mut rest).ok_or(truncated);
-    let (group, first, second, third) = (GroupId(number()?), number()?, number()?, number()?);
+    let group = GroupId(number()?);
+    let first = number()?;
+    let second = number()?;
+    let third = number()?;
     let Some(entry_type) = entry_type else {
         if !rest.is_empty() {
             return Err(RecordError::Malformed(
@@ -298,6 +302,7 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
         };
         return Ok(Record::HardState { group, state });
     };
+
     let context = bytes.len() - rest.len();
     let Some(data) = usize::try_from(third)
         .ok()

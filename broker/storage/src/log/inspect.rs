@@ -64,6 +64,7 @@ impl SegmentFile {
             Some(FileName::Spare(_)) => return Err(OpenError::Spare),
             None => None,
         };
+
         let display_path = path.display().to_string();
         let io = |action| {
             let display_path = display_path.clone();
@@ -71,6 +72,7 @@ impl SegmentFile {
         };
         let file = File::open(path).map_err(io("open"))?;
         let len = file.metadata().map_err(io("stat"))?.len();
+
         let mut bytes = [0; SEGMENT_HEADER_USED];
         if len >= SEGMENT_HEADER_LEN {
             file.read_exact_at(&mut bytes, 0).map_err(io("read"))?;
@@ -91,6 +93,7 @@ impl SegmentFile {
             })
         };
         let header = decoded.or_else(guessed).ok_or(OpenError::NotASegment)?;
+
         let len = len.min(u64::from(u32::MAX));
         let mut segment = Segment::new(
             display_path.clone(),
@@ -105,6 +108,8 @@ impl SegmentFile {
             })?;
             segment.header.salt = salt.ok_or(OpenError::NotASegment)?;
         }
+
+        // Find where the records should end, from the next segment's header and the end marker.
         let number = segment.header.number;
         let closed_at = number.checked_add(1).and_then(|next| {
             let successor = path.with_file_name(segment::name(next));
@@ -134,6 +139,7 @@ impl SegmentFile {
         if !self.has_header {
             findings.add_corruption(0, "the segment's header is invalid");
         }
+
         let segment = &self.segment;
         let mut limit = segment.len;
         if let Some(end) = self.closed_at {
@@ -152,6 +158,7 @@ impl SegmentFile {
             );
             findings.add_corruption(segment.len, &reason);
         }
+
         let blocks = BlockReader {
             file: &segment.name,
             header: segment.header,
@@ -182,6 +189,7 @@ impl SegmentFile {
             };
             at = next;
         }
+
         if !findings.corruptions.is_empty() {
             self.check_not_recycled()?;
         }
@@ -197,7 +205,9 @@ impl SegmentFile {
         reason: String,
         findings: &mut SegmentFindings,
     ) -> Result<Option<u64>, Error> {
-        let (mut next, mut synced, mut end) = (None, self.synced_end, 0);
+        let mut next = None;
+        let mut synced = self.synced_end;
+        let mut end = 0;
         let salt = self.segment.header.salt;
         scan_block_headers(&self.segment, at, Some(salt), &mut |block| {
             let offset = u64::from(block.offset);
@@ -246,7 +256,8 @@ impl SegmentFile {
 /// Returns a reader for the segments `numbers` of the log in `directory`. It omits the segments
 /// that cannot be opened, and also returns the error of the first of those.
 pub fn open_reader(directory: &Path, numbers: RangeInclusive<u64>) -> (LogReader, Option<Error>) {
-    let (live, mut first_error) = (LiveSegments::default(), None);
+    let live = LiveSegments::default();
+    let mut first_error = None;
     for number in numbers {
         let name = segment::name(number);
         match SegmentFile::open(&directory.join(&name)) {

@@ -1,10 +1,44 @@
-//! The shared log of a log directory. It is both the raft log of many groups and the newest part of
-//! their Kafka logs.
+//! The shared log: one append-only log for all raft groups in a log directory, so that a single
+//! sync makes the writes of many partitions durable. A partition's raft entries contain its Kafka
+//! record batches, so this is also where its newest data is stored.
 //!
-//! One writer owns the [`SharedLog`], appends blocks of records and syncs them. Other threads read
-//! entries by [`RecordLocation`] through a [`LogReader`]. The log knows which bytes are valid and
-//! their order, but not which entries a group still needs. Its owner replays it, tracks the
-//! locations, and releases whole segments.
+//! - A [*record*](Record) is one item of one group, usually a raft entry or a hard state (raft's
+//!   term, vote and commit index). It is not a Kafka record.
+//! - A *block* is a header followed by records that were written together. A block that a crash
+//!   left partly written is *torn*.
+//! - A *segment* is a numbered file of fixed size that holds blocks. Only the newest, the *active*
+//!   segment, is written. When it is full, the log *rolls* to a new one.
+//! - A segment that no group needs is *released*, oldest first. Its file may be kept as a *spare*
+//!   and *recycled* as a later segment. Record checksums depend on the segment's number and on a
+//!   random *salt*, so that the old contents of such a file are not mistaken for new records.
+//! - Opening the log *replays* it: the records are passed to a callback in the order of writing.
+//!
+//! # Example
+//!
+//! Segment 7 has received two appends, the first with entries of two groups. Each record here is
+//! 100 bytes long.
+//!
+//! ```text
+//! Byte | Contents
+//! -----|------------------------------------
+//!    0 | segment header: number 7, salt
+//! 4096 | block header: 2 records
+//! 4136 |   entry: group 1, index 11, term 2
+//! 4236 |   entry: group 2, index 40, term 5
+//! 4336 | block header: 1 record
+//! 4376 |   entry: group 2, index 40, term 6
+//! ```
+//!
+//! The first append returned the [`RecordLocation`]s (segment 7, byte 4136, length 100) and
+//! (segment 7, byte 4236, length 100). In the second, a new leader of group 2 replaced entry 40.
+//! The old record stays in the file: replay yields both, and the group keeps the later one.
+//!
+//! # Structure
+//!
+//! One writer owns the [`SharedLog`], appends to it and syncs it. Other threads read entries by
+//! location through a [`LogReader`]. The log knows which bytes are valid and their order, but not
+//! which entries a group still needs. Its owner, the [log directory](crate::log_dir), tracks that
+//! in one [`GroupLog`](crate::GroupLog) for each group, and decides when to release a segment.
 //!
 //! - `format.rs`: the encoding of segments, blocks and records, without I/O.
 //! - `blocks.rs`: reading blocks from a file or from memory.

@@ -41,7 +41,8 @@ impl LogReader {
 
     /// Returns whether `location` is before the valid end of its segment, without reading it.
     pub fn contains(&self, location: RecordLocation) -> bool {
-        let (live, Position { segment, offset }) = (self.live.read(), location.position);
+        let live = self.live.read();
+        let Position { segment, offset } = location.position;
         let valid_end = match live.get(&(segment + 1)) {
             Some(next) => Some(u64::from(next.header.previous_end)),
             None => live.get(&segment).map(|newest| newest.len),
@@ -61,7 +62,8 @@ impl LogReader {
             limit: segment.len,
             read: &|offset, len| self.bytes(&segment, offset, len as u32),
         };
-        let (from, salt) = (format::SEGMENT_HEADER_LEN, Some(segment.header.salt));
+        let from = format::SEGMENT_HEADER_LEN;
+        let salt = Some(segment.header.salt);
         let scanned = scan_block_headers(&segment, from, salt, &mut |header| {
             if let Ok(BlockRead::Block(block)) = blocks.at(u64::from(header.offset)) {
                 for (offset, len, record) in block.records {
@@ -145,6 +147,7 @@ impl LogReader {
             if buffer.len() < len {
                 buffer.resize(len, 0);
             }
+
             let (together, remaining) = rest.split_at(count);
             if let Err(error) = self.fill(&segment, start, &mut buffer[..len]) {
                 if count == 1 {
@@ -159,6 +162,7 @@ impl LogReader {
                 rest = remaining;
                 continue;
             }
+
             let bytes = buffer.freeze();
             for (index, location) in together {
                 let at = (u64::from(location.position.offset) - start) as usize;

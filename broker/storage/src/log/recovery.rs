@@ -181,6 +181,7 @@ fn open_segment(
     let len = file
         .len()
         .map_err(|error| Error::io("stat", &name, &error))?;
+
     let mut bytes = [0; SEGMENT_HEADER_USED];
     if len >= SEGMENT_HEADER_LEN {
         file.read_at(&mut bytes, 0)
@@ -200,6 +201,7 @@ fn open_segment(
         let len = len.min(u64::from(u32::MAX));
         return Ok(Some(Segment::new(name, header, len, file)));
     }
+
     // The header is synced before the first block is written. If a block with this number exists,
     // the header was once valid and is now corrupt.
     let header = SegmentHeader {
@@ -271,6 +273,7 @@ fn replay_last<E: Display>(
         limit: segment.len - segment.len % ALIGNMENT,
         read: &read,
     };
+
     let mut tail = Tail {
         end: SEGMENT_HEADER_LEN,
         synced: SEGMENT_HEADER_LEN,
@@ -284,6 +287,7 @@ fn replay_last<E: Display>(
             BlockRead::Invalid { at, reason } => break (at, reason),
         }
     };
+
     // The invalid block's own header cannot show corruption, because it was written before that
     // position could be durable.
     let later = later_blocks(segment, tail.end, Some(segment.header.salt))?;
@@ -293,7 +297,8 @@ fn replay_last<E: Display>(
         required.report_loss(&segment.name, fault, reason)?;
     } else if let Some(later) = later {
         let file = &segment.name;
-        let (position, bytes) = (tail.end, later.end - tail.end);
+        let position = tail.end;
+        let bytes = later.end - tail.end;
         warn!(file, position, bytes, "truncating the torn tail of the log");
     }
     Ok(tail)
@@ -394,7 +399,8 @@ fn persist_tail(last: &Segment, tail: &Tail) -> Result<Segment, Error> {
             .set_len(tail.end)
             .map_err(|error| Error::io("truncate", &last.name, &error))?;
     }
-    let (name, file) = (last.name.clone(), Arc::clone(&last.file));
+    let name = last.name.clone();
+    let file = Arc::clone(&last.file);
     Ok(Segment::new(name, last.header, tail.end, file))
 }
 

@@ -66,8 +66,10 @@ impl Segment {
         if let Some(error) = &*failure {
             return Err(error.clone());
         }
-        let synced = self.file.sync();
-        let synced = synced.map_err(|error| Error::io("sync", &self.name, &error));
+        let synced = self
+            .file
+            .sync()
+            .map_err(|error| Error::io("sync", &self.name, &error));
         *failure = synced.clone().err();
         synced
     }
@@ -126,8 +128,11 @@ impl SpareSegments {
     /// if its size is wrong because of a crash or a changed segment size.
     pub(super) fn register(&mut self, number: u64, keep: usize) -> Result<(), Error> {
         let name = spare_name(number);
-        let len = self.disk.open(&name).and_then(|file| file.len());
-        let len = len.map_err(|error| Error::io("open", &name, &error))?;
+        let len = self
+            .disk
+            .open(&name)
+            .and_then(|file| file.len())
+            .map_err(|error| Error::io("open", &name, &error))?;
         if len == self.segment_bytes && self.count() < keep {
             self.numbers.insert(number);
             Ok(())
@@ -193,8 +198,10 @@ impl SpareSegments {
             return Ok(None);
         }
         let name = spare_name(self.numbers.pop_last().unwrap_or_default());
-        let file = self.disk.open(&name);
-        let file = file.map_err(|error| Error::io("open", &name, &error))?;
+        let file = self
+            .disk
+            .open(&name)
+            .map_err(|error| Error::io("open", &name, &error))?;
         remove(&*self.disk, &name)?;
         Ok(Some(file))
     }

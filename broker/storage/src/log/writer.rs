@@ -109,6 +109,7 @@ impl SharedLog {
         {
             return Err(Error::InvalidSegmentSize { segment_bytes });
         }
+
         let RecoveredLog {
             live,
             spares,
@@ -129,6 +130,7 @@ impl SharedLog {
             buffer: Vec::new(),
             poisoned: false,
         };
+
         match log.roll() {
             Ok(()) => {}
             // Open anyway, so that the owner can release segments. Until then, appends fail with
@@ -141,6 +143,7 @@ impl SharedLog {
         while log.position() < referenced {
             log.roll()?;
         }
+
         if let Some(marker) = &log.end_marker {
             marker.sync()?;
         }
@@ -172,10 +175,8 @@ impl SharedLog {
                 if block.roll {
                     self.roll()?;
                 }
-                let (records, lens) = (
-                    &records[block.records.clone()],
-                    &lens[block.records.clone()],
-                );
+                let records = &records[block.records.clone()];
+                let lens = &lens[block.records.clone()];
                 self.write_block(records, lens, block.body_len, &mut locations)?;
             }
             Ok(locations)
@@ -386,6 +387,7 @@ impl SharedLog {
         let mut lens = Vec::with_capacity(records.len());
         // The space left for the current block, or 0 if there is no block yet.
         let mut remaining_bytes = 0;
+
         for (i, record) in records.iter().enumerate() {
             let record_bytes = format::record_len(*record);
             if record_bytes > limit_bytes {
@@ -396,6 +398,7 @@ impl SharedLog {
             }
             // The cast is safe, because the segment size fits in 32 bits.
             lens.push(record_bytes as u32);
+
             match planned.last_mut() {
                 Some(block) if record_bytes <= remaining_bytes => {
                     block.records.end = i + 1;
@@ -441,6 +444,7 @@ impl SharedLog {
             records: records.len() as u32,
             body_len: body_len as u32,
         };
+
         let seed = segment.header.record_seed();
         let buffer = &mut self.buffer;
         buffer.clear();
@@ -457,6 +461,7 @@ impl SharedLog {
                 len: *len,
             });
         }
+
         let end = active.end + format::align(buffer.len() as u64);
         // The next block overwrites this padding.
         buffer.resize((end.next_multiple_of(PAGE_BYTES) - active.end) as usize, 0);
@@ -465,6 +470,7 @@ impl SharedLog {
             .write_at(buffer, active.end)
             .map_err(|error| Error::io("write", &segment.name, &error))?;
         active.end = end;
+
         if buffer.capacity() > MAX_REUSED_BUFFER_BYTES {
             *buffer = Vec::new();
         }

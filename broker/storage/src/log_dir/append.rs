@@ -63,6 +63,7 @@ impl LogDir {
         if sealed.deleted {
             return Ok(());
         }
+
         let metadata = snapshot.get_metadata();
         let mut hard_state = hard_state
             .cloned()
@@ -86,6 +87,7 @@ impl LogDir {
             state_machine: snapshot.data.clone(),
             ..sealed.row.clone()
         };
+
         rows.commit(&[(keys::group(id), Some(row.encode()))])?;
         sealed.row = row;
         Ok(())

@@ -26,9 +26,8 @@ pub struct DirectoryLog {
     relocated: Mutex<BTreeMap<u64, u64>>,
     /// The value of the metadata row. The replay start is never below the oldest segment.
     stored_replay_start: AtomicU64,
-    may_index: AtomicBool,
-    /// Set once the replayed log has fit its own limit. It may be far larger when indexing is first
-    /// allowed, and writes must not stall until all of it is indexed.
+    /// Set once the replayed log has fit its own limit. It may be far larger after a restart with
+    /// other bounds, and writes must not stall until all of it is indexed.
     is_limit_lowered: AtomicBool,
     /// Set once the whole log has fit a fixed limit. It may be far larger after a restart with a
     /// lower limit, and writes must not stall until the excess has been copied out.
@@ -58,7 +57,6 @@ impl DirectoryLog {
             reader,
             relocated: Mutex::default(),
             stored_replay_start: stored_replay_start.into(),
-            may_index: false.into(),
             is_limit_lowered: false.into(),
             options: options.clone(),
             counters,
@@ -182,21 +180,13 @@ impl DirectoryLog {
             .map_or(0, |reader| reader.bytes_from(stored))
     }
 
-    /// Permits indexed runs, which older releases cannot read.
-    pub fn allow_indexing(&self) {
-        self.may_index.store(true, Ordering::Relaxed);
-    }
-
-    pub fn may_index(&self) -> bool {
-        self.may_index.load(Ordering::Relaxed)
-    }
-
     /// Returns the bounds of the replayed log. They are the configured ones, unless those leave
     /// room for indexed segments.
     pub fn bounds(&self) -> LogBounds {
-        let (budget, limit) = (self.options.log_budget_bytes, self.options.log_limit_bytes);
+        let budget = self.options.log_budget_bytes;
+        let limit = self.options.log_limit_bytes;
         let replayed = self.options.max_replayed_bytes;
-        if !self.may_index() || budget / 2 < replayed {
+        if budget / 2 < replayed {
             return LogBounds {
                 budget_bytes: budget,
                 limit_bytes: limit,

@@ -106,8 +106,12 @@ impl GroupStorage {
     /// [`GroupStorage::oldest_needed`], because entries move from the raft log to the runs.
     pub(crate) fn oldest_indexed_segment(&self) -> Option<u64> {
         let sealed = self.sealed.lock();
-        let indexes = sealed.runs.iter().filter_map(SealedRun::index_location);
-        let oldest = indexes.map(|index| index.first_segment).min();
+        let oldest = sealed
+            .runs
+            .iter()
+            .filter_map(SealedRun::index_location)
+            .map(|index| index.first_segment)
+            .min();
         // `SalvageFiles` keeps the segments of a quarantined group.
         oldest.filter(|_| !sealed.row.is_quarantined())
     }

@@ -157,10 +157,10 @@ impl GroupTable {
 
     pub(crate) fn incoming_groups(&self) -> Vec<Arc<GroupStorage>> {
         let incoming = self.incoming.lock();
-        let groups = incoming
+        incoming
             .values()
-            .filter_map(|arrival| arrival.group.clone());
-        groups.collect()
+            .filter_map(|arrival| arrival.group.clone())
+            .collect()
     }
 
     pub fn start_state(&self, id: GroupId) -> Result<GroupStartState, Error> {

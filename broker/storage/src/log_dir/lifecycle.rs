@@ -112,8 +112,7 @@ impl LogDir {
             changes.push((keys::leaving(*id), None));
             changes.push((keys::label(*id), None));
             changes.extend(self.rows.removals(keys::aborted_of(*id))?);
-            let runs = sealed.runs.iter();
-            changes.extend(runs.map(|run| (keys::run(*id, run), None)));
+            changes.extend(sealed.runs.iter().map(|run| (keys::run(*id, run), None)));
         }
         rows.commit(&changes)?;
         sealed.iter_mut().for_each(|sealed| sealed.deleted = true);

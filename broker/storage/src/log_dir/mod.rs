@@ -151,10 +151,13 @@ impl LogDir {
             counters.clone(),
         );
         finish_deletions(&*column_families, &run_store)?;
+
         let mut corrupt_groups = BTreeMap::new();
         let rows = read_rows(&*column_families, &mut corrupt_groups)?;
         let mut runs = read_runs(&*column_families, &rows, &mut corrupt_groups)?;
         let replay_start = read_replay_start(&*column_families)?;
+
+        // Find the newest position in the shared log that the stored rows refer to.
         let positions = rows
             .values()
             .map(|row| row.entries_from.max(row.hard_state_from));
@@ -171,6 +174,7 @@ impl LogDir {
                 },
                 Position::max,
             );
+
         let labels = labels::read_labels(&*column_families)?;
         let mut groups: BTreeMap<GroupId, Arc<GroupStorage>> = BTreeMap::new();
         for (id, row) in rows {
@@ -178,6 +182,7 @@ impl LogDir {
             let runs = runs.get(&id).cloned().unwrap_or_default();
             groups.insert(id, Arc::new(GroupStorage::new(log, row, runs)));
         }
+
         // The entries of corrupt groups that their logs have not accepted.
         let mut rejected: BTreeMap<GroupId, Vec<(u64, RecordLocation)>> = BTreeMap::new();
         let log_options = LogOptions {
@@ -214,6 +219,8 @@ impl LogDir {
             },
         )?;
         let _ = reader.set(log.reader());
+
+        // Set aside the groups whose replayed logs are inconsistent.
         for (id, group) in &groups {
             let applied = group.sealed.lock().row.applied;
             let replayed = group.log.check_replayed(applied);
@@ -230,6 +237,7 @@ impl LogDir {
         for (group, error) in &corrupt_groups {
             tracing::error!(%group, %error, "replica is corrupt and stays offline");
         }
+
         let erasure = Arc::new(ErasureSignals::default());
         // An earlier process may have stopped before it noticed a removal, or leaked records.
         if log.active_segment() > 1 {
@@ -248,6 +256,7 @@ impl LogDir {
             counters,
             options,
         };
+
         for (id, entries) in rejected {
             log_dir.salvage.write_once(id, &entries);
         }

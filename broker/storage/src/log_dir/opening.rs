@@ -109,7 +109,8 @@ pub(super) fn check_indexed_runs(group: &GroupStorage, log: &SharedLog) -> Resul
             "it has records in segment {needed}, but the shared log starts at {oldest}"
         ));
     }
-    let (reader, sealed) = (log.reader(), group.sealed.lock());
+    let reader = log.reader();
+    let sealed = group.sealed.lock();
     let is_lost = |run: &&SealedRun| {
         run.index_location()
             .is_some_and(|index| !reader.contains(index.record))
@@ -156,6 +157,7 @@ pub(super) fn read_runs(
             true
         },
     )?;
+
     for (id, runs) in &mut runs {
         runs.sort_by_key(|run| run.base_offset);
         if let Some(pair) = runs

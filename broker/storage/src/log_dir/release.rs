@@ -21,10 +21,8 @@ pub struct NeededSegments {
 impl LogDir {
     /// Returns the size to which the whole log, including its indexed segments, may grow now.
     pub fn log_budget_bytes(&self) -> u64 {
-        let (min, max) = (
-            self.options.log_budget_bytes,
-            self.options.max_log_budget_bytes,
-        );
+        let min = self.options.log_budget_bytes;
+        let max = self.options.max_log_budget_bytes;
         if max <= min {
             return min;
         }
@@ -43,8 +41,11 @@ impl LogDir {
         // incoming copy, so this order cannot miss it.
         let mut groups = self.groups.incoming_groups();
         groups.extend(self.groups.all());
-        let needed = groups.iter().filter_map(|group| group.oldest_needed());
-        let by_raft_logs = needed.map(|at| at.segment).fold(active, u64::min);
+        let by_raft_logs = groups
+            .iter()
+            .filter_map(|group| group.oldest_needed())
+            .map(|at| at.segment)
+            .fold(active, u64::min);
         let indexed = groups
             .iter()
             .filter_map(|group| group.oldest_indexed_segment());

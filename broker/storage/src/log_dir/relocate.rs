@@ -55,8 +55,9 @@ pub fn tails(
         let first = group.log.location_of(group.log.first_index());
         first.is_some_and(|first| first.position.segment <= oldest)
     });
-    // The segment is freed only after all of its tails have moved. Small tails free more than
-    // they take. Large ones must leave raft its reserve.
+
+    // The segment is freed only after all of its tails have moved. Copying small tails frees
+    // more space than it uses. Large tails are copied only if `min_free_bytes` stay free.
     let bytes: u64 = groups
         .iter()
         .filter_map(|group| log_dir.groups.tail_bytes(group.log.id()).ok())
@@ -67,6 +68,7 @@ pub fn tails(
             .space
             .free_bytes()
             .is_some_and(|free| free >= needed);
+
     let mut copied = Vec::new();
     for group in groups {
         match copy_tail(log_dir, &group, has_space, throttle) {
@@ -82,6 +84,8 @@ pub fn tails(
     if copied.is_empty() {
         return Ok(report);
     }
+
+    // The copies must be durable before a group relies on them.
     log_dir.log.sync()?;
     let mut switched = Vec::new();
     for (group, version, copies) in copied {
@@ -91,8 +95,9 @@ pub fn tails(
             switched.push((group.stored_checkpoint(), group));
         }
     }
-    let updates = switched.iter();
-    let updates = updates.map(|(checkpoint, group)| RowUpdate::new(group.clone(), checkpoint));
+    let updates = switched
+        .iter()
+        .map(|(checkpoint, group)| RowUpdate::new(group.clone(), checkpoint));
     seal::write_rows(log_dir, updates.collect(), &mut SealReport::default())?;
     Ok(report)
 }
@@ -116,12 +121,15 @@ fn copy_tail(
     };
     let first = sealed.row.truncated_index + 1;
     drop(sealed);
+
     let segment_bytes = log_dir.options.log.segment_bytes;
-    let (id, mut copies) = (group.log.id(), Vec::new());
+    let id = group.log.id();
+    let mut copies = Vec::new();
     loop {
         let next = first + copies.len() as u64;
         let chunk_bytes = MAX_CHUNK_BYTES.min(segment_bytes / 4);
         let entries = group.log.read_written(next, chunk_bytes)?;
+
         // Check under the log's lock, so that any write that replaces these entries, and any
         // later group with this ID, comes after the copies.
         let log = log_dir.log.lock();
@@ -133,8 +141,10 @@ fn copy_tail(
         if group.log.location_of(next).is_none() {
             return Ok(Some((version, copies)));
         }
-        let records = entries.iter();
-        let records = records.map(|entry| RecordRef::Entry { group: id, entry });
+
+        let records = entries
+            .iter()
+            .map(|entry| RecordRef::Entry { group: id, entry });
         let (locations, used) = log_dir
             .log
             .append_copies(log, &records.collect::<Vec<_>>())?;

@@ -38,12 +38,14 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
             group: change.group,
             reason,
         };
-        let (last, applied) = (group.log.last_index(), change.applied);
+        let last = group.log.last_index();
+        let applied = change.applied;
         if applied < last || (applied > last && !change.discard_entries) {
             let reason =
                 format!("its log ends at index {last}, but the new state is as of index {applied}");
             return Err(group_error(reason));
         }
+
         let mut row = GroupRow {
             hard_state: HardState {
                 term: change.term,
@@ -68,6 +70,7 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
         }
         rows.push((keys::group(change.group), Some(row.encode())));
     }
+
     log_dir.rows.put(&rows)?;
     Ok(log_dir.rows.flush()?)
 }

@@ -116,12 +116,14 @@ impl RowsGuard<'_> {
     /// Writes and flushes `changes` atomically. If the flush fails, rolls them back. Otherwise a
     /// later flush could make them durable after their records had been swept as orphans.
     pub(crate) fn commit(&mut self, changes: &[RowChange]) -> Result<(), Error> {
-        let before = changes.iter().filter_map(|(key, _)| {
-            // A row that cannot be read cannot be restored.
-            let value = self.store.get(key).ok()?;
-            Some((key.clone(), value.map(Vec::from)))
-        });
-        let before: Vec<RowChange> = before.collect();
+        let before: Vec<RowChange> = changes
+            .iter()
+            .filter_map(|(key, _)| {
+                // A row that cannot be read cannot be restored.
+                let value = self.store.get(key).ok()?;
+                Some((key.clone(), value.map(Vec::from)))
+            })
+            .collect();
         self.store.put(changes)?;
         let flushed = self.store.flush();
         self.store.erasure.note_row_changes(changes);

@@ -103,8 +103,9 @@ impl RunStore {
         rows: impl IntoIterator<Item = Row>,
         throttle: &mut dyn FnMut(u64),
     ) -> Result<(), Error> {
-        let rows = rows.into_iter();
-        let mut rows = rows.inspect(|(_, data)| throttle(data.len() as u64));
+        let mut rows = rows
+            .into_iter()
+            .inspect(|(_, data)| throttle(data.len() as u64));
         let bytes = self.column_families.ingest(family, &mut rows)?;
         self.counters.ingested(bytes);
         Ok(())

@@ -112,12 +112,16 @@ impl SalvageFiles {
         entries: &[(u64, RecordLocation)],
     ) -> Result<(), Error> {
         let stem = file_stem(id, run);
-        let (name, partial) = (format!("{stem}.salvaged"), format!("{stem}.salvaging"));
+        let name = format!("{stem}.salvaged");
+        let partial = format!("{stem}.salvaging");
         let io = |error| Error::from(log::Error::io("write", &partial, &error));
+
         self.remove_file(&partial)?;
         let max_bytes = entries.iter().map(|(_, at)| u64::from(at.len)).sum();
         let file = self.disk.create(&partial, max_bytes).map_err(io)?;
-        let (mut bytes, mut unreadable) = (0, 0);
+
+        let mut bytes = 0;
+        let mut unreadable = 0;
         for (index, location) in entries {
             match self.reader.read(*location, id, *index) {
                 Ok(entry) => {
@@ -133,6 +137,7 @@ impl SalvageFiles {
                 Err(error) => return Err(error.into()),
             }
         }
+
         file.sync().and_then(|()| file.set_len(bytes)).map_err(io)?;
         self.disk.rename(&partial, &name).map_err(io)?;
         tracing::warn!(
@@ -154,8 +159,10 @@ impl SalvageFiles {
 
     pub(crate) fn remove(&self, id: GroupId) -> Result<(), Error> {
         self.pending_runs.lock().remove(&id);
-        let names = self.disk.list();
-        let names = names.map_err(|error| log::Error::io("list", "the salvage files", &error))?;
+        let names = self
+            .disk
+            .list()
+            .map_err(|error| log::Error::io("list", "the salvage files", &error))?;
         let prefix = format!("{}.", file_stem(id, None));
         let mut own = names.iter().filter(|name| name.starts_with(&prefix));
         own.try_for_each(|name| self.remove_file(name))

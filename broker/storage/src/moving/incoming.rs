@@ -83,16 +83,21 @@ pub fn copy_runs(
     let copied_runs = log_dir
         .groups
         .with_incoming(id, |arrival| arrival.runs.clone())?;
+
     let obsolete = runs_not_in(&copied_runs, &source_runs);
     if !obsolete.is_empty() {
         drop_copied_runs(log_dir, id, &obsolete)?;
         return Ok(CopyStep::Partial(0));
     }
+
     let missing = runs_not_in(&source_runs, &copied_runs);
     if missing.is_empty() {
         return Ok(CopyStep::Complete);
     }
-    let (mut step, mut aborted, mut bytes) = (Vec::new(), Vec::new(), 0);
+
+    let mut step = Vec::new();
+    let mut aborted = Vec::new();
+    let mut bytes = 0;
     for run in missing {
         if bytes >= COPY_STEP_BYTES {
             break;
@@ -109,6 +114,7 @@ pub fn copy_runs(
         }
         bytes += run.bytes;
     }
+
     store_runs(log_dir, id, step, &aborted, throttle)?;
     Ok(CopyStep::Partial(bytes))
 }
@@ -119,7 +125,8 @@ fn read_whole_run(
     id: GroupId,
     run: &SealedRun,
 ) -> Result<Option<Vec<(Offset, Bytes)>>, Error> {
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     let scanned = log_dir.runs.scan(id, run, &mut |base, data| {
         bytes += data.len() as u64;
         entries.push((base, Bytes::copy_from_slice(data)));

@@ -152,6 +152,7 @@ fn resolve_group(
             .map(|at| offline(*at, reason))
             .collect()
     };
+
     // A copy whose directory was absent during a rewind or a bootstrap may be a stray without
     // having been marked. Neither markers nor peer IDs can be compared across that event.
     let origins = with_group_row
@@ -160,6 +161,8 @@ fn resolve_group(
     if BTreeSet::from_iter(origins).len() > 1 {
         return all_offline(DUPLICATE_REASON);
     }
+
+    // Determine which directory owns the replica.
     let not_leaving: Vec<usize> = dir_indexes(with_group_row, Option::is_none);
     let owner = match not_leaving[..] {
         [owner] => Some(owner),
@@ -186,6 +189,7 @@ fn resolve_group(
     if owner.is_none() && !all_open {
         return Vec::new();
     }
+
     if let Some(owner) = owner
         && with_group_row[&owner].is_some()
     {
@@ -197,6 +201,7 @@ fn resolve_group(
             return others.map(|at| offline(*at, MOVED_REASON)).collect();
         }
     }
+
     let all_dirs: BTreeSet<usize> = with_group_row
         .keys()
         .chain(arriving.keys())
@@ -228,8 +233,9 @@ fn dir_indexes(
     with_group_row: &BTreeMap<usize, Option<Marker>>,
     predicate: impl Fn(&Option<Marker>) -> bool,
 ) -> Vec<usize> {
-    let found = with_group_row
+    with_group_row
         .iter()
-        .filter(|(_, marker)| predicate(marker));
-    found.map(|(at, _)| *at).collect()
+        .filter(|(_, marker)| predicate(marker))
+        .map(|(at, _)| *at)
+        .collect()
 }

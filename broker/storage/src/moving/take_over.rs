@@ -98,11 +98,13 @@ fn receive(
             .append_writes(&mut log, &[(&group, &transfer.write)])?;
         (row, group, [(id, transfer.write)])
     };
+
     log_dir.log.sync()?;
     mark_leaving(from, id, move_id)?;
     let label = from.groups.label(id);
     commit_move(log_dir, id, &row, label.as_deref())?;
     log_dir.groups.cache_label(id, label);
+
     let start = GroupStartState {
         log: group.log.clone(),
         applied: row.applied,
@@ -168,6 +170,7 @@ fn freeze_source(
     if sealed.deleted {
         return Err(TakeOverError::Aborted(Error::UnknownGroup(source.log.id())));
     }
+
     let row = &sealed.row;
     let same_runs = runs_not_in(copied_runs, &sealed.runs).is_empty()
         && runs_not_in(&sealed.runs, copied_runs).is_empty();
@@ -178,6 +181,7 @@ fn freeze_source(
     if !same_runs || !same_truncation || !checkpoint_is_current {
         return Err(TakeOverError::CopyOutdated);
     }
+
     let mut hard_state = source.log.hard_state();
     // This commit index is safe, because all entries are synced before the row is written.
     hard_state.commit = hard_state
@@ -190,6 +194,7 @@ fn freeze_source(
         state_machine: checkpoint.state_machine.clone(),
         ..row.clone()
     };
+
     sealed.frozen = true;
     drop(sealed);
     let entries = source.log.tail_entries().map_err(Error::from)?;

@@ -112,7 +112,8 @@ impl<'a> SealBatch<'a> {
             max_entries,
             needs_locations: self.method == SealMethod::Index,
         };
-        let (mut through_index, mut runs) = (group.log.first_index() - 1, Vec::new());
+        let mut through_index = group.log.first_index() - 1;
+        let mut runs = Vec::new();
         for _ in 0..max_runs {
             let Some(sealable) = group.log.sealable(through_index, bounds) else {
                 break;
@@ -136,7 +137,8 @@ impl<'a> SealBatch<'a> {
             return Ok(None);
         };
         let bytes = refs.entries.iter().map(|(_, entry)| entry.data_len()).sum();
-        let (runs, id) = (&self.log_dir.runs, group.log.id());
+        let runs = &self.log_dir.runs;
+        let id = group.log.id();
         let run = SealedRun {
             generation: 0,
             base_offset: *base_offset,

@@ -46,11 +46,14 @@ pub(crate) fn copy_runs(
     for planned in runs {
         planned.group.sealed.lock().swept = false;
     }
+
     let files = plan_files(runs);
     let threads = log_dir.options.seal_threads.min(files.len());
-    let (files, throttle) = (Mutex::new(files.into_iter()), Mutex::new(throttle));
+    let files = Mutex::new(files.into_iter());
+    let throttle = Mutex::new(throttle);
     let unreadable = Mutex::new(BTreeMap::new());
     let next_file = || files.lock().next();
+
     let write_files = || {
         while let Some(file) = next_file() {
             let rows = file
@@ -65,6 +68,7 @@ pub(crate) fn copy_runs(
         }
         Ok::<(), Error>(())
     };
+
     std::thread::scope(|scope| {
         // If a thread cannot be started, the others write its files.
         let spawn = |_| {
@@ -80,6 +84,7 @@ pub(crate) fn copy_runs(
             .map(|helper| helper.join().expect("sealing does not panic"));
         joined.fold(own, Result::and)
     })?;
+
     let unreadable = unreadable.into_inner();
     match unreadable.values().find(|error| !error.is_corruption()) {
         Some(error) => Err(error.clone()),

@@ -35,12 +35,14 @@ pub(crate) fn write_rows(
     if updates.is_empty() {
         return Ok(());
     }
+
     let mut changes = Vec::with_capacity(updates.len() * 2);
     let mut ready = Vec::with_capacity(updates.len());
     let mut busy = Vec::new();
     {
         let log = log_dir.log.lock();
-        let (position, synced) = (log.position(), log.synced_position());
+        let position = log.position();
+        let synced = log.synced_position();
         for update in updates {
             match update
                 .group
@@ -53,11 +55,13 @@ pub(crate) fn write_rows(
         }
     }
     report.busy += busy.len() as u64;
+
     let mut rows = log_dir.rows.lock()?;
     let (ready, stale): (Vec<_>, Vec<_>) = ready
         .into_iter()
         .partition(|(row, _, update)| update.add_changes(row, &mut changes));
     rows.commit(&changes)?;
+
     for (row, cut, update) in ready {
         report.groups += 1;
         report.runs += update.added.len() as u64;
@@ -67,6 +71,7 @@ pub(crate) fn write_rows(
         update.apply(row);
         report.truncated += u64::from(group.log.truncate_through(cut.through, &cut.hard_state));
     }
+
     for update in stale.into_iter().map(|(_, _, update)| update).chain(busy) {
         let is_deleted = update.group.sealed.lock().deleted;
         if is_deleted {

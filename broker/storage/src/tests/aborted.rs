@@ -13,7 +13,8 @@ pub(super) const END: Offset = Offset(600);
 /// Returns a directory with two sealed runs of 150 aborted transactions each, and those
 /// transactions.
 pub(super) fn sealed() -> (Harness, Vec<AbortedTransaction>) {
-    let (harness, mut aborted) = (Harness::new(), Vec::new());
+    let harness = Harness::new();
+    let mut aborted = Vec::new();
     harness.create(&[1]);
     for _ in 0..2 {
         for _ in 0..150 {
@@ -72,7 +73,8 @@ fn retention_and_deletion_remove_the_index() {
 
 #[test]
 fn index_moves_to_another_directory() {
-    let ((source, aborted), target) = (sealed(), Harness::new());
+    let (source, aborted) = sealed();
+    let target = Harness::new();
     let (from, to) = (&source.log_dir, &target.log_dir);
     moving::begin_incoming(to, group(1), MoveId(1)).expect("begin");
     while moving::copy_runs(to, from, group(1), &mut |_| ()).expect("copy") != CopyStep::Complete {}

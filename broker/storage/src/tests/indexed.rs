@@ -145,9 +145,11 @@ fn whole_runs_are_copied_only_if_that_leaves_the_minimum_free_space() {
 
 #[test]
 fn indexed_runs_are_exported_and_moved() {
-    let (source, target) = (indexed_directory(options()), Harness::new());
-    let exported = export::entries(&source.log_dir, group(1), Offset(3), Offset(60), 1 << 20);
-    let exported = exported.expect("export").expect("the records exist");
+    let source = indexed_directory(options());
+    let target = Harness::new();
+    let exported = export::entries(&source.log_dir, group(1), Offset(3), Offset(60), 1 << 20)
+        .expect("export")
+        .expect("the records exist");
     assert_eq!(
         (exported.base_offset, exported.entries.len()),
         (Offset(2), 29)
@@ -168,8 +170,9 @@ fn salvage_all(harness: &Harness) -> u64 {
     }
     assert!(!harness.log_dir.log.has_indexed_segments());
     let names = harness.disk.list().expect("list");
-    let files = names.iter().filter(|name| name.starts_with("group-1."));
-    files
+    names
+        .iter()
+        .filter(|name| name.starts_with("group-1."))
         .map(|name| harness.disk.contents(name).expect("a file").len() as u64)
         .sum()
 }
@@ -219,7 +222,8 @@ fn entries_of_a_corrupt_run_index_are_salvaged() {
 #[test]
 fn intact_entries_are_found_after_a_corrupt_one() {
     let harness = indexed_directory(options());
-    let (reader, run) = (harness.log_dir.runs.log_reader(), runs(&harness, 1)[0]);
+    let reader = harness.log_dir.runs.log_reader();
+    let run = runs(&harness, 1)[0];
     harness.disk.flip_bit(OLDEST_SEGMENT, 4096 + 500, 0);
     for _ in 0..2 {
         let mut bases = Vec::new();
@@ -343,7 +347,7 @@ fn fixed_limit_applies_to_the_whole_log() {
 }
 
 #[test]
-fn large_budget_is_replayed_in_full_until_indexing_is_allowed_and_has_caught_up() {
+fn large_replayed_log_keeps_the_full_limit_until_indexing_has_caught_up() {
     let harness = Harness::with(LogDirOptions {
         max_replayed_bytes: 16 << 10,
         ..options()
@@ -352,12 +356,10 @@ fn large_budget_is_replayed_in_full_until_indexing_is_allowed_and_has_caught_up(
         budget_bytes: budget_kib << 10,
         limit_bytes: limit_kib << 10,
     };
-    assert_eq!(harness.log_dir.log.bounds(), bounds(48, 96));
     harness.create(&[1]);
     for _ in 0..12 {
         harness.append(1, 2, 1000).expect("append");
     }
-    harness.log_dir.log.allow_indexing();
     assert_eq!(harness.log_dir.log.bounds(), bounds(16, 96));
     harness.index(&[1]).expect("index");
     assert_eq!(harness.log_dir.log.bounds(), bounds(16, 24));

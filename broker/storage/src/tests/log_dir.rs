@@ -236,8 +236,7 @@ fn compacted_run_does_not_hide_later_runs() {
         upto: Offset(20),
         max_bytes: 1,
     };
-    let read = read::by_timestamp(&harness.log_dir, group(1), 12, range);
-    let read = read.expect("read");
+    let read = read::by_timestamp(&harness.log_dir, group(1), 12, range).expect("read");
     let header = millrace_wire::batch::BatchHeader::decode(&read).expect("a batch");
     assert_eq!(header.base_offset, 12);
 

@@ -195,10 +195,8 @@ fn check(pair: &DirPair, acked: &Acknowledged) {
 }
 
 fn check_log(harness: &Harness, id: u64, acked: &Acknowledged) {
-    let (end, found) = (
-        acked.log_end.get(&id).copied().unwrap_or_default(),
-        harness.log_end(id),
-    );
+    let end = acked.log_end.get(&id).copied().unwrap_or_default();
+    let found = harness.log_end(id);
     assert!(
         found >= end && found <= end + 2,
         "group {id}: the log ends at {found}; expected the acknowledged end {end}, or one entry \

@@ -83,7 +83,8 @@ fn crash_at_any_operation_of_a_relocation_keeps_the_whole_tail() {
     for in_families in [false, true] {
         for ops in 0.. {
             let harness = with_tail(20);
-            let (disk, families) = (&harness.disk, &harness.column_families);
+            let disk = &harness.disk;
+            let families = &harness.column_families;
             if in_families {
                 families.fail_after_ops(families.ops() + ops)
             } else {

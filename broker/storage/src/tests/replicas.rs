@@ -566,10 +566,12 @@ fn exported(
     upto: Offset,
     max_bytes: u64,
 ) -> Option<(Vec<i64>, Vec<Offset>)> {
-    let (mut at, mut bounds, mut bases) = (Offset(from), Vec::new(), Vec::new());
+    let mut at = Offset(from);
+    let mut bounds = Vec::new();
+    let mut bases = Vec::new();
     while at < upto {
-        let chunk = export::entries(&harness.log_dir, group(1), at, upto, max_bytes);
-        let chunk = chunk.expect("the read succeeds")?;
+        let chunk = export::entries(&harness.log_dir, group(1), at, upto, max_bytes)
+            .expect("the read succeeds")?;
         assert!(chunk.base_offset <= at && at < chunk.next_offset && chunk.next_offset <= upto);
         let bytes: usize = chunk.entries.iter().map(|(_, data)| data.len()).sum();
         assert!(chunk.entries.len() == 1 || bytes as u64 <= max_bytes);
@@ -675,8 +677,9 @@ fn export_and_import_round_trip() {
         while let Some(from) = import::start_offset(&target.log_dir, group(1), &header)
             .expect("query the import start")
         {
-            let chunk = export::entries(&source.log_dir, group(1), from, end, max_bytes);
-            let chunk = chunk.expect("the read succeeds").expect("the range exists");
+            let chunk = export::entries(&source.log_dir, group(1), from, end, max_bytes)
+                .expect("the read succeeds")
+                .expect("the range exists");
             assert!(import::import_run(&target.log_dir, group(1), chunk, None).expect("import"));
         }
         let target = target.crash(7).expect("open");

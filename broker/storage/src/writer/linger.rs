@@ -38,8 +38,9 @@ impl Linger {
         expected: usize,
         since: Instant,
     ) -> MutexGuard<'a, Queue> {
+        let before = queue.bytes();
         // A producer's batches vary slightly in size, so do not wait for the last sixteenth.
-        let (before, expected) = (queue.bytes(), expected - expected / 16);
+        let expected = expected - expected / 16;
         if before >= expected || expected >= LARGE_GROUP_BYTES {
             return queue;
         }

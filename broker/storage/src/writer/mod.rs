@@ -242,8 +242,11 @@ impl LogStore for Submitter {
     type Log = GroupLog;
 
     fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>) {
-        let entries = writes.iter().flat_map(|(_, write)| &write.entries);
-        let bytes = entries.map(|entry| entry.data.len()).sum();
+        let bytes = writes
+            .iter()
+            .flat_map(|(_, write)| &write.entries)
+            .map(|entry| entry.data.len())
+            .sum();
         let batch = Batch {
             token,
             writes,
@@ -394,7 +397,8 @@ impl Queue {
 /// stopping with an empty queue.
 fn next_group(shared: &Shared, linger: &mut Linger) -> Option<CommitGroup> {
     let mut queue = shared.queue.lock();
-    let (since, expected) = (Instant::now(), linger.last_group_bytes + queue.bytes());
+    let since = Instant::now();
+    let expected = linger.last_group_bytes + queue.bytes();
     while !queue.should_write() {
         if queue.stopping && queue.batches.is_empty() {
             return None;
@@ -409,7 +413,9 @@ fn next_group(shared: &Shared, linger: &mut Linger) -> Option<CommitGroup> {
         }
     }
     queue = linger.wait_for_more(shared, queue, expected, since);
-    let (mut tokens, mut writes, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut tokens = Vec::new();
+    let mut writes = Vec::new();
+    let mut bytes = 0;
     while bytes < MAX_COMMIT_GROUP_BYTES
         && let Some(batch) = queue.batches.pop_front()
     {

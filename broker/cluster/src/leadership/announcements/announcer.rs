@@ -61,9 +61,11 @@ impl Leadership {
         image: &MetadataImage,
         groups: &[GroupId],
     ) -> Vec<(PartitionHandle, u64)> {
-        let (mut led, mut uncertain) = (Vec::new(), Vec::new());
+        let mut led = Vec::new();
+        let mut uncertain = Vec::new();
         for handle in groups.iter().filter_map(|group| engine.partition(*group)) {
-            let (group, positions) = (handle.group(), handle.positions());
+            let group = handle.group();
+            let positions = handle.positions();
             if positions.role != Role::Leader {
                 self.leaders.record_step_down(group, self.context.me);
             }
@@ -117,7 +119,8 @@ impl Leadership {
         term: u64,
         is_in_sync: impl Fn(PeerId, BrokerId) -> bool,
     ) -> Option<(GroupId, LeaderAndIsr)> {
-        let (group, me) = (handle.group(), self.context.me);
+        let group = handle.group();
+        let me = self.context.me;
         let known = self.leaders.get(group);
         if known.is_some_and(|leader| leader.term == term && leader.broker == me) {
             return None;

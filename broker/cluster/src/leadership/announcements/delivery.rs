@@ -15,15 +15,6 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// The protocol that a recipient understands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::leadership) enum AnnouncementProtocol {
-    /// Binary batches in requests. The response is the recipient's position.
-    Acknowledged,
-    /// The JSON notifications of the previous release, which are lost if the connection breaks.
-    Notifications,
-}
-
 /// Another broker, as the task that sends announcements to it sees it.
 pub(super) trait Recipient {
     fn is_up(&self) -> bool;
@@ -32,7 +23,6 @@ pub(super) trait Recipient {
     /// within `timeout`.
     fn send(
         &self,
-        protocol: AnnouncementProtocol,
         batch: AnnouncementBatch,
         timeout: Duration,
     ) -> impl Future<Output = Option<u64>> + Send;
@@ -43,18 +33,15 @@ pub(super) trait Recipient {
 pub(super) async fn deliver(
     leaders: &LeaderCache,
     recipient: &impl Recipient,
-    mut connections: watch::Receiver<AnnouncementProtocol>,
+    mut connections: watch::Receiver<()>,
 ) {
     let mut position = 0;
     loop {
-        let protocol = *connections.borrow_and_update();
-        if protocol == AnnouncementProtocol::Notifications {
-            position = 0;
-        }
+        connections.mark_unchanged();
         let next_connection = tokio::select! {
             biased;
             changed = connections.changed() => changed,
-            () = send_changes(leaders, recipient, protocol, &mut position) => {
+            () = send_changes(leaders, recipient, &mut position) => {
                 connections.changed().await
             }
         };
@@ -66,13 +53,9 @@ pub(super) async fn deliver(
 
 /// Sends the changes after `position` for as long as the recipient is up. The first batch is sent
 /// even if it is empty, because only the response reveals that a restarted recipient has nothing.
-async fn send_changes(
-    leaders: &LeaderCache,
-    recipient: &impl Recipient,
-    protocol: AnnouncementProtocol,
-    position: &mut u64,
-) {
-    let (mut backoff, mut timeout) = (MIN_BACKOFF, FIRST_RESPONSE_TIMEOUT);
+async fn send_changes(leaders: &LeaderCache, recipient: &impl Recipient, position: &mut u64) {
+    let mut backoff = MIN_BACKOFF;
+    let mut timeout = FIRST_RESPONSE_TIMEOUT;
     while recipient.is_up() {
         let after = *position;
         let (announcements, upto) = leaders.own_changes(after, MAX_BATCH_ANNOUNCEMENTS);
@@ -82,7 +65,7 @@ async fn send_changes(
             announcements,
             ..AnnouncementBatch::default()
         };
-        match recipient.send(protocol, batch, timeout).await {
+        match recipient.send(batch, timeout).await {
             Some(reached) if reached == upto || reached != after => {
                 (*position, backoff, timeout) = (reached, MIN_BACKOFF, RESPONSE_TIMEOUT);
                 leaders.wait_for_own_change(reached).await;

@@ -72,7 +72,8 @@ impl AnnouncementInbox {
         let position = sender
             .filter(|sender| sender.incarnation == batch.incarnation)?
             .position;
-        let (incarnation, upto) = (batch.incarnation, batch.upto);
+        let incarnation = batch.incarnation;
+        let upto = batch.upto;
         if !(batch.after..upto).contains(&position) || !self.accept(leaders, image, from, batch) {
             return Some(position);
         }
@@ -88,14 +89,15 @@ impl AnnouncementInbox {
 
     /// Stores the announcements for partitions of which `from` has a replica, and keeps the others
     /// until the metadata confirms them. Returns false if there was no space for some of those.
-    pub(super) fn accept(
+    fn accept(
         &mut self,
         leaders: &LeaderCache,
         image: &MetadataImage,
         from: BrokerId,
         batch: AnnouncementBatch,
     ) -> bool {
-        let (mut confirmed, mut is_complete) = (Vec::new(), true);
+        let mut confirmed = Vec::new();
+        let mut is_complete = true;
         for announcement in batch.announcements {
             let group = announcement.group;
             // An earlier announcement has the same term, and would later restore its old ISR.

@@ -85,12 +85,7 @@ impl Recipient for Mutex<ReceivingBroker> {
         !self.lock().is_down
     }
 
-    async fn send(
-        &self,
-        protocol: AnnouncementProtocol,
-        batch: AnnouncementBatch,
-        timeout: Duration,
-    ) -> Option<u64> {
+    async fn send(&self, batch: AnnouncementBatch, timeout: Duration) -> Option<u64> {
         let is_connecting = std::mem::take(&mut self.lock().is_connecting);
         if is_connecting {
             tokio::time::sleep(timeout).await;
@@ -102,13 +97,6 @@ impl Recipient for Mutex<ReceivingBroker> {
             return None;
         }
         broker.received.push(batch.announcements.len());
-        if protocol == AnnouncementProtocol::Notifications {
-            let upto = batch.upto;
-            broker
-                .inbox
-                .accept(&broker.leaders, &broker.image, SENDER, batch);
-            return Some(upto);
-        }
         let body = AnnouncementBatch {
             incarnation: INCARNATION,
             ..batch
@@ -128,18 +116,19 @@ impl Recipient for Mutex<ReceivingBroker> {
 struct Harness {
     leaders: Arc<LeaderCache>,
     recipient: Arc<Mutex<ReceivingBroker>>,
-    connections: watch::Sender<AnnouncementProtocol>,
+    connections: watch::Sender<()>,
 }
 
 impl Harness {
-    fn new(protocol: AnnouncementProtocol) -> Harness {
+    fn new() -> Harness {
         let harness = Harness {
             leaders: Arc::default(),
             recipient: Arc::new(Mutex::new(ReceivingBroker::new(GROUPS))),
-            connections: watch::Sender::new(protocol),
+            connections: watch::Sender::new(()),
         };
         harness.lead(GROUPS, &[1, 2, 3]);
-        let (leaders, recipient) = (harness.leaders.clone(), harness.recipient.clone());
+        let leaders = harness.leaders.clone();
+        let recipient = harness.recipient.clone();
         let connections = harness.connections.subscribe();
         tokio::spawn(async move { deliver(&leaders, &*recipient, connections).await });
         harness
@@ -172,7 +161,7 @@ impl Harness {
 
 #[tokio::test(start_paused = true)]
 async fn reconnecting_broker_receives_only_the_latest_state_of_what_it_missed() {
-    let harness = Harness::new(AnnouncementProtocol::Acknowledged);
+    let harness = Harness::new();
     assert_eq!(harness.converge().await, [MAX_BATCH_ANNOUNCEMENTS; 3]);
     assert!(harness.recipient.lock().received_bytes < 7 * GROUPS.count());
 
@@ -189,7 +178,7 @@ async fn reconnecting_broker_receives_only_the_latest_state_of_what_it_missed() 
 
 #[tokio::test(start_paused = true)]
 async fn restarted_broker_receives_everything() {
-    let harness = Harness::new(AnnouncementProtocol::Acknowledged);
+    let harness = Harness::new();
     harness.converge().await;
     *harness.recipient.lock() = ReceivingBroker::new(GROUPS);
     harness.reconnect();
@@ -201,39 +190,26 @@ async fn restarted_broker_receives_everything() {
 
 #[tokio::test(start_paused = true)]
 async fn batch_that_does_not_fit_the_send_queue_is_sent_again() {
-    for protocol in [
-        AnnouncementProtocol::Acknowledged,
-        AnnouncementProtocol::Notifications,
-    ] {
-        let harness = Harness::new(protocol);
-        harness.converge().await;
-        harness.recipient.lock().rejections = 20;
-        harness.lead(1..6, &[1]);
-        assert_eq!(harness.converge().await, [5], "{protocol:?}");
-    }
+    let harness = Harness::new();
+    harness.converge().await;
+    harness.recipient.lock().rejections = 20;
+    harness.lead(1..6, &[1]);
+    assert_eq!(harness.converge().await, [5]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn lost_response_repeats_one_batch() {
-    let harness = Harness::new(AnnouncementProtocol::Acknowledged);
+    let harness = Harness::new();
     harness.recipient.lock().lost_responses = 1;
     assert_eq!(harness.converge().await, [MAX_BATCH_ANNOUNCEMENTS; 4]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn batch_that_overtakes_the_handshake_is_soon_sent_again() {
-    let harness = Harness::new(AnnouncementProtocol::Acknowledged);
+    let harness = Harness::new();
     harness.recipient.lock().is_connecting = true;
     tokio::time::sleep(Duration::from_millis(200)).await;
     assert!(harness.recipient.lock().first_leader().is_some());
-}
-
-#[tokio::test(start_paused = true)]
-async fn previous_release_receives_everything_on_each_connection() {
-    let harness = Harness::new(AnnouncementProtocol::Notifications);
-    harness.converge().await;
-    harness.reconnect();
-    assert_eq!(harness.converge().await, [MAX_BATCH_ANNOUNCEMENTS; 3]);
 }
 
 #[test]

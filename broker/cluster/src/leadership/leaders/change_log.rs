@@ -38,8 +38,11 @@ impl ChangeLog {
     /// continue.
     pub fn after(&self, position: u64, limit: usize) -> (Vec<GroupId>, u64) {
         let mut later = self.groups.range(position.saturating_add(1)..);
-        let groups = later.by_ref().take(limit).map(|(_, group)| *group);
-        let groups = groups.collect();
+        let groups = later
+            .by_ref()
+            .take(limit)
+            .map(|(_, group)| *group)
+            .collect();
         (groups, later.next().map_or(self.end, |(next, _)| next - 1))
     }
 }

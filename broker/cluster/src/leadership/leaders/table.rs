@@ -83,7 +83,8 @@ impl LeaderTable {
 
     /// Stores `announcement` unless its term has ended. Returns true if the table changed.
     pub fn update(&mut self, announcement: Announcement) -> bool {
-        let (group, leader) = (announcement.group, announcement.leader);
+        let group = announcement.group;
+        let leader = announcement.leader;
         let mut new = CachedLeader {
             term: leader.term,
             in_sync: leader.in_sync,

@@ -51,7 +51,8 @@ fn own_changes_list_each_partition_once_in_its_latest_state() {
 
 #[tokio::test(start_paused = true)]
 async fn leadership_without_a_successor_ends() {
-    let (leaders, deleted) = (LeaderCache::default(), GroupId(5));
+    let leaders = LeaderCache::default();
+    let deleted = GroupId(5);
     for group in [GROUP, deleted] {
         leaders.store_own(vec![(group, leader(3, ME))]);
         leaders.record_step_down(group, ME);

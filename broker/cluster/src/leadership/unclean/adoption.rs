@@ -21,8 +21,11 @@ impl Leadership {
         let mut risk = None;
         if let Some(partition) = image.partition_of(group) {
             // The survey skips these brokers, even if they return before it ends.
-            let mut brokers = partition.replicas.iter().copied();
-            let down = brokers.find(|id| *id != self.context.me && !self.context.is_up(*id));
+            let down = partition
+                .replicas
+                .iter()
+                .copied()
+                .find(|id| *id != self.context.me && !self.context.is_up(*id));
             let reports = self.survey(partition).await?;
             terms.extend(reports.iter().map(|report| report.term));
             terms.extend(partition.unclean_election.map(|election| election.term));

@@ -101,16 +101,21 @@ impl Leadership {
         let _permit = self.unclean_election_permits.acquire().await;
         let reports = self.survey(partition).await?;
         let survivor = choose_survivor(&reports)?;
-        let known_terms = reports.iter().map(|report| report.term);
-        let known_terms = known_terms
+
+        // The new term must be above every term that the group is known to have reached.
+        let known_terms = reports
+            .iter()
+            .map(|report| report.term)
             .chain(self.leaders.last_term(partition.group))
             .chain(partition.unclean_election.map(|election| election.term));
         let term = known_terms.max().unwrap_or(0).saturating_add(SKIPPED_TERMS);
-        let leader_epoch = leader_epoch_of(term.saturating_add(1));
-        let leader_epoch = leader_epoch.ok_or(UncleanElectionError::EpochsExhausted)?;
+        let leader_epoch =
+            leader_epoch_of(term.saturating_add(1)).ok_or(UncleanElectionError::EpochsExhausted)?;
+
         let is_running = |broker: &BrokerId| reports.iter().any(|report| report.broker == *broker);
         let mut unavailable = partition.replicas.clone();
         unavailable.retain(|broker| !is_running(broker));
+
         // Log first, because the command may commit even if its response is lost.
         on_start();
         tracing::warn!(
@@ -125,6 +130,7 @@ impl Leadership {
              they were acknowledged, and those from committed_offset on will be kept even if they \
              were not"
         );
+
         let command = MetadataCommand::ElectUncleanLeader {
             id: topic.id,
             partition: index,
@@ -151,7 +157,8 @@ impl Leadership {
             let response = if broker == self.context.me {
                 Some(self.survey_replica(partition.group, peer).await)
             } else if self.context.is_up(broker) {
-                let (peers, request) = (self.context.peers(), encode(&(partition.group, peer)));
+                let peers = self.context.peers();
+                let request = encode(&(partition.group, peer));
                 let response = peers
                     .request(broker, SURVEY_REPLICA, request, SURVEY_TIMEOUT)
                     .await;

@@ -207,7 +207,8 @@ impl Transport for InProcessRaftTransport {
                 SnapshotMode::Dropped => {}
                 SnapshotMode::Unchecked | SnapshotMode::CheckedByFollower => {
                     self.net.unchecked_snapshots.fetch_add(1, Ordering::Relaxed);
-                    let (net, me) = (self.net.clone(), self.me);
+                    let net = self.net.clone();
+                    let me = self.me;
                     let post = async move { net.post(me, to, group, message) };
                     self.net.runtime.spawn(post);
                 }
@@ -218,9 +219,11 @@ impl Transport for InProcessRaftTransport {
 
 impl RaftTransport for InProcessRaftTransport {
     fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
-        let members = members.iter();
-        self.routes
-            .extend(members.map(|(peer, broker)| ((group, *peer), *broker)));
+        self.routes.extend(
+            members
+                .iter()
+                .map(|(peer, broker)| ((group, *peer), *broker)),
+        );
     }
 
     fn remove_route(&mut self, group: GroupId) {
@@ -434,8 +437,10 @@ impl Harness {
     /// and the stopped follower.
     pub fn make_follower_lag(&mut self) -> (BrokerId, BrokerId) {
         self.fill(1);
-        let lagging = BROKERS.into_iter().rfind(|broker| *broker != self.leader());
-        let lagging = lagging.expect("there are three");
+        let lagging = BROKERS
+            .into_iter()
+            .rfind(|broker| *broker != self.leader())
+            .expect("there are three");
         wait_until("the first record", || {
             self.handle(lagging).positions().high_watermark > Offset(0)
         });

@@ -42,7 +42,8 @@ impl Broker {
             catch_up_bytes_per_second: 100 << 20,
             max_catch_up_backpressure: Duration::from_secs(600),
         };
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let cluster = Cluster::start(settings, stop.clone(), &tasks);
         cluster.peers().listen(vec![listener]);
         cluster.discovery().dial_known_brokers();
@@ -118,8 +119,8 @@ fn lagging_follower_catches_up_over_peer_connections() {
         }
         broker
     };
-    let ids = BROKERS.into_iter();
-    let mut brokers: Vec<Broker> = ids
+    let mut brokers: Vec<Broker> = BROKERS
+        .into_iter()
         .zip(listeners)
         .map(|(id, listener)| start(id, listener))
         .collect();

@@ -146,8 +146,12 @@ proptest! {
             }
         }
         let settled = clean.cleaned_at(NOW_MS + RETENTION_MS);
-        let data = settled.batches.iter().filter(|batch| !batch.header().attributes.is_control());
-        let left: u32 = data.map(|batch| batch.header().record_count).sum();
+        let left: u32 = settled
+            .batches
+            .iter()
+            .filter(|batch| !batch.header().attributes.is_control())
+            .map(|batch| batch.header().record_count)
+            .sum();
         prop_assert_eq!(left as usize, log.table().len());
     }
 }

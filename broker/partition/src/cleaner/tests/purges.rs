@@ -43,7 +43,8 @@ fn intersection_keeps_the_records_of_both_copies() {
         purge_pass(&mut log, None);
         log.batches.remove(0)
     };
-    let (ac, bc) = (copy_without(&[("b", "2")]), copy_without(&[("a", "2")]));
+    let ac = copy_without(&[("b", "2")]);
+    let bc = copy_without(&[("a", "2")]);
     let b = copy_without(&[("a", "2"), ("c", "2")]);
     let c = copy_without(&[("a", "2"), ("b", "2")]);
     assert_eq!(

@@ -58,7 +58,8 @@ impl CleanupModel {
         let before = self.replica.batches();
         self.replica.run_retention();
         let kept = self.replica.offsets();
-        let (config, now_ms) = (&self.replica.config, self.replica.now_ms);
+        let config = &self.replica.config;
+        let now_ms = self.replica.now_ms;
         let deletes = config.cleanup_policy.is_delete();
         let max_age_ms = config.retention_ms.filter(|_| deletes);
         let max_bytes = config.retention_bytes.filter(|_| deletes);
@@ -87,8 +88,10 @@ impl CleanupModel {
         let before = self.replica.offsets();
         self.replica.run_compaction();
         let kept = self.replica.offsets();
-        let (config, now_ms) = (&self.replica.config, self.replica.now_ms);
-        let (min_lag_ms, max_lag_ms) = (config.min_compaction_lag_ms, config.max_compaction_lag_ms);
+        let config = &self.replica.config;
+        let now_ms = self.replica.now_ms;
+        let min_lag_ms = config.min_compaction_lag_ms;
+        let max_lag_ms = config.max_compaction_lag_ms;
         let is_cleanable = |time_ms: i64| min_lag_ms == 0 || now_ms - time_ms >= min_lag_ms;
         // For each key, the offset below which its records may be gone, and must be gone.
         let mut may_go_below: HashMap<u8, i64> = HashMap::new();
@@ -138,10 +141,8 @@ fn pick<T: Copy>(rng: &mut SmallRng, choices: &[T]) -> T {
 
 fn random_config(rng: &mut SmallRng) -> TopicConfig {
     let min_lag_ms: i64 = pick(rng, &[0, 5_000, 20_000]);
-    let (age_ms, bytes) = (
-        rng.random_range(0..90_000i64),
-        rng.random_range(0..12_000u64),
-    );
+    let age_ms = rng.random_range(0..90_000i64);
+    let bytes = rng.random_range(0..12_000u64);
     TopicConfig {
         retention_ms: pick(rng, &[None, Some(age_ms), Some(age_ms)]),
         retention_bytes: pick(rng, &[None, Some(bytes)]),

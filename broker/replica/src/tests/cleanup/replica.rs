@@ -58,7 +58,8 @@ impl FakeReplica {
         };
         options.log.segment_bytes = 64 << 10;
         options.log.max_retained_bytes = 0;
-        let (disk, families) = (FakeDisk::new(), FakeColumnFamilies::new());
+        let disk = FakeDisk::new();
+        let families = FakeColumnFamilies::new();
         let log_dir = LogDir::open(
             Arc::new(disk.clone()),
             Arc::new(families.clone()),
@@ -162,8 +163,10 @@ impl FakeReplica {
 
     /// Compacts until the cleaner would back off.
     pub fn run_compaction(&mut self) {
-        let (checkpoints, positions) = ([self.checkpoint()], self.positions());
-        let (log_dir, config) = (&self.log_dir, &self.config);
+        let checkpoints = [self.checkpoint()];
+        let positions = self.positions();
+        let log_dir = &self.log_dir;
+        let config = &self.config;
         loop {
             let mut params = CompactionParams {
                 now_ms: self.now_ms,
@@ -270,7 +273,8 @@ impl FakeReplica {
 
     fn commit(&mut self, context: Bytes, data: Bytes) {
         let mut log = self.log();
-        let (term, index) = (self.term, log.last_index() + 1);
+        let term = self.term;
+        let index = log.last_index() + 1;
         let entry = Entry {
             term,
             index,

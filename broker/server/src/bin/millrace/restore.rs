@@ -61,7 +61,8 @@ pub fn run(options: &RestoreOptions) -> Result<(), String> {
         println!("This was a dry run, and nothing was changed.");
         return Ok(());
     }
-    let (poll, mut last) = (RestoreCommand::Progress(report.topics), None);
+    let poll = RestoreCommand::Progress(report.topics);
+    let mut last = None;
     loop {
         let progress: RestoreProgress = send(&config, &poll)?;
         if progress.remaining_partitions == 0 {

@@ -70,6 +70,7 @@ pub fn run(options: Options, filter: LogFilter) -> Result<(), String> {
 async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
     let shutdown =
         Shutdown::listen().map_err(|error| format!("cannot listen for signals: {error}"))?;
+
     let mut overrides = options.overrides;
     for file in &options.files {
         tokio::select! {
@@ -79,6 +80,7 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
     }
     let startup = load_for_startup(&options.settings, &overrides)?;
     let config = startup.loaded.config;
+
     if let Some(directory) = config.log_dirs.iter().find(|path| is_in_use(path)) {
         return Err(format!(
             "another broker uses the log directory {}; stop that broker, or name another \
@@ -94,6 +96,7 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         server = Server::start_with(config, Some(filter)) => server.map_err(|error| error.to_string())?,
         _ = shutdown.requested() => return Ok(()),
     };
+
     let failure = tokio::select! {
         _ = shutdown.requested() => None,
         failure = server.failed() => Some(failure),
@@ -108,6 +111,7 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         }
         Some(failure) => tracing::error!("stopping: {failure}"),
     }
+
     let shutdown_timeout = match failure {
         None => Duration::MAX,
         Some(_) => FAILURE_SHUTDOWN_TIMEOUT,

@@ -66,12 +66,14 @@ pub fn run(options: &StraysOptions) -> Result<(), String> {
     let listed = control::send(&config, ENDPOINT, &StrayRequest::List)?;
     let strays: Vec<Stray> = serde_json::from_str(&listed)
         .map_err(|error| format!("the broker's response is invalid: {error}"))?;
+
     let change = |group: u64, request: StrayRequest, done: &str| -> Result<(), String> {
         control::send(&config, ENDPOINT, &request)
             .map_err(|error| format!("group {group}: {error}"))?;
         println!("{done} the stray of group {group}.");
         Ok(())
     };
+
     match &options.command {
         StraysCommand::List { json: true, .. } => println!("{listed}"),
         StraysCommand::List { json: false, .. } => print_table(&strays),
@@ -151,8 +153,9 @@ fn print_table(strays: &[Stray]) {
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..rows[0].len()).map(width).collect();
     for row in &rows {
-        let cells = row.iter().zip(widths.iter().copied());
-        let cells: Vec<String> = cells
+        let cells: Vec<String> = row
+            .iter()
+            .zip(widths.iter().copied())
             .map(|(text, width)| format!("{text:width$}"))
             .collect();
         println!("{}", cells.join("  ").trim_end());

@@ -255,8 +255,8 @@ impl Client {
 
     async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.correlation_id += 1;
-        let frame = encode_request(self.correlation_id, Some(CLIENT_ID), version, request);
-        let frame = frame.expect("encode request");
+        let frame = encode_request(self.correlation_id, Some(CLIENT_ID), version, request)
+            .expect("encode request");
         self.socket.write_all(&frame).await.expect("write request");
         let length = self.socket.read_u32().await.expect("read response length");
         let mut body = vec![0; length as usize];

@@ -25,8 +25,10 @@ fn outline(page: &str) -> String {
             continue;
         };
         let (name, _) = declared.split_once(' ').expect("a type follows the name");
-        let metric = table::ALL.iter().find(|metric| metric.name == name);
-        let metric = metric.unwrap_or_else(|| panic!("{name} is not in the table"));
+        let metric = table::ALL
+            .iter()
+            .find(|metric| metric.name == name)
+            .unwrap_or_else(|| panic!("{name} is not in the table"));
         let labels = metric.labels.join(", ");
         writeln!(outline, "{declared} [{labels}]").expect("write to String");
         let samples: Vec<&str> = page
@@ -369,7 +371,8 @@ async fn single_broker_reports_restart_impact() {
     let (server, _directory) = start(&[]).await;
     let mut client = Client::connect(&server).await;
     client.create_topic("t").await;
-    let (address, id) = (server.admin.metrics_address, server.broker.id());
+    let address = server.admin.metrics_address;
+    let id = server.broker.id();
     let path = format!("/restart-impact?brokers={id}");
     let (status, body) = get(address, &path).await;
     assert_eq!(status, 200, "{body}");

@@ -40,10 +40,8 @@ async fn acls_are_enforced_after_a_restart() {
     let (broker, mut admin, _) = start_with_topics().await;
     admin.allow("bob", Write, Topic, "open").await;
     let broker = broker.restart().await;
-    let (mut alice, mut bob) = (
-        connect_as(&broker, "alice").await,
-        connect_as(&broker, "bob").await,
-    );
+    let mut alice = connect_as(&broker, "alice").await;
+    let mut bob = connect_as(&broker, "bob").await;
     assert_eq!(
         error(alice.produce("open", 0, batch(&["a"])).await.error_code),
         TopicAuthorizationFailed
@@ -78,10 +76,8 @@ async fn super_users_of_a_listener_replace_those_of_the_broker() {
 #[tokio::test]
 async fn hidden_and_missing_topics_look_the_same() {
     let (_broker, mut admin, mut alice) = start_with_topics().await;
-    let (hidden, missing) = (
-        alice.topic_metadata("hidden").await,
-        alice.topic_metadata("missing").await,
-    );
+    let hidden = alice.topic_metadata("hidden").await;
+    let missing = alice.topic_metadata("missing").await;
     assert_eq!(hidden.with_name(None), missing.with_name(None));
     let all = alice
         .call(12, &MetadataRequest::default().with_topics(None))
@@ -92,10 +88,8 @@ async fn hidden_and_missing_topics_look_the_same() {
         [Some(name("open"))]
     );
 
-    let (hidden, missing) = (
-        admin.topic_metadata("hidden").await.topic_id,
-        Uuid::from_u128(77),
-    );
+    let hidden = admin.topic_metadata("hidden").await.topic_id;
+    let missing = Uuid::from_u128(77);
     assert_eq!(
         metadata_by_id(&mut alice, hidden).await,
         TopicAuthorizationFailed
@@ -114,10 +108,8 @@ async fn hidden_and_missing_topics_look_the_same() {
 #[tokio::test]
 async fn id_of_a_deleted_topic_is_authorized_by_its_former_name() {
     let (broker, mut admin, _) = start_with_topics().await;
-    let (open, hidden) = (
-        admin.topic_metadata("open").await,
-        admin.topic_metadata("hidden").await,
-    );
+    let open = admin.topic_metadata("open").await;
+    let hidden = admin.topic_metadata("hidden").await;
     admin
         .call(
             5,

@@ -55,7 +55,8 @@ async fn request_before_authentication_closes_the_connection() {
 #[tokio::test]
 async fn wrong_password_is_rejected_after_a_delay() {
     let broker = start(&["connection.failed.authentication.delay.ms=300"]).await;
-    let (mut client, started) = (broker.connect().await, Instant::now());
+    let mut client = broker.connect().await;
+    let started = Instant::now();
     let response = client
         .log_in("PLAIN", SaslClient::plain("alice", "bob"))
         .await;
@@ -162,7 +163,8 @@ async fn deleted_initial_user_is_not_restored_by_a_restart() {
 
 #[tokio::test]
 async fn only_valid_tokens_are_accepted() {
-    let (issuer, directory) = (TokenIssuer::new("key"), tempfile::tempdir().unwrap());
+    let issuer = TokenIssuer::new("key");
+    let directory = tempfile::tempdir().unwrap();
     let keys = directory.path().join("jwks.json");
     std::fs::write(&keys, issuer.jwks()).unwrap();
     let broker = start(&[
@@ -236,10 +238,8 @@ async fn reauthentication_cannot_change_the_principal() {
 #[tokio::test]
 async fn expired_session_admits_only_a_reauthentication() {
     let broker = start(&["listener.name.sasl_plaintext.plain.connections.max.reauth.ms=1"]).await;
-    let (mut idle, mut renewing) = (
-        connect_as(&broker, "alice").await,
-        connect_as(&broker, "alice").await,
-    );
+    let mut idle = connect_as(&broker, "alice").await;
+    let mut renewing = connect_as(&broker, "alice").await;
     tokio::time::sleep(Duration::from_millis(2)).await;
     assert!(!idle.is_served().await);
     assert_eq!(

@@ -202,8 +202,11 @@ async fn write_as_producers(client: &mut Client, ids: std::ops::Range<i64>) -> V
         partitions.push(partition.clone().with_records(records));
     }
     let response = client.call(9, &request).await;
-    let results = response.responses[0].partition_responses.iter();
-    results.map(|result| error(result.error_code)).collect()
+    response.responses[0]
+        .partition_responses
+        .iter()
+        .map(|result| error(result.error_code))
+        .collect()
 }
 
 #[tokio::test]
@@ -251,8 +254,10 @@ async fn write_to(client: &mut Client, topic: &str, partition: i32, bytes: usize
 
 async fn receive_record_bytes(client: &mut Client) -> Vec<usize> {
     let response = client.receive::<FetchRequest>(12).await;
-    let partitions = response.responses[0].partitions.iter();
-    let records = partitions.map(|partition| partition.records.as_ref().unwrap());
+    let records = response.responses[0]
+        .partitions
+        .iter()
+        .map(|partition| partition.records.as_ref().unwrap());
     records.map(|records| records.len()).collect()
 }
 
@@ -375,10 +380,8 @@ async fn commands_for_a_partition_wait_for_the_tenants_share_and_delay_no_other(
         admin.allow(user, All, Topic, "t").await;
     }
     let mut alice = connect_as(&broker, "alice").await;
-    let (commands, holder) = (
-        &broker.server.broker.raft_commands,
-        Holder::tenant("User:bob"),
-    );
+    let commands = &broker.server.broker.raft_commands;
+    let holder = Holder::tenant("User:bob");
     let produce = produce_request("t", 0, batch(&["v"]), -1);
     let delete = DeleteRecordsTopic::default()
         .with_name(name("t"))

@@ -23,10 +23,8 @@ struct TlsBroker {
 
 impl TlsBroker {
     async fn start(client_auth: &str) -> TlsBroker {
-        let (authority, stores) = (
-            CertificateAuthority::new("test"),
-            tempfile::tempdir().unwrap(),
-        );
+        let authority = CertificateAuthority::new("test");
+        let stores = tempfile::tempdir().unwrap();
         let files = authority.settings(
             stores.path(),
             &authority.sign("localhost", CertificateFlaw::None),

@@ -87,8 +87,8 @@ impl RackFetch {
         let mut body = Bytes::from(body.await.expect("the broker responds in time"));
         let correlation_id = decode_response_header(&mut body, ApiKey::Fetch, self.version);
         assert_eq!(correlation_id, Ok(7));
-        let response = decode_response::<FetchRequest>(&mut body, self.version);
-        let mut response = response.expect("decode response");
+        let mut response =
+            decode_response::<FetchRequest>(&mut body, self.version).expect("decode response");
         assert!(!body.has_remaining());
         response.responses.remove(0).partitions.remove(0)
     }
@@ -115,7 +115,8 @@ fn end_offset_and_size(data: &PartitionData) -> (Option<i64>, usize) {
 /// Reads offsets `from..to` of partition 0 from one broker and returns the number of bytes. No
 /// fetch may be redirected or rejected.
 async fn read(port: u16, rack: &'static str, from: i64, to: i64) -> usize {
-    let (mut offset, mut bytes) = (from, 0);
+    let mut offset = from;
+    let mut bytes = 0;
     let deadline = Instant::now() + TIMEOUT;
     while offset < to {
         let fetch = RackFetch::new(rack, offset).wait(Duration::from_secs(1));
@@ -202,11 +203,10 @@ async fn consumer_reads_committed_records_from_replica_in_its_rack() {
         Producer::new(client.clone(), ProducerConfig::default()).expect("create producer");
     produce(&producer, 200).await;
     let leader_index = leader_of(&client).await;
-    let (follower_index, last) = ((leader_index + 1) % BROKERS, (leader_index + 2) % BROKERS);
-    let (leader, follower) = (
-        harness.client_ports[leader_index],
-        harness.client_ports[follower_index],
-    );
+    let follower_index = (leader_index + 1) % BROKERS;
+    let last = (leader_index + 2) % BROKERS;
+    let leader = harness.client_ports[leader_index];
+    let follower = harness.client_ports[follower_index];
     let rack = RACKS[follower_index];
     let is_ok = |data: &PartitionData| data.error_code == 0;
     wait_for_response(

@@ -113,8 +113,8 @@ async fn leader_hints_min_isr_errors_and_preferred_leader_election() {
     let node = rejected
         .node_endpoints
         .iter()
-        .find(|node| node.node_id.0 == 0);
-    let node = node.map(|node| (node.host.as_str(), node.port));
+        .find(|node| node.node_id.0 == 0)
+        .map(|node| (node.host.as_str(), node.port));
     assert_eq!(
         node,
         Some(("127.0.0.1", i32::from(harness.client_ports[0])))
@@ -175,11 +175,12 @@ async fn coordinators(connection: &Connection, groups: &[StrBytes]) -> Vec<i32> 
     let response = connection
         .send_version(FIND_COORDINATOR_VERSION, &request)
         .await;
-    let found = response
+    response
         .expect("FindCoordinator response")
         .coordinators
-        .into_iter();
-    found.map(|coordinator| coordinator.node_id.0).collect()
+        .into_iter()
+        .map(|coordinator| coordinator.node_id.0)
+        .collect()
 }
 
 /// Waits until every group has a coordinator, and returns the coordinators.
@@ -221,11 +222,12 @@ async fn requests_during_failover_return_new_leaders() {
         .map(|n| StrBytes::from_string(format!("group-{n}")))
         .collect();
     let before = wait_for_coordinators(&connection, &groups).await;
-    let orphaned = groups
+    let orphaned: Vec<StrBytes> = groups
         .iter()
         .zip(&before)
-        .filter(|(_, coordinator)| **coordinator == 0);
-    let orphaned: Vec<StrBytes> = orphaned.map(|(group, _)| group.clone()).collect();
+        .filter(|(_, coordinator)| **coordinator == 0)
+        .map(|(group, _)| group.clone())
+        .collect();
     assert!(
         !orphaned.is_empty(),
         "broker 0 coordinates at least one group: {before:?}"

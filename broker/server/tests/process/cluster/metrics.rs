@@ -46,8 +46,10 @@ impl Scrape {
     /// Returns the value of one series, whose name includes its labels. Returns NaN if the series
     /// is missing, so that comparisons fail.
     pub fn get(&self, series: &str) -> f64 {
-        let mut lines = self.0.lines();
-        let found = lines.find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        let found = self
+            .0
+            .lines()
+            .find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
         found.map_or(f64::NAN, |value| {
             value.parse().expect("numeric sample value")
         })
@@ -63,8 +65,10 @@ async fn wait_for_metrics(phase: &str, ports: &[u16], expected: &[(&str, f64)]) 
             scrapes.push(Scrape::fetch(*port).await);
         }
         let sum = |series: &str| scrapes.iter().map(|scrape| scrape.get(series)).sum::<f64>();
-        let found = expected.iter().map(|(series, _)| (*series, sum(series)));
-        let found: Vec<(&str, f64)> = found.collect();
+        let found: Vec<(&str, f64)> = expected
+            .iter()
+            .map(|(series, _)| (*series, sum(series)))
+            .collect();
         if found == expected {
             return;
         }
@@ -105,7 +109,8 @@ async fn metrics_reflect_broker_failure_and_recovery() {
         new_topic(TOPIC, vec![vec![0, 1, 2], vec![1, 2, 0], vec![2, 0, 1]]),
     )
     .await;
-    let (all, survivors) = (f64::from(PARTITIONS), &ports[..2]);
+    let all = f64::from(PARTITIONS);
+    let survivors = &ports[..2];
     let healthy = [
         ("millrace_partitions{state=\"leader\"}", all),
         ("millrace_under_replicated_partitions", 0.0),

@@ -55,8 +55,10 @@ impl Harness {
         let ports: Vec<u16> = (0..2 * BROKERS).map(|_| free_port()).collect();
         let port = |at: usize| ports[at];
         let client_ports: Vec<u16> = (0..BROKERS).map(port).collect();
-        let voters = (0..BROKERS).map(|n| format!("{n}@127.0.0.1:{}", port(BROKERS + n)));
-        let voters = voters.collect::<Vec<_>>().join(",");
+        let voters = (0..BROKERS)
+            .map(|n| format!("{n}@127.0.0.1:{}", port(BROKERS + n)))
+            .collect::<Vec<_>>()
+            .join(",");
         let dirs: Vec<TempDir> = (0..BROKERS)
             .map(|_| tempfile::tempdir().expect("create temporary directory"))
             .collect();
@@ -121,16 +123,18 @@ impl Harness {
             let starting: Vec<_> = (0..BROKERS)
                 .map(|n| scope.spawn(move || self.start(n)))
                 .collect();
-            let started = starting
+            starting
                 .into_iter()
-                .map(|thread| Some(thread.join().expect("start broker")));
-            started.collect()
+                .map(|thread| Some(thread.join().expect("start broker")))
+                .collect()
         })
     }
 
     fn client(&self) -> Client {
-        let addresses = self.client_ports.iter();
-        let addresses = addresses.map(|port| Address::new("127.0.0.1".to_owned(), *port));
+        let addresses = self
+            .client_ports
+            .iter()
+            .map(|port| Address::new("127.0.0.1".to_owned(), *port));
         let mut config = ClientConfig::new(addresses.collect());
         config.retry_backoff = Duration::from_millis(5);
         config.retry_backoff_max = Duration::from_millis(50);
@@ -177,8 +181,9 @@ async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBoo
             .expect("producer accepts the record");
         let acknowledged = acknowledged.clone();
         deliveries.spawn(async move {
-            let metadata = delivery.wait().await;
-            let metadata = metadata
+            let metadata = delivery
+                .wait()
+                .await
                 .unwrap_or_else(|error| panic!("delivery of record {number} failed: {error}"));
             let mut acknowledged = acknowledged.lock();
             acknowledged.insert((metadata.partition.partition, metadata.offset), number);
@@ -325,8 +330,9 @@ async fn acknowledged_records_survive_broker_failures_exactly_once_and_in_order(
     let sent = producing.await.expect("the producer finishes");
     let found = read_all(&client, sent).await;
     for (at, numbers) in found.iter().enumerate() {
-        let expected = (0..sent).filter(|number| number % PARTITIONS as u64 == at as u64);
-        let expected: Vec<u64> = expected.collect();
+        let expected: Vec<u64> = (0..sent)
+            .filter(|number| number % PARTITIONS as u64 == at as u64)
+            .collect();
         assert_eq!(
             *numbers, expected,
             "partition {at}: no records are lost, duplicated or reordered"
@@ -346,8 +352,9 @@ async fn acknowledged_records_survive_broker_failures_exactly_once_and_in_order(
 /// Reassigns every partition and waits for the reassignments to complete.
 async fn reassign(client: &Client, replicas: [&[i32]; PARTITIONS as usize]) {
     let topic_partition = |index: usize| TopicPartition::new(TOPIC, index as i32);
-    let targets = replicas.iter().enumerate();
-    let targets: BTreeMap<_, _> = targets
+    let targets: BTreeMap<_, _> = replicas
+        .iter()
+        .enumerate()
         .map(|(index, replicas)| (topic_partition(index), Some(replicas.to_vec())))
         .collect();
     let results = client
@@ -397,8 +404,9 @@ async fn replicas_are_reassigned_while_producing() {
     let sent = producing.await.expect("the producer finishes");
     let found = read_all(&client, sent).await;
     for (at, numbers) in found.iter().enumerate() {
-        let expected = (0..sent).filter(|number| number % PARTITIONS as u64 == at as u64);
-        let expected: Vec<u64> = expected.collect();
+        let expected: Vec<u64> = (0..sent)
+            .filter(|number| number % PARTITIONS as u64 == at as u64)
+            .collect();
         assert_eq!(
             *numbers, expected,
             "partition {at}: no records are lost, duplicated or reordered"

@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 
 /// Asks the broker at `port` for the impact of restarting the given brokers.
 async fn impact(port: u16, brokers: &str) -> Value {
-    let response = get(port, &format!("/restart-impact?brokers={brokers}")).await;
-    let response = response.expect("the port is open");
+    let response = get(port, &format!("/restart-impact?brokers={brokers}"))
+        .await
+        .expect("the port is open");
     let (head, body) = response
         .split_once("\r\n\r\n")
         .expect("response has headers and a body");
@@ -39,9 +40,11 @@ async fn wait_until_safe(port: u16, brokers: &str) -> Value {
 
 /// Returns the sorted, distinct topics of the entries that refer to `broker`.
 fn topics(entries: &Value, broker: i32) -> Vec<&str> {
-    let entries = entries.as_array().expect("JSON array").iter();
-    let for_broker = entries.filter(|entry| entry["broker"] == broker);
-    let mut topics: Vec<&str> = for_broker
+    let mut topics: Vec<&str> = entries
+        .as_array()
+        .expect("JSON array")
+        .iter()
+        .filter(|entry| entry["broker"] == broker)
         .filter_map(|entry| entry["topic"].as_str())
         .collect();
     topics.sort_unstable();
@@ -136,8 +139,8 @@ async fn rolling_restart_causes_no_outage() {
         let broker = brokers[n].take().expect("the broker is running");
         let status = tokio::task::block_in_place(|| broker.terminate());
         assert!(status.success(), "broker {n} shuts down cleanly: {status}");
-        let log = std::fs::read_to_string(harness.dirs[n].path().join("server.log"));
-        let log = log.expect("read log file");
+        let log = std::fs::read_to_string(harness.dirs[n].path().join("server.log"))
+            .expect("read log file");
         assert!(!log.contains("controlled shutdown timed out"), "{log}");
         brokers[n] = Some(tokio::task::block_in_place(|| harness.start(n)));
     }

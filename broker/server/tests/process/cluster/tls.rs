@@ -27,10 +27,8 @@ fn wait_until_logged(brokers: &[ServerProcess], index: usize, text: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_with_untrusted_certificate_joins_after_it_is_replaced() {
-    let (trusted, untrusted) = (
-        CertificateAuthority::new("mill"),
-        CertificateAuthority::new("other"),
-    );
+    let trusted = CertificateAuthority::new("mill");
+    let untrusted = CertificateAuthority::new("other");
     let mut harness = Harness::new(false);
     for (n, settings) in harness.settings.iter_mut().enumerate() {
         let issuer = if n == 2 { &untrusted } else { &trusted };
@@ -38,9 +36,9 @@ async fn broker_with_untrusted_certificate_joins_after_it_is_replaced() {
         settings.push_str(TLS_PROTOCOL_MAP);
         settings.push_str(&trusted.settings(harness.dirs[n].path(), &keystore));
     }
-    let brokers =
-        (0..BROKERS).map(|n| ServerProcess::spawn(harness.dirs[n].path(), &harness.settings[n]));
-    let brokers: Vec<ServerProcess> = brokers.collect();
+    let brokers: Vec<ServerProcess> = (0..BROKERS)
+        .map(|n| ServerProcess::spawn(harness.dirs[n].path(), &harness.settings[n]))
+        .collect();
     tokio::task::block_in_place(|| {
         wait_until_logged(
             &brokers,
@@ -65,7 +63,8 @@ async fn broker_with_untrusted_certificate_joins_after_it_is_replaced() {
         configs: Vec::new(),
     };
     create_topic(&client, topic).await;
-    let (acknowledged, stop) = (Acknowledged::default(), Arc::new(AtomicBool::new(false)));
+    let acknowledged = Acknowledged::default();
+    let stop = Arc::new(AtomicBool::new(false));
     let producing = tokio::spawn(produce(client.clone(), acknowledged, stop.clone()));
     tokio::time::sleep(Duration::from_millis(500)).await;
     stop.store(true, Ordering::Relaxed);

@@ -16,7 +16,6 @@ use millrace_wire::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use millrace_wire::messages::{self as m, GroupId, TopicName};
-use millrace_wire::meta_properties::MetaProperties;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -25,8 +24,8 @@ use std::net::TcpStream;
 /// Returns the resource and the description of each new, successful change through `api`.
 fn audited(server: &ServerProcess, api: &str) -> BTreeSet<[String; 2]> {
     let log = server.log();
-    let lines = log.lines().flat_map(serde_json::from_str::<Value>);
-    lines
+    log.lines()
+        .flat_map(serde_json::from_str::<Value>)
         .filter(|line| line["api"] == api && line["outcome"] == "ok")
         .filter(|line| line["replayed"].is_null())
         .filter(|line| line["principal"] == "User:ANONYMOUS")
@@ -40,12 +39,8 @@ fn wait_for_changes(server: &ServerProcess, api: &str, count: usize) {
     });
 }
 
-fn start_at_level(level: i16) -> (Brokers, ServerProcess) {
+fn start_broker() -> (Brokers, ServerProcess) {
     let brokers = Brokers::new(1);
-    let meta = MetaProperties::read(&brokers.data(0)).expect("read meta.properties");
-    let mut meta = meta.expect("the directory is formatted");
-    meta.initial_features = [("millrace.version".to_owned(), level)].into();
-    meta.write(&brokers.data(0)).expect("write meta.properties");
     let server = brokers.start(0);
     (brokers, server)
 }
@@ -66,41 +61,37 @@ async fn create_topics(connection: &mut Connection, count: usize) -> Vec<TopicNa
 
 #[tokio::test]
 async fn deletions_that_time_out_are_audited() {
-    for level in [1, 2] {
-        let (_brokers, server) = start_at_level(level);
-        let mut connection = Connection::open(server.address).await;
-        let names = create_topics(&mut connection, 200).await;
-        let request = m::DeleteTopicsRequest::default().with_topic_names(names);
-        connection.call(4, &request.with_timeout_ms(1)).await;
-        wait_for_changes(&server, "DeleteTopics", 200);
-    }
+    let (_brokers, server) = start_broker();
+    let mut connection = Connection::open(server.address).await;
+    let names = create_topics(&mut connection, 200).await;
+    let request = m::DeleteTopicsRequest::default().with_topic_names(names);
+    connection.call(4, &request.with_timeout_ms(1)).await;
+    wait_for_changes(&server, "DeleteTopics", 200);
 }
 
 #[tokio::test]
 async fn setting_after_a_long_one_is_audited() {
-    for level in [1, 2] {
-        let (_brokers, server) = start_at_level(level);
-        let mut connection = Connection::open(server.address).await;
-        create_topics(&mut connection, 1).await;
-        let long = Vec::from_iter((0..1000).map(|index| format!("{index}:0"))).join(",");
-        let settings = [
-            ("leader.replication.throttled.replicas", &*long),
-            ("retention.ms", "1"),
-        ];
-        let configs = settings.map(|(name, value)| {
-            AlterableConfig::default()
-                .with_name(text(name))
-                .with_value(Some(text(value)))
-        });
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(2)
-            .with_resource_name(text("t0"))
-            .with_configs(configs.into());
-        let request = m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        connection.call(1, &request).await;
-        let expected = settings.map(|(name, value)| ["t0".into(), format!("set {name}={value}")]);
-        assert_eq!(audited(&server, "IncrementalAlterConfigs"), expected.into());
-    }
+    let (_brokers, server) = start_broker();
+    let mut connection = Connection::open(server.address).await;
+    create_topics(&mut connection, 1).await;
+    let long = Vec::from_iter((0..1000).map(|index| format!("{index}:0"))).join(",");
+    let settings = [
+        ("leader.replication.throttled.replicas", &*long),
+        ("retention.ms", "1"),
+    ];
+    let configs = settings.map(|(name, value)| {
+        AlterableConfig::default()
+            .with_name(text(name))
+            .with_value(Some(text(value)))
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text("t0"))
+        .with_configs(configs.into());
+    let request = m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    connection.call(1, &request).await;
+    let expected = settings.map(|(name, value)| ["t0".into(), format!("set {name}={value}")]);
+    assert_eq!(audited(&server, "IncrementalAlterConfigs"), expected.into());
 }
 
 #[tokio::test]
@@ -121,7 +112,7 @@ async fn other_brokers_audit_the_change_of_a_broker_that_dies() {
 
 #[tokio::test]
 async fn restart_marks_the_changes_that_it_repeats() {
-    let (brokers, server) = start_at_level(2);
+    let (brokers, server) = start_broker();
     create_topics(&mut Connection::open(server.address).await, 1).await;
     drop(server);
     let restarted = brokers.start(0);
@@ -131,10 +122,11 @@ async fn restart_marks_the_changes_that_it_repeats() {
 
 #[tokio::test]
 async fn changes_outside_the_metadata_are_audited() {
-    let (_brokers, server) = start_at_level(2);
+    let (_brokers, server) = start_broker();
     prepare_target(&mut Client::new(server.address).await, server.address).await;
     let mut connection = Connection::open(server.address).await;
-    let (group, unknown) = (GroupId(text(TARGET)), GroupId(text("unknown")));
+    let group = GroupId(text(TARGET));
+    let unknown = GroupId(text("unknown"));
     let topic = OffsetDeleteRequestTopic::default()
         .with_name(TopicName(text(TARGET)))
         .with_partitions(vec![OffsetDeleteRequestPartition::default(); 1000]);
@@ -163,7 +155,7 @@ async fn changes_outside_the_metadata_are_audited() {
 
 #[tokio::test]
 async fn record_deletions_without_effect_are_rate_limited() {
-    let (_brokers, server) = start_at_level(2);
+    let (_brokers, server) = start_broker();
     prepare_target(&mut Client::new(server.address).await, server.address).await;
     let mut connection = Connection::open(server.address).await;
     // Only the first request for the high watermark deletes records.
@@ -175,8 +167,9 @@ async fn record_deletions_without_effect_are_rate_limited() {
         connection.call(2, &request).await;
     }
     let log = server.log();
-    let lines = log.lines().flat_map(serde_json::from_str::<Value>);
-    let unlimited = lines
+    let unlimited = log
+        .lines()
+        .flat_map(serde_json::from_str::<Value>)
         .filter(|line| line["api"] == "DeleteRecords" && line["suppressed"].is_null())
         .map(|line| line["event"].clone());
     assert_eq!(Vec::from_iter(unlimited), ["admin_started", "admin"]);
@@ -184,7 +177,8 @@ async fn record_deletions_without_effect_are_rate_limited() {
 
 #[test]
 fn disabling_the_log_through_the_control_port_is_audited() {
-    let (mut brokers, address) = (Brokers::new(1), format!("127.0.0.1:{}", free_port()));
+    let mut brokers = Brokers::new(1);
+    let address = format!("127.0.0.1:{}", free_port());
     brokers.add_settings(0, &format!("millrace.control.listener={address}\n"));
     let server = brokers.start(0);
     let mut stream = TcpStream::connect(&address).expect("connect to the control port");

@@ -35,7 +35,8 @@ async fn extreme_requests_stay_within_the_memory_limit() {
     );
     let server = ServerProcess::start_with_env(directory.path(), &settings, env);
     let address = server.address;
-    let (mut admin, mut good_client) = (Client::new(address).await, Client::new(address).await);
+    let mut admin = Client::new(address).await;
+    let mut good_client = Client::new(address).await;
     let stop = CancellationToken::new();
     let stopped = stop.clone();
     let round_trips = tokio::spawn(async move {

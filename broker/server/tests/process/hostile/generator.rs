@@ -190,7 +190,9 @@ impl FieldValues for ExtremeValues {
     }
 
     fn string(&mut self, field: &Field, is_nullable: bool, path: &ElementPath) -> Option<String> {
-        let (name, depth, index) = (field.name, path.len(), self.index(path));
+        let name = field.name;
+        let depth = path.len();
+        let index = self.index(path);
         let is_long = match self.case.extreme {
             Extreme::DistinctLongNames | Extreme::LargeFields => true,
             Extreme::RepeatedUnderLongNames => depth == 0,

@@ -60,8 +60,10 @@ async fn brokers_form_cluster_from_bootstrap_addresses() {
     nodes.format(0, Some(&[0]));
     running[0] = Some(tokio::task::block_in_place(|| nodes.start(0)));
     let first_client = nodes.client_for(0);
-    let topics = first_client.describe_topics(&["wide".to_owned()], 10).await;
-    let topics = topics.expect("broker 0 knows the topic");
+    let topics = first_client
+        .describe_topics(&["wide".to_owned()], 10)
+        .await
+        .expect("broker 0 knows the topic");
     assert_eq!(topics[0].partitions[0].replicas, [0, 1, 2, 3]);
     wait_until("broker 0 to be a voter again", async || {
         voters(&client).await == [0, 1, 2]
@@ -81,10 +83,13 @@ async fn offsets_topic_gains_replicas_as_cluster_grows() {
     let client = nodes.client_for(0);
     let replicas = async || {
         let topics = [OFFSETS.to_owned()];
-        let topics = client.describe_topics(&topics, 100).await;
-        let topics = topics.unwrap_or_default();
-        let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-        let mut counts: Vec<usize> = partitions
+        let topics = client
+            .describe_topics(&topics, 100)
+            .await
+            .unwrap_or_default();
+        let mut counts: Vec<usize> = topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
             .map(|partition| partition.replicas.len())
             .collect();
         counts.dedup();
@@ -251,8 +256,10 @@ async fn stale_disk_is_rejected_and_fresh_disk_is_accepted() {
         "the leader to learn broker 2's log end offset",
         async || {
             let quorum = client.describe_quorum().await.unwrap_or_default();
-            let mut voters = quorum.voters.iter();
-            voters.any(|voter| voter.id == 2 && voter.log_end_offset >= quorum.high_watermark)
+            quorum
+                .voters
+                .iter()
+                .any(|voter| voter.id == 2 && voter.log_end_offset >= quorum.high_watermark)
         },
     )
     .await;

@@ -112,10 +112,11 @@ impl Nodes {
 
     pub fn start_all(&self) -> Vec<Option<ServerProcess>> {
         std::thread::scope(|scope| {
-            let starting = (0..self.dirs.len()).map(|n| scope.spawn(move || self.start(n)));
-            let starting: Vec<_> = starting.collect();
-            let started = starting.into_iter();
-            started
+            let starting: Vec<_> = (0..self.dirs.len())
+                .map(|n| scope.spawn(move || self.start(n)))
+                .collect();
+            starting
+                .into_iter()
                 .map(|thread| Some(thread.join().expect("start broker")))
                 .collect()
         })
@@ -131,8 +132,9 @@ impl Nodes {
 }
 
 fn client(ports: &[u16]) -> Client {
-    let addresses = ports.iter();
-    let addresses = addresses.map(|port| Address::new("127.0.0.1".to_owned(), *port));
+    let addresses = ports
+        .iter()
+        .map(|port| Address::new("127.0.0.1".to_owned(), *port));
     let mut config = ClientConfig::new(addresses.collect());
     config.retry_backoff = Duration::from_millis(5);
     config.retry_backoff_max = Duration::from_millis(50);

@@ -143,7 +143,8 @@ fn produce(
     while !stop.load(Ordering::Relaxed) {
         for (producer, plan) in PRODUCERS.iter().enumerate() {
             while in_flight[producer] < MAX_IN_FLIGHT {
-                let (batch, sender) = (next[producer], sender.clone());
+                let batch = next[producer];
+                let sender = sender.clone();
                 let handle = &handles[plan.partition as usize - 1];
                 let bytes = plan::batch(producer, batch);
                 handle.append_with_callback(bytes, 1_000_000, ACKS_ALL, move |response| {

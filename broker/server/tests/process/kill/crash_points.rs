@@ -94,7 +94,8 @@ impl Acknowledged {
             let event = parts.next().expect("an event name").to_owned();
             let mut number =
                 || -> i64 { parts.next().and_then(|n| n.parse().ok()).expect("a number") };
-            let (id, offset) = (number() as u64, number());
+            let id = number() as u64;
+            let offset = number();
             match event.as_str() {
                 "end" => drop(acked.end.insert(id, offset)),
                 "start" => drop(acked.start.insert(id, offset)),

@@ -65,7 +65,8 @@ fn cleanly_stopped_engine_keeps_acknowledged_writes() {
     }
     let dir = tempfile::tempdir().expect("create a temp directory");
     let model = Mutex::new(Model::new());
-    let (stop, events) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let events = AtomicU64::new(0);
     let next = model.lock().next.clone();
     child::run(dir.path(), 0, &next, &stop, &|event| {
         model.lock().apply(event);
@@ -84,7 +85,9 @@ fn killed_engine_keeps_acknowledged_writes() {
     let mut rng = SmallRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().expect("create a temp directory");
     let mut model = Model::new();
-    let (start, mut checks, mut kills) = (Instant::now(), 0, 0);
+    let start = Instant::now();
+    let mut checks = 0;
+    let mut kills = 0;
     let enough = |kills| {
         if is_full_test() {
             kills >= 200
@@ -179,7 +182,8 @@ impl ChildProcess {
 
     /// Collects the child's events until it has acknowledged `appends` appends.
     fn events_until(&self, mut appends: u32) -> Vec<Event> {
-        let (started, mut events) = (Instant::now(), Vec::new());
+        let started = Instant::now();
+        let mut events = Vec::new();
         while appends > 0 {
             let left = PROGRESS_TIMEOUT.saturating_sub(started.elapsed());
             let event = self.events.recv_timeout(left).unwrap_or_else(|error| {

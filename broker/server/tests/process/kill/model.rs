@@ -135,10 +135,8 @@ impl Model {
                 && positions.log_start.0 >= acknowledged
         });
         let found = contents(handle).unwrap_or_else(|error| panic!("partition {id}: {error}"));
-        let (start, end) = (
-            handle.positions().log_start.0,
-            handle.positions().high_watermark.0,
-        );
+        let start = handle.positions().log_start.0;
+        let end = handle.positions().high_watermark.0;
         self.checked_records += found.len() as u64;
         let records = identify_records(id, &found);
         if plan::is_compacted(id) {

@@ -134,7 +134,9 @@ pub fn key(producer: usize, batch: u64, record: u64) -> Vec<u8> {
 pub fn identify(value: &[u8]) -> Option<(usize, u64, u64)> {
     let mut parts = value.splitn(4, |byte| *byte == b':');
     let mut number = || std::str::from_utf8(parts.next()?).ok()?.parse::<u64>().ok();
-    let (producer, batch, record) = (number()? as usize, number()?, number()?);
+    let producer = number()? as usize;
+    let batch = number()?;
+    let record = number()?;
     (self::value(producer, batch, record) == value).then_some((producer, batch, record))
 }
 

@@ -74,17 +74,22 @@ async fn topics_configs_and_quotas_are_restored_after_total_loss() {
     let _running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1, 2]));
     let client = brokers.client_for(&[0, 1, 2]);
     wait_in_sync(&client, TOPIC, 3).await;
-    let described = client.describe_topics(&[TOPIC.to_owned()], 100).await;
-    let described = described.expect("describe topic");
-    let replicas = described[0].partitions.iter();
-    let replicas: Vec<_> = replicas
+    let described = client
+        .describe_topics(&[TOPIC.to_owned()], 100)
+        .await
+        .expect("describe topic");
+    let replicas: Vec<_> = described[0]
+        .partitions
+        .iter()
         .map(|partition| partition.replicas.clone())
         .collect();
     assert_eq!(replicas, assignment);
     assert_eq!(retention(&client).await.as_deref(), Some("12345678"));
     let filter = BTreeMap::from([("user".to_owned(), QuotaMatch::Any)]);
-    let quotas = client.describe_quotas(&filter, false).await;
-    let quotas = quotas.expect("describe quotas");
+    let quotas = client
+        .describe_quotas(&filter, false)
+        .await
+        .expect("describe quotas");
     assert_eq!(quotas[0].1["producer_byte_rate"], 4096.0);
     // The restored partition is empty and accepts writes.
     produce(&client, TOPIC, 0, 0..20).await;
@@ -128,8 +133,10 @@ async fn partitions_in_surviving_directories_are_reused() {
 
     let _started = tokio::task::block_in_place(|| brokers.start(0));
     let client = brokers.client_for(&[0]);
-    let described = client.describe_topics(&[TOPIC.to_owned()], 100).await;
-    let described = described.expect("describe topic");
+    let described = client
+        .describe_topics(&[TOPIC.to_owned()], 100)
+        .await
+        .expect("describe topic");
     let online: Vec<i32> = (0..6)
         .filter(|at| described[0].partitions[*at as usize].leader.is_some())
         .collect();

@@ -22,11 +22,15 @@ use tokio::task::block_in_place;
 fn with_metadata_directories(count: usize) -> Brokers {
     let mut brokers = Brokers::new(count);
     for n in 0..count {
-        let (first, second) = (brokers.data(n), brokers.dirs[n].path().join("second"));
-        let meta = MetaProperties::read(&first).expect("read meta.properties");
-        let meta = meta.expect("directory is formatted");
+        let first = brokers.data(n);
+        let second = brokers.dirs[n].path().join("second");
+        let meta = MetaProperties::read(&first)
+            .expect("read meta.properties")
+            .expect("directory is formatted");
         meta.write(&second).expect("format directory");
-        let (first, second, port) = (first.display(), second.display(), free_port());
+        let first = first.display();
+        let second = second.display();
+        let port = free_port();
         let settings = format!(
             "log.dirs={first},{second}\ncordoned.log.dirs={first}\n\
              millrace.control.listener=127.0.0.1:{port}\n"
@@ -46,8 +50,11 @@ fn strays(brokers: &Brokers, n: usize) -> Vec<String> {
     let listed = tool(brokers, n, "strays list --json");
     expect_success(&listed);
     let strays: Vec<Stray> = serde_json::from_slice(&listed.stdout).expect("a list of strays");
-    let topics = strays.into_iter().map(|stray| stray.topic);
-    topics.map(Option::unwrap_or_default).collect()
+    strays
+        .into_iter()
+        .map(|stray| stray.topic)
+        .map(Option::unwrap_or_default)
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -36,9 +36,13 @@ impl Brokers {
     pub fn with_voters(count: usize, initial_voters: usize) -> Brokers {
         let client_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let peer_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
-        let voters = peer_ports.iter().enumerate().take(initial_voters);
-        let voters = voters.map(|(n, port)| format!("{n}@127.0.0.1:{port}"));
-        let voters = voters.collect::<Vec<_>>().join(",");
+        let voters = peer_ports
+            .iter()
+            .enumerate()
+            .take(initial_voters)
+            .map(|(n, port)| format!("{n}@127.0.0.1:{port}"))
+            .collect::<Vec<_>>()
+            .join(",");
         let dirs: Vec<TempDir> = (0..count)
             .map(|_| tempfile::tempdir().expect("create temporary directory"))
             .collect();
@@ -67,8 +71,9 @@ impl Brokers {
     pub fn with_two_directories() -> Brokers {
         let mut brokers = Brokers::new(1);
         let second = brokers.dirs[0].path().join("second");
-        let meta = MetaProperties::read(&brokers.data(0)).expect("read meta.properties");
-        let meta = meta.expect("directory is formatted");
+        let meta = MetaProperties::read(&brokers.data(0))
+            .expect("read meta.properties")
+            .expect("directory is formatted");
         meta.write(&second).expect("format directory");
         let both = [brokers.data(0), second].map(|path| path.display().to_string());
         let log_dirs = format!("log.dirs={}\n", both.join(","));
@@ -117,8 +122,11 @@ impl Brokers {
             "millrace.min.free.bytes=0",
             &format!("log.dirs={}", self.data(n).display()),
         ];
-        let all = common.into_iter().chain(self.settings[n].lines());
-        all.map(str::to_owned).collect()
+        common
+            .into_iter()
+            .chain(self.settings[n].lines())
+            .map(str::to_owned)
+            .collect()
     }
 
     pub fn start(&self, n: usize) -> ServerProcess {
@@ -137,9 +145,10 @@ impl Brokers {
                 .iter()
                 .map(|n| scope.spawn(move || self.start(*n)))
                 .collect();
-            let started = starting.into_iter();
-            let started = started.map(|thread| thread.join().expect("start broker"));
-            started.collect::<Vec<_>>()
+            starting
+                .into_iter()
+                .map(|thread| thread.join().expect("start broker"))
+                .collect::<Vec<_>>()
         });
         for (n, server) in nodes.iter().zip(running) {
             started[*n] = Some(server);
@@ -168,8 +177,10 @@ impl Brokers {
     }
 
     pub fn client_for(&self, nodes: &[usize]) -> Client {
-        let addresses = nodes.iter().map(|n| self.client_ports[*n]);
-        let addresses = addresses.map(|port| Address::new("127.0.0.1".to_owned(), port));
+        let addresses = nodes
+            .iter()
+            .map(|n| self.client_ports[*n])
+            .map(|port| Address::new("127.0.0.1".to_owned(), port));
         let mut config = ClientConfig::new(addresses.collect());
         config.retry_backoff = Duration::from_millis(5);
         config.retry_backoff_max = Duration::from_millis(50);

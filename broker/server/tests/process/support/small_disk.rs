@@ -25,7 +25,8 @@ pub fn run(test: &str, bytes: u64, on_disk: impl FnOnce(&Path), on_fake_disk: im
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match output {
         Ok(output) if text(&output.stdout).contains("running ") => {
-            let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
+            let stdout = text(&output.stdout);
+            let stderr = text(&output.stderr);
             assert!(stdout.contains("ok. 1 passed"), "{stdout}{stderr}");
             println!("on a file system of {bytes} bytes, mounted for this test");
         }
@@ -38,11 +39,11 @@ pub fn run(test: &str, bytes: u64, on_disk: impl FnOnce(&Path), on_fake_disk: im
 
 /// Appends to the file at `path` until the disk is completely full.
 pub fn fill_with_a_file(path: &Path) {
-    let file = std::fs::File::options()
+    let mut file = std::fs::File::options()
         .create(true)
         .append(true)
-        .open(path);
-    let mut file = file.expect("a file");
+        .open(path)
+        .expect("a file");
     let zeros = vec![0; 1 << 20];
     while file.write_all(&zeros).is_ok() {}
 }

@@ -109,7 +109,8 @@ impl World {
     }
 
     fn update_down_brokers(&mut self, controller: usize) {
-        let (step, brokers) = (self.step, self.brokers.len());
+        let step = self.step;
+        let brokers = self.brokers.len();
         let process = self.process(controller);
         for broker in 0..brokers {
             if broker == controller || process.up.contains_key(&broker) {
@@ -169,8 +170,10 @@ impl World {
         let mut moves = Vec::new();
         for _ in 0..MAX_SETTLES {
             self.settle("while balancing")?;
-            let controller = self.leader(GROUP).map(|(broker, _)| broker);
-            let controller = controller.expect("a settled cluster has an active controller");
+            let controller = self
+                .leader(GROUP)
+                .map(|(broker, _)| broker)
+                .expect("a settled cluster has an active controller");
             let image = self.image(controller).expect("the controller is running");
             moves = self.plan_moves(controller, &image, balancer).moves;
             if moves.is_empty() {

@@ -42,7 +42,8 @@ impl ControllerRequests {
         leader: usize,
     ) -> (u64, Reply<state_machine::Output, state_machine::Rejection>) {
         self.last_id += 1;
-        let (id, responses) = (self.last_id, self.responses.clone());
+        let id = self.last_id;
+        let responses = self.responses.clone();
         let reply = Reply::new(move |response| {
             let mut responses = responses.lock();
             responses.push((broker, id, leader, into_metadata_result(response)));

@@ -46,12 +46,14 @@ impl World {
             ) else {
                 continue;
             };
+
             let ignores_liveness = self.plan.has_bug(InjectedBug::UncheckedRemoval);
             for replica in &mut status.progress {
                 if ignores_liveness && replica.is_voter {
                     (replica.is_active, replica.matched) = (true, status.last_index);
                 }
             }
+
             let led = self.process(broker).led.remove(&group);
             let mut led = led
                 .filter(|led| led.term == status.term)
@@ -61,6 +63,7 @@ impl World {
                 problem.filter(|problem| !ignores_liveness || *problem != WaitReason::Down)
             });
             (led.term, led.wait) = (status.term, None);
+
             let mut command = None;
             match step {
                 MembershipStep::Idle => {}
@@ -92,6 +95,7 @@ impl World {
                         .then(|| MetadataCommand::end_reassignment(topic, index, partition));
                 }
             }
+
             self.process(broker).led.insert(group, led);
             if let Some(command) = command {
                 self.submit_once(broker, command)?;
@@ -120,9 +124,11 @@ impl World {
             self.process(broker).down_since.clear();
             return Ok(());
         };
-        let progress = status.progress.iter();
-        let (alive, down): (Vec<&PeerProgress>, Vec<&PeerProgress>) =
-            progress.partition(|replica| self.is_peer_alive(broker, GROUP, replica.peer));
+
+        let (alive, down): (Vec<&PeerProgress>, Vec<&PeerProgress>) = status
+            .progress
+            .iter()
+            .partition(|replica| self.is_peer_alive(broker, GROUP, replica.peer));
         let since = &mut self.process(broker).down_since;
         since.retain(|peer, _| down.iter().any(|replica| replica.peer == *peer));
         for replica in &down {
@@ -134,18 +140,27 @@ impl World {
             since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
         };
         let lost: Vec<PeerId> = voters.iter().copied().filter(is_lost).collect();
+
         let Some(image) = self.image(broker) else {
             return Ok(());
         };
         let is_draining = |id: BrokerId| image.broker_state(id) == BrokerState::Draining;
-        let draining = image.brokers.values().filter(|it| is_draining(it.id));
-        let draining: Vec<PeerId> = draining.map(|it| it.metadata_replica).collect();
-        let ready = alive.iter().filter(|replica| {
-            let host = self.locate_peer(broker, GROUP, replica.peer);
-            host.is_none_or(|host| !is_draining(host as BrokerId))
-        });
-        let ready = ready.filter(|replica| !replica.is_voter && is_caught_up(replica, &status));
-        let ready: Vec<PeerId> = ready.map(|replica| replica.peer).collect();
+        let draining: Vec<PeerId> = image
+            .brokers
+            .values()
+            .filter(|it| is_draining(it.id))
+            .map(|it| it.metadata_replica)
+            .collect();
+        let ready: Vec<PeerId> = alive
+            .iter()
+            .filter(|replica| {
+                let host = self.locate_peer(broker, GROUP, replica.peer);
+                host.is_none_or(|host| !is_draining(host as BrokerId))
+            })
+            .filter(|replica| !replica.is_voter && is_caught_up(replica, &status))
+            .map(|replica| replica.peer)
+            .collect();
+
         let is_up = |peer| alive.iter().any(|replica| replica.peer == peer);
         let racks = Default::default();
         let changes = match plan_handover(voters, status.peer, &draining, &ready, is_up, &racks) {
@@ -163,6 +178,7 @@ impl World {
         if changes.is_empty() {
             return Ok(());
         }
+
         self.trace_event(format!("changing metadata quorum voters: {changes:?}"));
         let worker = &mut self.running(broker).worker;
         worker.change_membership(GROUP, &change(changes), Reply::ignored());

@@ -100,12 +100,16 @@ impl World {
     pub fn locate_peer(&self, from: usize, group: GroupId, peer: PeerId) -> Option<usize> {
         let process = &self.brokers[from].running.as_ref()?.process;
         if group != GROUP {
-            let mut members = process.members.get(&group)?.iter();
-            return members
+            return process
+                .members
+                .get(&group)?
+                .iter()
                 .find_map(|(member, broker)| (*member == peer).then_some(*broker as usize));
         }
-        let mut up = process.up.iter();
-        let visible = up.find_map(|(broker, replica)| (*replica == peer).then_some(*broker));
+        let visible = process
+            .up
+            .iter()
+            .find_map(|(broker, replica)| (*replica == peer).then_some(*broker));
         visible.or_else(|| {
             let image = self.image(from)?;
             let mut registered = image.brokers.values();
@@ -141,8 +145,9 @@ impl World {
 
     /// Refreshes the broker's view of which other brokers are alive.
     pub fn refresh_cluster_liveness(&mut self, broker: usize) -> CheckResult {
-        let others = (0..self.brokers.len()).filter(|other| *other != broker);
-        let matching = others.filter(|other| self.can_reach(broker, *other));
+        let matching = (0..self.brokers.len())
+            .filter(|other| *other != broker)
+            .filter(|other| self.can_reach(broker, *other));
         let up: BTreeMap<usize, PeerId> = matching
             .map(|other| (other, self.brokers[other].metadata_replica))
             .collect();
@@ -150,6 +155,7 @@ impl World {
         if before == up {
             return Ok(());
         }
+
         self.update_visible_peers(broker);
         let groups: Vec<GroupId> = self.brokers[broker]
             .local_replicas
@@ -163,8 +169,12 @@ impl World {
             } = self.running(broker);
             process.election_slots_left = ELECTION_SLOTS;
             for group in &groups {
-                let mut members = process.members.get(group).into_iter().flatten();
-                let matching = members.find(|(_, host)| *host as usize == *lost);
+                let matching = process
+                    .members
+                    .get(group)
+                    .into_iter()
+                    .flatten()
+                    .find(|(_, host)| *host as usize == *lost);
                 let peer = match *group {
                     GROUP => Some(*replica),
                     _ => matching.map(|(peer, _)| *peer),
@@ -181,13 +191,14 @@ impl World {
     fn update_visible_peers(&mut self, broker: usize) {
         let process = self.process(broker);
         let members = process.members.iter();
-        let visible = members.flat_map(|(group, members)| {
-            let matching = members.iter().filter(|(_, host)| {
-                *host as usize == broker || process.up.contains_key(&(*host as usize))
-            });
-            matching.map(|(peer, _)| (*group, *peer))
-        });
-        let visible: std::collections::BTreeSet<_> = visible.collect();
+        let visible: std::collections::BTreeSet<_> = members
+            .flat_map(|(group, members)| {
+                let matching = members.iter().filter(|(_, host)| {
+                    *host as usize == broker || process.up.contains_key(&(*host as usize))
+                });
+                matching.map(|(peer, _)| (*group, *peer))
+            })
+            .collect();
         let running = self.running(broker);
         if *running.visible_peers.borrow() != visible {
             running.visible_peers.replace(visible);

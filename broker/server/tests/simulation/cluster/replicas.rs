@@ -101,16 +101,17 @@ impl World {
         image: &'a MetadataImage,
     ) -> Vec<PartitionAction<'a>> {
         let stored = StoredReplicas::of(&self.brokers[broker]);
-        let topics = image.topics.values();
-        let all =
-            topics.flat_map(|topic| (0..).zip(&topic.partitions).map(|item| (topic.id, item)));
-        let actions = all.map(|(topic, (index, partition))| PartitionAction {
-            action: replica_action(partition, broker as BrokerId, &stored),
-            topic,
-            index,
-            partition,
-        });
-        actions.collect()
+        image
+            .topics
+            .values()
+            .flat_map(|topic| (0..).zip(&topic.partitions).map(|item| (topic.id, item)))
+            .map(|(topic, (index, partition))| PartitionAction {
+                action: replica_action(partition, broker as BrokerId, &stored),
+                topic,
+                index,
+                partition,
+            })
+            .collect()
     }
 
     /// Deletes replicas that are no longer assigned to this broker, and replicas whose peer ID has
@@ -123,8 +124,10 @@ impl World {
         let incarnation = self.brokers[broker].incarnation;
         let groups = StoredReplicas::of(&self.brokers[broker]).groups;
         let mut to_delete = unassigned(image, broker as BrokerId, groups);
-        let actions = self.partition_actions(broker, image).into_iter();
-        let superseded = actions.filter(|item| item.action == ReplicaAction::DeleteStale);
+        let superseded = self
+            .partition_actions(broker, image)
+            .into_iter()
+            .filter(|item| item.action == ReplicaAction::DeleteStale);
         to_delete.extend(superseded.map(|item| item.partition.group));
         for group in to_delete {
             if self.is_same_incarnation(broker, incarnation) {
@@ -138,8 +141,10 @@ impl World {
     fn replace_lost(&mut self, broker: usize, image: &MetadataImage) -> CheckResult<bool> {
         let broker_id = broker as BrokerId;
         if self.plan.has_bug(InjectedBug::ReusedPeerId) {
-            let actions = self.partition_actions(broker, image).into_iter();
-            let lost = actions.filter(|item| item.action == ReplicaAction::Replace);
+            let lost = self
+                .partition_actions(broker, image)
+                .into_iter()
+                .filter(|item| item.action == ReplicaAction::Replace);
             let recreated = lost.filter_map(|PartitionAction { partition, .. }| {
                 let peer = partition.peer_of(broker_id)?;
                 Some((partition.group, peer, partition.peers.clone()))
@@ -157,14 +162,16 @@ impl World {
     }
 
     fn create_new(&mut self, broker: usize, image: &MetadataImage) -> CheckResult<bool> {
-        let actions = self.partition_actions(broker, image).into_iter();
-        let new = actions.filter_map(|item| match item.action {
-            ReplicaAction::Create(voters) => {
-                let peer = item.partition.peer_of(broker as BrokerId)?;
-                Some((item.partition.group, peer, voters))
-            }
-            _ => None,
-        });
+        let new = self
+            .partition_actions(broker, image)
+            .into_iter()
+            .filter_map(|item| match item.action {
+                ReplicaAction::Create(voters) => {
+                    let peer = item.partition.peer_of(broker as BrokerId)?;
+                    Some((item.partition.group, peer, voters))
+                }
+                _ => None,
+            });
         // Replicas that could not be created are retried with the next image.
         self.create_replicas(broker, &new.collect::<Vec<_>>())
             .map(|_| true)

@@ -222,6 +222,7 @@ impl History {
         if self.records.range(from..to).next().is_none() {
             return Ok(());
         }
+
         let end = self
             .records
             .last_key_value()
@@ -241,9 +242,14 @@ impl History {
             if self.is_aborted(*offset) || self.is_superseded(*offset, record, *kind, stable) {
                 continue;
             }
+
             let can_expire = *kind == RecordKind::Marker || record.value.is_none();
-            let covering = self.compactions.iter().filter(|(to, _)| *to > *offset);
-            let first_compacted_ms = covering.map(|(_, at_ms)| *at_ms).min();
+            let first_compacted_ms = self
+                .compactions
+                .iter()
+                .filter(|(to, _)| *to > *offset)
+                .map(|(_, at_ms)| *at_ms)
+                .min();
             let is_expired = first_compacted_ms.is_some_and(|at_ms| now_ms - at_ms >= retention_ms);
             if can_expire && is_expired {
                 continue;

@@ -68,8 +68,8 @@ impl GroupModel {
                 self.local_start = self.local_start.max(uploaded.0);
             }
             EntryKind::Manifest => {
-                let manifest = Manifest::from_bytes(&entry.data);
-                let manifest = manifest.map_err(|error| Violation(error.to_string()))?;
+                let manifest = Manifest::from_bytes(&entry.data)
+                    .map_err(|error| Violation(error.to_string()))?;
                 if manifest.term != entry.term {
                     return violation(format!("{manifest:?} was proposed in term {}", entry.term));
                 }
@@ -209,6 +209,7 @@ impl Oracle {
         if group == metadata::GROUP {
             return Ok(());
         }
+
         let mut tail = BTreeMap::new();
         let has_records = |entry: &&Entry| {
             let header = EntryHeader::decode(&entry.context);
@@ -219,6 +220,8 @@ impl Oracle {
                 tail.insert(batch.header().base_offset, crc);
             }
         }
+
+        // A reelected leader must still have every batch that it acknowledged.
         for (base, crc) in &model.acked_by_leader {
             let committed_crc = model.batches.get(base).map(|batch| batch.crc);
             if committed_crc.or(tail.get(base).copied()) != Some(*crc) {
@@ -238,7 +241,8 @@ impl Oracle {
             MessageType::MsgRequestVote => message.from,
             _ => return Ok(()),
         };
-        let (voter, term) = (message.from, message.term);
+        let voter = message.from;
+        let term = message.term;
         let votes = &mut self.model_mut(group).votes;
         match votes.insert((voter, term), candidate) {
             Some(other) if other != candidate => violation(format!(
@@ -303,7 +307,8 @@ impl GroupModel {
 
     /// Checks that each producer's batches are committed exactly once and in order.
     fn check_producer_sequence(&mut self, group: GroupId, header: &BatchHeader) -> CheckResult {
-        let (id, base) = (header.producer_id, header.base_offset);
+        let id = header.producer_id;
+        let base = header.base_offset;
         let (epoch, sequence) = self
             .sequences
             .entry(id)

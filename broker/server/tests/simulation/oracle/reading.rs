@@ -54,6 +54,7 @@ impl Oracle {
             end: from,
         };
         let mut rest = records.clone();
+
         while !rest.is_empty() {
             let at = fetched.end;
             let Ok(header) = BatchHeader::decode(&rest) else {
@@ -61,6 +62,7 @@ impl Oracle {
             };
             let bytes = rest.split_to(header.size_bytes);
             let crc = checksum(&bytes)?;
+
             let (base, next) = (header.base_offset, header.next_offset());
             let known = model.batches.get(&base);
             if (base > at && retention_ms.is_none()) || next <= at {
@@ -78,6 +80,7 @@ impl Oracle {
                      committed batch is {known:?}"
                 ));
             }
+
             let Ok(batch) = Batch::decode(bytes) else {
                 return violation(format!("group {group}: no batch at offset {base}"));
             };
@@ -99,6 +102,7 @@ impl Oracle {
             fetched.batches.push(batch);
             fetched.end = next;
         }
+
         match retention_ms {
             Some(retention_ms) if records.is_empty() => {
                 model
@@ -157,7 +161,8 @@ impl Oracle {
             .iter()
             .map(|t| (t.producer_id, t.first_offset.0, t.last_offset.0))
             .collect();
-        let (high_watermark, log_start) = (positions.high_watermark.0, positions.log_start.0);
+        let high_watermark = positions.high_watermark.0;
+        let log_start = positions.log_start.0;
         let expected = history.aborted_in(from, fetched.end, high_watermark, log_start);
         if reported != expected {
             return violation(format!(
@@ -166,6 +171,7 @@ impl Oracle {
                 fetched.end
             ));
         }
+
         let mut pending = reported;
         pending.sort_by_key(|(_, first, _)| *first);
         let mut pending = pending.into_iter().peekable();
@@ -186,6 +192,7 @@ impl Oracle {
                 }
                 continue;
             }
+
             let is_ignored = header.attributes.is_transactional()
                 && aborted_producers.contains(&header.producer_id);
             for (offset, _) in &records {

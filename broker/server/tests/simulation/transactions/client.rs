@@ -75,7 +75,8 @@ impl Workload<'_> {
         if self.clients[index].operations.is_empty() {
             self.begin_transaction(index);
         }
-        let (is_faulty, rng) = (!self.world.is_healed, &mut self.world.rng);
+        let is_faulty = !self.world.is_healed;
+        let rng = &mut self.world.rng;
         let client = &mut self.clients[index];
         let Some(operation) = client
             .operations
@@ -198,8 +199,8 @@ impl Workload<'_> {
 
     pub fn check_output(&self) -> CheckResult {
         for (index, client) in self.clients.iter().enumerate() {
-            let (copies, positions) =
-                (self.visible(index, "copy"), self.visible(index, "position"));
+            let copies = self.visible(index, "copy");
+            let positions = self.visible(index, "position");
             for (at, (outcome, records)) in client.transactions.iter().enumerate() {
                 let visible = copies
                     .iter()

@@ -68,6 +68,7 @@ impl Workload<'_> {
         let Some(positions) = positions.filter(|it| it.high_watermark == it.log_end) else {
             return Ok(());
         };
+
         let mut transactions = TransactionStateMachine::default();
         for client in 0..self.clients.len() {
             let value = TransactionLogValue::default()
@@ -82,6 +83,7 @@ impl Workload<'_> {
                 },
             );
         }
+
         let records = self.world.oracle.model(STATE_GROUP).history.records();
         for (offset, record) in records.take_while(|(offset, _)| *offset < positions.log_end.0) {
             let decoded =
@@ -90,6 +92,7 @@ impl Workload<'_> {
                 transactions.replay(offset, &record);
             }
         }
+
         let coordinator = Coordinator {
             number: self.new_id(),
             incarnation: self.world.brokers[broker].incarnation,
@@ -173,13 +176,12 @@ impl Workload<'_> {
         let Some(broker) = self.world.pick_broker(STATE_GROUP) else {
             return Ok(());
         };
-        let (id, protocol) = (
-            request_id.0.to_string(),
-            self.clients[request_id.0].protocol,
-        );
+        let id = request_id.0.to_string();
+        let protocol = self.clients[request_id.0].protocol;
         let skips_bump = self.world.plan.has_bug(InjectedBug::SkipEpochBump);
         let partitions =
             |group: GroupId| Partitions::from([(TOPIC.into(), [group.0 as i32].into())]);
+
         self.step(broker, |transactions, step| {
             let result = match request {
                 Request::Init(expected) => {
@@ -193,7 +195,8 @@ impl Workload<'_> {
                     transactions.end(step, &id, producer, is_commit, protocol)
                 }
                 Request::Verify(key, produce) => {
-                    let (producer, partitions) = (produce.producer, partitions(produce.group));
+                    let producer = produce.producer;
+                    let partitions = partitions(produce.group);
                     let is_verified = match protocol {
                         Protocol::V1 => transactions
                             .verify(&id, producer, &partitions)

@@ -74,7 +74,8 @@ impl Workload<'_> {
         } else {
             TransactionGuard::Verified { is_v2 }
         };
-        let (replica, batch) = ((broker, produce.group), produce.batch.clone());
+        let replica = (broker, produce.group);
+        let batch = produce.batch.clone();
         self.append(
             replica,
             batch,

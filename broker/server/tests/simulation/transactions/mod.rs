@@ -182,7 +182,8 @@ impl Workload<'_> {
     }
 
     fn send(&mut self, message: Message) {
-        let (is_faulty, rng) = (!self.world.is_healed, &mut self.world.rng);
+        let is_faulty = !self.world.is_healed;
+        let rng = &mut self.world.rng;
         if is_faulty && rng.random_bool(0.25) {
             self.messages
                 .push((self.round + rng.random_range(1..30), message.clone()));

@@ -116,9 +116,10 @@ impl FakeColumnFamilies {
     /// Returns the column family and key of every record, excluding metadata rows.
     pub fn records(&self) -> Vec<(ColumnFamily, Vec<u8>)> {
         let state = self.state.lock();
-        let tables = state.tables.iter();
-        let record_tables = tables.filter(|(family, _)| **family != ColumnFamily::Rows);
-        record_tables
+        state
+            .tables
+            .iter()
+            .filter(|(family, _)| **family != ColumnFamily::Rows)
             .flat_map(|(family, table)| table.keys().map(|key| (*family, key.clone())))
             .collect()
     }

@@ -48,8 +48,11 @@ impl State {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        let tables = self.tables.values();
-        tables.flatten().map(|(k, v)| size(k, v)).sum()
+        self.tables
+            .values()
+            .flatten()
+            .map(|(k, v)| size(k, v))
+            .sum()
     }
 
     /// Fails if an ingest would overlap existing rows. Files in record column families must be

@@ -52,10 +52,9 @@ fn any_flipped_bit_is_detected_or_harmless() {
             let disk = disk.fork();
             disk.flip_bit(&name, offset, (offset % 8) as u8);
             let opened = open(&disk).map(|(_, replayed)| replayed.len());
-            let segment_blocks = blocks
+            let fault = blocks
                 .iter()
-                .filter(|block| block[0].position.segment == number);
-            let fault = segment_blocks
+                .filter(|block| block[0].position.segment == number)
                 .flat_map(|block| faults(block).into_iter().map(move |f| (block, f)))
                 .find(|(_, (_, range))| range.contains(&offset));
             match fault {
@@ -274,8 +273,9 @@ fn an_image_replays_like_its_file() {
     let image = Bytes::from(disk.contents(FIRST).unwrap());
     let mut offsets = Vec::new();
     let end = replay_bytes(&image, &mut |offset, _| offsets.push(offset)).unwrap();
-    let located = blocks.iter().flatten();
-    let expected: Vec<u32> = located
+    let expected: Vec<u32> = blocks
+        .iter()
+        .flatten()
         .filter(|l| l.position.segment == 1)
         .map(|l| l.position.offset)
         .collect();

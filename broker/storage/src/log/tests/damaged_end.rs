@@ -33,7 +33,9 @@ fn damaged_copies(disk: &FakeDisk, last_record: u64) -> Vec<(FakeDisk, usize)> {
         (last_block, 2),
         (last_record + 500, 2),
     ] {
-        let (flipped, zeroed, truncated) = (disk.fork(), disk.fork(), disk.fork());
+        let flipped = disk.fork();
+        let zeroed = disk.fork();
+        let truncated = disk.fork();
         flipped.flip_bit(LAST, at, 0);
         let zeros = vec![0; (SEGMENT_BYTES - at) as usize];
         zeroed.open(LAST).unwrap().write_at(&zeros, at).unwrap();
@@ -122,7 +124,9 @@ fn referenced_segment_is_required_and_never_reused() {
 #[test]
 fn intact_log_opens_without_a_valid_marker() {
     let (disk, _, _) = written_log();
-    let (missing, flipped, truncated) = (disk.fork(), disk.fork(), disk.fork());
+    let missing = disk.fork();
+    let flipped = disk.fork();
+    let truncated = disk.fork();
     missing.remove(end_marker::FILE).unwrap();
     flipped.flip_bit(end_marker::FILE, 10, 0);
     truncated

@@ -70,7 +70,8 @@ fn random_histories_erase_in_time_and_lose_nothing() {
             }
             model.run_seconds(rng.random_range(1..=max_pause_seconds));
             model.check_kept();
-            let (actual, reported) = (model.unerased_seconds(), model.pending_seconds());
+            let actual = model.unerased_seconds();
+            let reported = model.pending_seconds();
             assert!(
                 actual <= Some(reported) && reported < DELAY_SECONDS,
                 "seed {seed}, step {step}: unerased for {actual:?} s, reported {reported} s"
@@ -171,10 +172,8 @@ fn records_leaked_by_a_crash_are_erased() {
 #[test]
 fn age_grows_while_erasure_fails_or_does_not_run() {
     let mut model = with_removals();
-    let (family, key) = (
-        keys::record_family(group(1)),
-        keys::record(group(1), 0, Offset(24)),
-    );
+    let family = keys::record_family(group(1));
+    let key = keys::record(group(1), 0, Offset(24));
     model.host.harness.column_families.corrupt(family, &key);
     model.run_seconds(2 * DELAY_SECONDS);
     assert_eq!(model.pending_seconds(), 2 * DELAY_SECONDS);

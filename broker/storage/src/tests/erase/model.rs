@@ -48,10 +48,11 @@ impl FakeHost {
         }
         let checkpoints = self.checkpoints(seal::groups_pinning_oldest_segment(log_dir));
         let sealed = seal::throttled(log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
-        let stuck = checkpoints
+        let stuck: Vec<GroupId> = checkpoints
             .iter()
-            .filter(|checkpoint| log_dir.groups.has_nothing_to_seal(checkpoint));
-        let stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
+            .filter(|checkpoint| log_dir.groups.has_nothing_to_seal(checkpoint))
+            .map(|checkpoint| checkpoint.group)
+            .collect();
         let relocated = relocate::tails(log_dir, &stuck, &mut |_| ())?;
         while log_dir.release_oldest_segment()? {}
         Ok(sealed.truncated + relocated.groups > 0)
@@ -65,10 +66,16 @@ impl ErasureHost for FakeHost {
     }
 
     fn take_log_start_moved(&self) -> bool {
-        let ids = self.harness.log_dir.groups.ids().into_iter();
-        let running = ids.filter(|id| !self.stopped.contains(id));
-        let starts = running.map(|id| (id, self.harness.checkpoint(id.0).log_start()));
-        let starts: BTreeSet<_> = starts.filter(|(_, start)| *start > Offset(0)).collect();
+        let starts: BTreeSet<_> = self
+            .harness
+            .log_dir
+            .groups
+            .ids()
+            .into_iter()
+            .filter(|id| !self.stopped.contains(id))
+            .map(|id| (id, self.harness.checkpoint(id.0).log_start()))
+            .filter(|(_, start)| *start > Offset(0))
+            .collect();
         let before = self.reported_starts.replace(starts.clone());
         !starts.is_subset(&before)
     }
@@ -148,7 +155,8 @@ impl ErasureModel {
     /// Writes `entry` after the last committed one, in a new term.
     fn write_entry(&self, id: u64, entry: Entry, commits: bool) {
         let state = self.log(id).hard_state();
-        let (index, term) = (state.commit + 1, state.term + 1);
+        let index = state.commit + 1;
+        let term = state.term + 1;
         let commit = state.commit + u64::from(commits);
         let write = GroupWrite {
             entries: vec![Entry {
@@ -229,7 +237,8 @@ impl ErasureModel {
     /// Installs a snapshot whose log starts beyond all local records.
     pub fn install_snapshot(&mut self, id: u64) {
         let log = self.log(id);
-        let (start, index) = (log.log_end() + 5, log.last_index() + 5);
+        let start = log.log_end() + 5;
+        let index = log.last_index() + 5;
         let header = SnapshotHeader {
             next_offset: start,
             log_start: start,
@@ -352,8 +361,8 @@ impl ErasureModel {
 
 fn values_in(bytes: &[u8]) -> Vec<u64> {
     let windows = bytes.windows(VALUE_PREFIX.len() + 6);
-    let numbers = windows.filter_map(|window| window.strip_prefix(VALUE_PREFIX.as_bytes()));
-    numbers
+    windows
+        .filter_map(|window| window.strip_prefix(VALUE_PREFIX.as_bytes()))
         .filter_map(|number| std::str::from_utf8(number).ok()?.parse().ok())
         .collect()
 }

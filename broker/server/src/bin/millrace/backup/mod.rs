@@ -71,6 +71,7 @@ pub fn run(
                 .first()
                 .ok_or("log.dirs is empty; it must list at least one directory")?;
             let backup = take::take(directory, clock::now_ms().unsigned_abs() / 1_000)?;
+
             // Verify that the backup can be read back.
             let bytes = backup.encode()?;
             let image = Backup::decode(&bytes)?.state_machine()?.image();
@@ -82,6 +83,7 @@ pub fn run(
                 image.topics.len(),
                 image.brokers.len()
             );
+
             if file == Path::new("-") {
                 let mut out = std::io::stdout().lock();
                 let written = out.write_all(&bytes).and_then(|()| out.flush());

@@ -18,7 +18,8 @@ pub fn restore(
     backup: &Backup,
     mode: RewindMode,
 ) -> Result<String, String> {
-    let (header, meta) = (&backup.header, &log_dirs.meta);
+    let header = &backup.header;
+    let meta = &log_dirs.meta;
     if header.cluster_id != meta.cluster_id {
         return Err(format!(
             "the backup is from cluster {}, but the directories belong to cluster {}; format them \
@@ -26,6 +27,7 @@ pub fn restore(
             header.cluster_id, meta.cluster_id, header.cluster_id
         ));
     }
+
     let (path, first) = log_dirs.first()?;
     // `millrace accept-data-loss` leaves an empty replica next to records that must be kept.
     let has_empty_replica = log_dirs.find(GROUP).is_some_and(|(index, start)| {
@@ -34,18 +36,24 @@ pub fn restore(
     if !has_empty_replica {
         ensure_no_metadata(log_dirs)?;
     }
+
     let mut state_machine = backup.state_machine()?;
-    let local = log_dirs.dirs.iter().flat_map(|(_, log_dir)| {
-        let corrupt = log_dir.groups.corrupt().into_keys();
-        log_dir.groups.ids().into_iter().chain(corrupt)
-    });
-    let local: BTreeSet<GroupId> = local.filter(|group| *group != GROUP).collect();
+    let local: BTreeSet<GroupId> = log_dirs
+        .dirs
+        .iter()
+        .flat_map(|(_, log_dir)| {
+            let corrupt = log_dir.groups.corrupt().into_keys();
+            log_dir.groups.ids().into_iter().chain(corrupt)
+        })
+        .filter(|group| *group != GROUP)
+        .collect();
     if mode == RewindMode::RecreateEmpty && !local.is_empty() {
         return Err(format!(
             "the directories still hold {} partitions; omit --without-records to keep using them",
             local.len()
         ));
     }
+
     let now_ms = clock::now_ms().unsigned_abs();
     state_machine.amend(|image| {
         image.rewind(mode, meta.metadata_replica, header.index, now_ms);
@@ -63,12 +71,14 @@ pub fn restore(
         image.last_rewind.term.max(header.term),
         image.last_rewind.index,
     );
+
     if has_empty_replica {
         let deleted = first.delete(GROUP);
         deleted.map_err(|error| format!("{}: {error}", path.display()))?;
     }
     let created = rewrite::create_at(first, GROUP, last_entry, single_voter, snapshot);
     created.map_err(|error| format!("{}: {error}", path.display()))?;
+
     if !image.remote.directory.is_empty() {
         eprintln!(
             "Warning: this cluster will write and delete in the directory {} of the bucket for \
@@ -116,6 +126,9 @@ fn ensure_no_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
 }
 
 fn groups(image: &MetadataImage) -> impl Iterator<Item = GroupId> + '_ {
-    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-    partitions.map(|partition| partition.group)
+    image
+        .topics
+        .values()
+        .flat_map(|topic| &topic.partitions)
+        .map(|partition| partition.group)
 }

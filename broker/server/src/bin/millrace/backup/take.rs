@@ -60,6 +60,7 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
         MetadataStateMachine::from_snapshot_row(&row.state_machine)
             .map_err(|fault| fault.to_string())?
     };
+
     let mut last = (row.truncated_term, row.truncated_index);
     let entries = entries(&directory, row)?;
     for (next, (index, entry)) in (row.truncated_index + 1..).zip(entries) {
@@ -76,6 +77,7 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
                 .map_err(|fault| fault.to_string())?;
         }
     }
+
     if last.1 >= row.applied {
         Ok((state_machine, last))
     } else {
@@ -110,7 +112,8 @@ fn entries(directory: &ReadOnlyLogDir, row: &GroupRow) -> Result<BTreeMap<u64, E
         });
         let findings = findings.map_err(|error| error.to_string())?;
         if let Some(corruption) = findings.corruptions.first() {
-            let (path, position) = (path.display(), corruption.position);
+            let path = path.display();
+            let position = corruption.position;
             return Err(format!(
                 "{path} is corrupt at position {position}: {}",
                 corruption.reason

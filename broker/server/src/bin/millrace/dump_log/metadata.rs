@@ -28,6 +28,7 @@ pub fn to_json(change: &MetadataChange) -> Value {
     let Some(kind) = &change.kind else {
         return json!({ "type": "Unknown" });
     };
+
     let (name, data) = match kind {
         ChangeKind::BrokerRegistered(record) => ("BrokerRegistered", broker(record)),
         ChangeKind::TopicCreated(record) => (
@@ -121,6 +122,7 @@ pub fn to_json(change: &MetadataChange) -> Value {
             ("BrokerUnregistered", json!({ "brokerId": record.id }))
         }
     };
+
     let mut json = json!({ "type": name, "data": data });
     if let Some(requester) = &change.requester {
         json["principal"] = json!(requester.principal);

@@ -164,7 +164,9 @@ impl<'a, W: Write> Printer<'a, W> {
                 _ => entry,
             },
             LogRecord::HardState { state, .. } => {
-                let (term, vote, commit) = (state.term, state.vote, state.commit);
+                let term = state.term;
+                let vote = state.vote;
+                let commit = state.commit;
                 return self.raft(format!(
                     "term: {term} vote: {vote} commit: {commit} position: {position} size: {len}"
                 ));
@@ -173,6 +175,7 @@ impl<'a, W: Write> Printer<'a, W> {
                 return self.raft(format!("position: {position} size: {len} kind: runIndex"));
             }
         };
+
         let header = EntryHeader::decode(&entry.context);
         let kind = match &header {
             _ if entry.entry_type != EntryType::EntryNormal => "membership".to_owned(),
@@ -189,7 +192,9 @@ impl<'a, W: Write> Printer<'a, W> {
                 return Ok(());
             }
         };
-        let (index, term) = (entry.index, entry.term);
+
+        let index = entry.index;
+        let term = entry.term;
         self.raft(format!(
             "index: {index} term: {term} position: {position} size: {len} kind: {kind}"
         ))?;
@@ -214,7 +219,9 @@ impl<'a, W: Write> Printer<'a, W> {
         if entry.data.is_empty() && !self.options.print_raft {
             return Ok(());
         }
-        let (index, term, size) = (entry.index, entry.term, entry.data.len());
+        let index = entry.index;
+        let term = entry.term;
+        let size = entry.data.len();
         let change = metadata::change(entry);
         if change.is_none() && !entry.data.is_empty() && entry.entry_type == EntryType::EntryNormal
         {
@@ -325,6 +332,7 @@ impl<'a, W: Write> Printer<'a, W> {
     fn record(&mut self, header: &BatchHeader, record: &Record) -> io::Result<()> {
         let mut line = String::from("|");
         let is_control = header.attributes.is_control();
+
         if !self.options.skip_record_metadata {
             let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(-1, |b| b.len() as i64);
             let keys: Vec<String> = record
@@ -352,6 +360,7 @@ impl<'a, W: Write> Printer<'a, W> {
                 line += &control(record);
             }
         }
+
         if self.options.print_data_log && !is_control {
             if let Some(key) = &record.key {
                 let _ = write!(line, " key: {}", self.options.key_decoder_class.show(key));

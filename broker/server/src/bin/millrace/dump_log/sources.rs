@@ -114,7 +114,8 @@ fn report_findings<W: Write>(
 ) -> Result<(), DumpError> {
     let display_path = file.path.display();
     for corruption in &findings.corruptions {
-        let (position, reason) = (corruption.position, &corruption.reason);
+        let position = corruption.position;
+        let reason = &corruption.reason;
         printer.report_error(&format!(
             "{display_path} is corrupt at position {position}: {reason}"
         ));
@@ -190,6 +191,8 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
     for row in &directory.corrupt_rows {
         printer.report_error(&format!("{}: {row}", path.join("families").display()));
     }
+
+    // Scan the shared log once, to find the entries of each group.
     let mut names = PartitionNames::default();
     names.load_snapshot(&directory);
     let mut files = BTreeMap::new();
@@ -212,6 +215,7 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
         }
         files.insert(file.number(), file);
     }
+
     let mut groups: Vec<GroupId> = directory.groups.keys().copied().collect();
     groups.sort_by(|a, b| names.sort_key(*a).cmp(&names.sort_key(*b)));
     for group in groups {
@@ -219,6 +223,7 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
             continue;
         }
         dump_sealed_runs(path, &directory, group, &names, printer)?;
+
         let tail = tails.remove(&group).unwrap_or_default();
         check_gap(&directory.groups[&group], group, &tail, &names, printer);
         let mut current = None;

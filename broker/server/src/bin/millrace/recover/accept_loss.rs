@@ -42,16 +42,20 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
         MetaProperties::read(path).map_err(|error| error.to_string())?;
         reject_root_unless_owner(path)?;
     }
+
     let mut marked = config.log_dirs.clone();
     marked.retain(|path| has_pending_loss(path));
     if marked.is_empty() {
         return Err("no log directory contains the file log/accept-data-loss".to_owned());
     }
+
+    // Leave a durable marker in each directory until the work below is complete.
     for path in &marked {
         File::create(path.join(LOSS_PENDING_FILE))
             .and_then(|_| File::open(path)?.sync_all())
             .map_err(|error| failed(path, error))?;
     }
+
     let log_dirs = OfflineLogDirs::open_accepting_loss(config)?;
     if options.nodes.get() == 1 {
         rewind_single_node(&log_dirs)?;
@@ -72,6 +76,7 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
             replace_metadata_replica(&log_dirs)?;
         }
     }
+
     for path in &marked {
         fs::remove_file(path.join(LOSS_PENDING_FILE))
             .and_then(|()| File::open(path)?.sync_all())
@@ -140,12 +145,14 @@ fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     else {
         return Ok(());
     };
-    let (term, index) = (start.log.hard_state().term, start.log.last_index());
+    let term = start.log.hard_state().term;
+    let index = start.log.last_index();
     if index == 0 {
         // An earlier run has emptied the replica, and its backup must be kept.
         return Ok(());
     }
-    let (meta, now_s) = (&log_dirs.meta, clock::now_ms().unsigned_abs() / 1_000);
+    let meta = &log_dirs.meta;
+    let now_s = clock::now_ms().unsigned_abs() / 1_000;
     let backup = Backup {
         header: BackupHeader::new(meta.cluster_id.clone(), meta.node_id, (term, index), now_s),
         snapshot: state_machine

@@ -35,6 +35,8 @@ pub fn execute(
 ) -> Result<(), String> {
     let failed = |error: &dyn std::fmt::Display| error.to_string();
     recovery.write(directory).map_err(|error| failed(&error))?;
+
+    // Rewrite the replicas that become sole voters, with one update for each directory.
     let mut rewrites: Vec<Vec<GroupRewrite>> = log_dirs.dirs.iter().map(|_| Vec::new()).collect();
     // A replica without objects needs its recovery recorded too, because lost leaders may have
     // uploaded some. Metadata that cannot be read is rebuilt from another broker.
@@ -53,6 +55,7 @@ pub fn execute(
         let rewritten = rewrite::reconfigure(log_dir, &rewrites);
         rewritten.map_err(|error| format!("{}: {error}", path.display()))?;
     }
+
     for order in &recovery.steps {
         let group = GroupId(order.group);
         let Some((index, _)) = log_dirs.find(group) else {
@@ -66,6 +69,7 @@ pub fn execute(
         };
         result.map_err(|error| format!("{}: {}: {error}", path.display(), order.name))?;
     }
+
     for order in &recovery.steps {
         if let RecoveryAction::Rejoin { metadata_replica } = order.action {
             let mut meta = log_dirs.meta.clone();
@@ -73,6 +77,7 @@ pub fn execute(
             meta.write(directory).map_err(|error| failed(&error))?;
         }
     }
+
     recovery.stage = RecoveryStage::Applied;
     recovery.write(directory).map_err(|error| failed(&error))
 }
@@ -96,6 +101,7 @@ fn rewrite(
     else {
         return Ok(None);
     };
+
     let log = &start.log;
     // Only this recovery can take a replica to that term, so the step is already done. The broker
     // may have run since.
@@ -113,6 +119,7 @@ fn rewrite(
             found.1, found.0
         ));
     }
+
     let is_metadata = order.group == metadata::GROUP.0;
     let (state_machine, rewind) = if is_metadata {
         rewound_metadata(log_dirs, fenced, *last_index)?
@@ -124,6 +131,7 @@ fn rewrite(
         let snapshot = partition.snapshot().map_err(|fault| fault.to_string())?;
         (snapshot, Rewind::default())
     };
+
     Ok(Some(GroupRewrite {
         group: GroupId(order.group),
         term: rewind.term.max(*term),
@@ -148,10 +156,8 @@ pub(super) fn rewound_metadata(
 ) -> Result<(bytes::Bytes, Rewind), String> {
     let state_machine: Option<MetadataStateMachine> = log_dirs.metadata()?;
     let mut state_machine = state_machine.ok_or("the metadata replica is missing")?;
-    let (survivor, now_ms) = (
-        log_dirs.meta.metadata_replica,
-        clock::now_ms().unsigned_abs(),
-    );
+    let survivor = log_dirs.meta.metadata_replica;
+    let now_ms = clock::now_ms().unsigned_abs();
     state_machine.amend(|image| {
         image.fenced_replicas.extend(fenced);
         image.rewind(RewindMode::KeepRecords, survivor, last_index, now_ms);

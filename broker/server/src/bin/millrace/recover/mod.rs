@@ -69,6 +69,7 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     {
         return resume(options, log_dirs, interrupted, directory);
     }
+
     let report = log_dirs.report()?;
     let out = &mut std::io::stdout().lock();
     let write_error = |error: std::io::Error| format!("failed to write output: {error}");
@@ -76,6 +77,7 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
         serde_json::to_writer(&mut *out, &report).map_err(|error| error.to_string())?;
         return writeln!(out).map_err(write_error);
     }
+
     let lost: BTreeSet<BrokerId> = options.lost.iter().copied().collect();
     print::overview(out, &report, &lost).map_err(write_error)?;
     let me = report.broker;
@@ -89,10 +91,12 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
         };
         return writeln!(out, "\nNothing to do on this broker.{hint}").map_err(write_error);
     }
+
     print::orders(out, &plan).map_err(write_error)?;
     if options.dry_run {
         return writeln!(out, "Nothing was changed: this was a dry run.").map_err(write_error);
     }
+
     writeln!(
         out,
         "\nThis cannot be undone. Never start the lost brokers again with their old data; the \
@@ -103,6 +107,7 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     let recovery = build_recovery(&log_dirs, plan, lost, previous)?;
     confirm(options, &recovery.cluster_id)?;
     execute::execute(log_dirs, recovery, directory)?;
+
     writeln!(
         out,
         "\nDone. Start this broker, then start replacements for the lost brokers with empty, \
@@ -167,7 +172,8 @@ fn resume(
     interrupted: Recovery,
     directory: &Path,
 ) -> Result<(), String> {
-    let (lost, replicas) = (&interrupted.lost, interrupted.steps.len());
+    let lost = &interrupted.lost;
+    let replicas = interrupted.steps.len();
     println!(
         "A recovery from the loss of brokers {lost:?} was interrupted on this broker. It changes \
          {replicas} replicas and will be completed with its original plan."

@@ -85,6 +85,7 @@ pub fn plan(
             list(&known)
         ));
     }
+
     let mut plan = RecoveryPlan {
         orders: Vec::new(),
         recoverable: Vec::new(),
@@ -110,6 +111,7 @@ pub fn plan(
             }
         }
     }
+
     if unreported.is_empty() {
         Ok(plan)
     } else {
@@ -227,6 +229,7 @@ fn assess(
                     || replicas.any(|(owner, replica)| *owner == broker && replica.peer == peer))
         })
     };
+
     let members = group
         .replicas
         .iter()
@@ -243,6 +246,7 @@ fn assess(
         Some((_, replica)) => &replica.memberships[..],
         None => &from_metadata,
     };
+
     // A membership change may or may not have committed, so the memberships before and after it all
     // need a majority.
     if memberships
@@ -251,8 +255,11 @@ fn assess(
     {
         return GroupVerdict::Intact;
     }
-    let brokers = group.members.iter().map(|(_, broker)| *broker);
-    let unreported: BTreeSet<BrokerId> = brokers
+
+    let unreported: BTreeSet<BrokerId> = group
+        .members
+        .iter()
+        .map(|(_, broker)| *broker)
         .filter(|broker| !lost.contains(broker) && !has_reported(*broker))
         .collect();
     match best {
@@ -290,6 +297,7 @@ fn order(
 ) -> Option<RecoveryStep> {
     let is_metadata = group.id == metadata::GROUP.0;
     let replica = &finding.replica;
+
     let action = if finding.chosen == me {
         let terms = group.replicas.iter().map(|(_, replica)| replica.term);
         let highest = terms.max().unwrap_or(0).max(replica.last_term);
@@ -321,6 +329,7 @@ fn order(
     } else {
         return None;
     };
+
     Some(RecoveryStep {
         group: group.id,
         name: group.name.clone(),

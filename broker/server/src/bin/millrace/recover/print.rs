@@ -49,6 +49,7 @@ pub fn plan(
              brokers and are left unchanged."
         )?;
     }
+
     let mut topics: BTreeMap<&str, Vec<&GroupRecovery>> = BTreeMap::new();
     for finding in &plan.recoverable {
         match &finding.topic {
@@ -64,6 +65,7 @@ pub fn plan(
             }
         }
     }
+
     if !plan.unrecoverable.is_empty() {
         writeln!(
             out,
@@ -117,6 +119,7 @@ fn topic(
         .iter()
         .map(|finding| finding.name.clone())
         .collect();
+
     writeln!(
         out,
         "\ntopic {topic}: {} partitions have lost their majority: {}",
@@ -130,6 +133,7 @@ fn topic(
              rebuilt from them."
         );
     }
+
     writeln!(
         out,
         "  For {} of them, this broker's replica becomes the sole voter and keeps its {records} \

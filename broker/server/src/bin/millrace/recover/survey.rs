@@ -88,6 +88,7 @@ impl OfflineLogDirs {
             meta.get_or_insert(found);
         }
         let meta = meta.ok_or("log.dirs is empty; it must list at least one directory")?;
+
         let mut dirs = Vec::new();
         for path in &config.log_dirs {
             // A directory that was formatted but never used has nothing to inspect.
@@ -95,6 +96,7 @@ impl OfflineLogDirs {
                 dirs.push((path.clone(), open(path)?));
             }
         }
+
         let all: Vec<&LogDir> = dirs.iter().map(|(_, log_dir)| log_dir).collect();
         let ignored = moving::resolve_moves(&all, true, moving::DuplicatePolicy::Keep).map_err(
             |(index, error)| {
@@ -122,12 +124,14 @@ impl OfflineLogDirs {
     /// Returns the index of the directory that holds a group's replica, and the replica's stored
     /// state.
     pub fn find(&self, group: GroupId) -> Option<(usize, GroupStartState)> {
-        let mut dirs = self.dirs.iter().enumerate();
-        dirs.find_map(|(index, (_, log_dir))| {
-            let start = (!self.ignored.contains(&(index, group)))
-                .then(|| log_dir.groups.start_state(group));
-            Some((index, start?.ok()?))
-        })
+        self.dirs
+            .iter()
+            .enumerate()
+            .find_map(|(index, (_, log_dir))| {
+                let start = (!self.ignored.contains(&(index, group)))
+                    .then(|| log_dir.groups.start_state(group));
+                Some((index, start?.ok()?))
+            })
     }
 
     /// Replays the metadata log and returns the resulting state, or `None` if there is no metadata
@@ -163,6 +167,7 @@ impl OfflineLogDirs {
             replicas: BTreeMap::new(),
             damaged: Vec::new(),
         };
+
         for (path, log_dir) in &self.dirs {
             for (group, error) in log_dir.groups.corrupt() {
                 let path = path.display();
@@ -171,10 +176,12 @@ impl OfflineLogDirs {
                     .push(format!("{path}: group {group}: {error}"));
             }
         }
+
         let image = self.metadata()?.map(|state_machine| state_machine.image());
         if let Some(image) = &image {
-            let brokers = image.brokers.values();
-            report.brokers = brokers
+            report.brokers = image
+                .brokers
+                .values()
                 .map(|broker| (broker.id, broker.metadata_replica))
                 .collect();
             for topic in image.topics.values() {
@@ -193,9 +200,12 @@ impl OfflineLogDirs {
                 .ok_or("the metadata replica is missing")?;
             report.metadata = Some(replica(report.metadata_replica, &start, None)?);
         }
+
         for partition in &report.partitions {
-            let mut members = partition.replicas.iter();
-            let local = members.find(|(_, broker)| *broker == report.broker);
+            let local = partition
+                .replicas
+                .iter()
+                .find(|(_, broker)| *broker == report.broker);
             if let (Some((peer, _)), Some((index, start))) =
                 (local, self.find(GroupId(partition.group)))
             {
@@ -206,12 +216,12 @@ impl OfflineLogDirs {
                 {
                     continue;
                 }
+
                 let known = image
                     .as_ref()
                     .and_then(|image| image.partition_of(start.log.id()));
                 let won_election = known.and_then(|known| known.election_won_by(*peer));
-                let found = replica(*peer, &start, won_election);
-                let found = found.map_err(|error| {
+                let found = replica(*peer, &start, won_election).map_err(|error| {
                     format!("{}-{}: {error}", partition.topic, partition.partition)
                 })?;
                 report.replicas.insert(partition.group, found);
@@ -229,7 +239,8 @@ pub(super) fn reject_root_unless_owner(path: &Path) -> Result<(), String> {
         && let Ok(file) = std::fs::metadata(path.join(meta_properties::FILE))
         && file.uid() != 0
     {
-        let (display_path, owner) = (path.display(), file.uid());
+        let display_path = path.display();
+        let owner = file.uid();
         return Err(format!(
             "{display_path} belongs to user {owner}, who could not open the files that root would \
              create there. Run this command as that user: sudo -u '#{owner}' ..."
@@ -271,8 +282,8 @@ pub fn for_each_entry(
         let context = GetEntriesContext::empty(false);
         let entries = start
             .log
-            .entries(next, last + 1, Some(READ_CHUNK_BYTES), context);
-        let entries = entries.map_err(|error| format!("entry {next} cannot be read: {error}"))?;
+            .entries(next, last + 1, Some(READ_CHUNK_BYTES), context)
+            .map_err(|error| format!("entry {next} cannot be read: {error}"))?;
         if entries.is_empty() {
             return Err(format!("entry {next} is missing"));
         }
@@ -290,7 +301,8 @@ fn replica(
     won_election: Option<UncleanElection>,
 ) -> Result<ReplicaReport, String> {
     let log = &start.log;
-    let (state, last_index) = (log.hard_state(), log.last_index());
+    let state = log.hard_state();
+    let last_index = log.last_index();
     let committed_index = state.commit.max(start.applied).min(last_index);
     let header = SnapshotHeader::decode(&start.state_machine);
     Ok(ReplicaReport {
@@ -316,6 +328,7 @@ fn memberships(
         (stored, Some(election)) => (survivor_membership(stored, election), election.term),
         (stored, None) => (stored, 0),
     };
+
     let mut found = vec![Membership::from_conf_state(&first)];
     let mut changes: Option<ConfChangeApplier> = None;
     for_each_entry(start, |entry| {
@@ -323,6 +336,7 @@ fn memberships(
         if kind == EntryType::EntryNormal || entry.term < first_term {
             return Ok(());
         }
+
         let unreadable = |error: &dyn std::fmt::Display| {
             format!(
                 "invalid membership change at entry {}: {error}",
@@ -337,6 +351,7 @@ fn memberships(
                 &mut none.insert(applier).0
             }
         };
+
         let applied = match kind {
             EntryType::EntryConfChange => {
                 let change = ConfChange::parse_from_bytes(&entry.data);
@@ -351,6 +366,7 @@ fn memberships(
         found.extend(applied.iter().map(Membership::from_conf_state));
         Ok(())
     })?;
+
     found.dedup();
     Ok(found)
 }
