@@ -8,7 +8,7 @@ from harness.tools import run
 
 from .container import USER, BrokerContainer, inspect
 
-# These limits detect growth. The image already misses its target (docs/limitations.md).
+# These limits detect growth. The image already misses its target (docs/roadmap.md).
 # Releases use the profile `dist`, whose link-time optimization makes the binaries smaller.
 MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 110_000_000, 130_000_000
 RECORDS = sorted(str(number) for number in range(1000))

@@ -52,7 +52,7 @@ impl<'a> BatchWriter<'a> {
                 Ok(()) => {}
                 Err(WriteError::BadRecord(reason)) => batch.reject(origin, &reason)?,
                 Err(WriteError::Stop(reason)) => {
-                    self.write_pending(self.position(origin, 0)).await?;
+                    self.write_pending(self.position_before(origin)).await?;
                     return Err(stopped_at(origin, &reason));
                 }
                 Err(WriteError::Task(error)) => return Err(error),
@@ -107,7 +107,7 @@ impl<'a> BatchWriter<'a> {
             )));
         }
         if exists && mapping.truncates == Some(true) {
-            let end = self.position(row.origin, 1);
+            let end = self.position_after(row.origin);
             let statement = format!("TRUNCATE {table}");
             self.begin(&end).await?;
             self.database.execute_exclusively(table, &statement).await?;
@@ -123,14 +123,22 @@ impl<'a> BatchWriter<'a> {
         Ok(routes.iter().map(|(_, partitions)| partitions).sum())
     }
 
-    /// Returns the position before a record if `distance` is 0, and after it if `distance` is 1.
-    fn position(&self, origin: &ConsumerRecord, distance: i64) -> Position {
+    fn position_before(&self, origin: &ConsumerRecord) -> Position {
+        self.position_at(origin, origin.offset)
+    }
+
+    fn position_after(&self, origin: &ConsumerRecord) -> Position {
+        self.position_at(origin, origin.offset + 1)
+    }
+
+    /// Returns the batch's position when the partition of `origin` is written up to `offset`.
+    fn position_at(&self, origin: &ConsumerRecord, offset: i64) -> Position {
         let mut is_reached = false;
         let offsets = self.batch.ranges.iter().map(|range| {
             let partition = &range.partition;
             if (&partition.topic, partition.partition) == (&origin.topic, origin.partition) {
                 is_reached = true;
-                origin.offset + distance
+                offset
             } else if is_reached {
                 range.start
             } else {
@@ -144,7 +152,7 @@ impl<'a> BatchWriter<'a> {
         if self.pending.is_empty() {
             return Ok(());
         }
-        self.write_pending(self.position(origin, 0)).await
+        self.write_pending(self.position_before(origin)).await
     }
 
     /// Commits the pending changes, which end at `end`.
@@ -161,7 +169,7 @@ impl<'a> BatchWriter<'a> {
         self.begin(&self.committed).await?;
         let stop = self.apply_valid(&changes).await?;
         let end = match &stop {
-            Some((origin, _)) => self.position(origin, 0),
+            Some((origin, _)) => self.position_before(origin),
             None => end,
         };
         self.advance_offsets(&end).await?;
