@@ -190,6 +190,6 @@ def main(run):
     print(text)
     if out:
         out.mkdir(parents=True, exist_ok=True)
-        (out / "failover.md").write_text(text + "\n")
+        (out / "failover.md").write_text(f"# Failover times\n\n{text}\n")
         if (out / "results.json").exists():
             write_page(out)

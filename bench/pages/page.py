@@ -98,5 +98,6 @@ def write_page(directory):
         *paragraphs(data, has_charts=True),
     ]
     if (failover := directory / "failover.md").exists():
-        parts += ["## Failover", failover.read_text().rstrip()]
+        _title, body = failover.read_text().split("\n\n", 1)
+        parts += ["## Failover", body.rstrip()]
     (directory / "README.md").write_text("\n\n".join(parts) + "\n")

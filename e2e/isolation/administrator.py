@@ -1,5 +1,6 @@
 """Sets up the tenants, watches the servers and removes an offender, as the guide describes."""
 
+import os
 import re
 import shlex
 from pathlib import Path
@@ -11,6 +12,7 @@ from harness.installed import REPOSITORY
 from harness.markdown import code
 from harness.security import acl, create_acls, password
 from harness.server import http
+from harness.systems import Millrace
 from harness.tools import connection_options, run, script
 
 from .attacker import LONG_TOPICS
@@ -52,6 +54,7 @@ class Administrator:
             "TENANT_PASSWORD": password("mallory"),
             "GATEWAY": self.gateway.url,
             "METRICS": " ".join(f"{url}/metrics" for url in self._metrics_urls),
+            "PATH": f"{Millrace().programs.resolve()}:{os.environ['PATH']}",
             "no_proxy": "*",
         }
         return run(["bash", "-euo", "pipefail", "-c", commands], variables).stdout
@@ -98,7 +101,7 @@ class Administrator:
     def remove_attacker(self):
         create_topic(self.cluster, "created-during-the-attack")
         self.follow_guide("Deny the offender")
-        self.follow_guide("Release what it holds")
+        self.follow_guide("Disconnect a tenant and free its resources")
         try:
             wait_until(
                 "the attacker holds nothing",
