@@ -31,8 +31,6 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The upgrade suite builds an earlier commit.
-          fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/prepare
       - uses: actions/setup-go@v6

@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::{Output, args, table};
 use clap::{ArgGroup, Parser};
 use futures_util::future::join_all;
-use millrace_client::wire::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_client::wire::features::MILLRACE_VERSION;
 use millrace_client::wire::messages::{
     ReleasePrincipalRequest, ReleasePrincipalResponse, StrBytes,
 };
@@ -81,12 +81,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 async fn check_support(client: &Client) -> Result<(), Failure> {
     // ApiVersions does not list this API, and a broker that lacks it would close the connection.
     let features = client.describe_features().await?;
-    let feature = features.by_name.get(MILLRACE_VERSION.name);
-    let supported = feature.and_then(|feature| feature.supported);
-    if supported.is_none_or(|(_, max)| max < MillraceVersion::Principals.level()) {
-        return Err(Failure::on_stderr(
-            "This tool requires a Millrace cluster that supports level 2 of millrace.version.",
-        ));
+    if !features.by_name.contains_key(MILLRACE_VERSION.name) {
+        return Err(Failure::on_stderr("This tool requires a Millrace cluster."));
     }
     Ok(())
 }
@@ -97,7 +93,8 @@ async fn collect(
     is_release: bool,
     mut send: impl AsyncFnMut() -> Result<Responses, Failure>,
 ) -> Result<(Counts, Vec<String>), Failure> {
-    let (mut counts, mut attempts) = (Counts::new(), 0);
+    let mut counts = Counts::new();
+    let mut attempts = 0;
     loop {
         let responses = send().await?;
         attempts += 1;
@@ -205,10 +202,8 @@ mod tests {
 
     #[tokio::test]
     async fn incomplete_result_is_retried_and_only_released_amounts_add_up() {
-        let (moving, denied) = (
-            ErrorCode::NotCoordinator,
-            ErrorCode::ClusterAuthorizationFailed,
-        );
+        let moving = ErrorCode::NotCoordinator;
+        let denied = ErrorCode::ClusterAuthorizationFailed;
         let once = [moving, ErrorCode::None];
         assert_eq!(collect_with(true, &once).await, (vec![2, 1], 0));
         assert_eq!(collect_with(false, &once).await, (vec![1, 1], 0));

@@ -109,7 +109,7 @@ def test_stream_has_one_budget(gateway, v3, topic):
     assert (len(codes), codes[0], codes[-2:]) == (301, 200, [422, 200])
 
 
-def test_share_of_the_registry_survives_a_restart(start_gateway, secured_cluster, new_user, name):
+def test_registry_allowance_survives_a_restart(start_gateway, secured_cluster, new_user, name):
     settings = {"schema.registry.max.bytes": 100_000, "kafkastore.topic": f"{name}-schemas"}
     gateway = start_gateway(secured_cluster, settings, registry=True)
     create_topic(secured_cluster, name)

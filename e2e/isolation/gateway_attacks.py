@@ -88,7 +88,7 @@ def avro_defaults(attacker):
 
 
 def large_subscriptions(attacker):
-    """Tries nine subscriptions of 7 MB, and then smaller ones until its share is full."""
+    """Tries nine subscriptions of 7 MB, and then smaller ones until its allowance is full."""
     instances = [Instance(attacker.rest, f"mallory-large-{number}") for number in range(9)]
     for count in (28_000, 1000):
         body = {"topics": [f"mallory-{number}-".ljust(249, "y") for number in range(count)]}

@@ -19,7 +19,7 @@ pytestmark = [
     ),
 ]
 
-# An attack comes before those that would use up the attacker's own share of a pool that it needs.
+# An attack comes before those that would use up the attacker's allowance of a pool that it needs.
 ATTACKS = [
     broker_attacks.open_transactions,
     broker_attacks.transactional_ids,

@@ -216,7 +216,7 @@ CASES = {
         pool("connections", a=30, b=30),
         pool("fetch_sessions", a=100),
     ],
-    "PrincipalNearItsShare": [
+    "PrincipalNearItsAllowance": [
         pool("connections", a=40, b=5),
         pool("connections", a=30, b=30),
         pool("connections", ANONYMOUS=50),

@@ -1,8 +1,8 @@
 """Upgrades a cluster from an older version and rolls it back, one broker at a time, under load.
 
-The older version is the newest tag before HEAD, or the oldest compatible commit if there is no tag.
-It is built once into the cache, which needs the Git history. Two variables select another version:
+By default, both versions are the current build. The newer one runs with MILLRACE_TEST_LEVEL=1, and
+so supports one more level of millrace.version. Two variables select a real older version:
 
-    UPGRADE_FROM   a revision to build instead
+    UPGRADE_FROM   a revision, which is built once into the cache
     OLD_PROGRAMS   a directory that has the binaries millrace and millrace-tools
 """

@@ -1,30 +1,28 @@
-"""Builds the older version."""
+"""Provides the older and the newer version."""
 
 import os
 import shutil
 
 import pytest
 from harness.installed import REPOSITORY, cached, cargo, execute
-from harness.systems import Millrace
-from harness.tools import run
 
-# Every later commit can read this commit's data and can be rolled back to it.
-OLDEST_COMPATIBLE = "6347fcc1cac3ba1b23ef7deea0d63e870bdcf76f"
+from .versions import MillraceWithTestLevel, OldMillrace
+
 GIT = ("git", "-C", REPOSITORY)
+OLD_PROGRAMS = os.environ.get("OLD_PROGRAMS")
+UPGRADE_FROM = os.environ.get("UPGRADE_FROM")
 
 
-class OldMillrace(Millrace):
-    # Under another name, the log is not checked. An older version words its warnings differently.
-    name = "old-millrace"
+@pytest.fixture(scope="session")
+def new_version(system):
+    return system if OLD_PROGRAMS or UPGRADE_FROM else MillraceWithTestLevel()
 
 
 @pytest.fixture(scope="session")
 def old_version():
-    if programs := os.environ.get("OLD_PROGRAMS"):
-        return OldMillrace(programs)
-    tag = run([*GIT, "describe", "--tags", "--abbrev=0", "HEAD^"], check=False).stdout.strip()
-    revision = os.environ.get("UPGRADE_FROM") or tag or OLDEST_COMPATIBLE
-    commit = execute(*GIT, "rev-parse", "--verify", f"{revision}^{{commit}}")
+    if OLD_PROGRAMS or not UPGRADE_FROM:
+        return OldMillrace(OLD_PROGRAMS)
+    commit = execute(*GIT, "rev-parse", "--verify", f"{UPGRADE_FROM}^{{commit}}")
     return OldMillrace(cached("old-version", [commit], lambda directory: build(commit, directory)))
 
 

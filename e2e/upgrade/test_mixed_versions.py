@@ -15,7 +15,7 @@ from harness.wire_admin import WireAdmin
 
 from .test_upgrade import start_with
 
-pytestmark = pytest.mark.millrace_only("the older version is built from this repository")
+pytestmark = pytest.mark.millrace_only("both versions are builds of Millrace")
 
 DIRECTORY_FAILED = ("log directory failed", "taking raft worker offline")
 # Without its notices, a failed replica on a live broker is noticed only after 25 s or more.
@@ -28,9 +28,9 @@ def disk(tmp_path):
         yield disk
 
 
-def upgrade(node, system):
+def upgrade(node, version):
     node.stop()
-    start_with(system, node)
+    start_with(version, node)
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def upgrade(node, system):
 )
 @pytest.mark.expect_warnings(*BROKER_DOWN, *DIRECTORY_FAILED)
 def test_idle_partitions_react_to_a_failed_log_directory(
-    system, old_version, disk, start_cluster, tmp_path, upgraded, replicas
+    new_version, old_version, disk, start_cluster, tmp_path, upgraded, replicas
 ):
     def log_dirs(node):
         return {"log.dirs": f"{node.directory}/data,{tmp_path}/disk/data"} if node.id == 1 else {}
@@ -48,7 +48,7 @@ def test_idle_partitions_react_to_a_failed_log_directory(
     settings = old_version.peer_secret_settings(write_peer_secret(tmp_path))
     cluster = start_cluster(system=old_version, nodes=3, settings=settings, node_settings=log_dirs)
     for node_id in upgraded:
-        upgrade(cluster.nodes[node_id], system)
+        upgrade(cluster.nodes[node_id], new_version)
     # Broker 1 places some replicas of each topic in each of its log directories.
     for topic in ("idle", "busy"):
         create_topic(cluster, topic, 4, replica_assignment=[replicas] * 4)
@@ -68,7 +68,6 @@ def test_idle_partitions_react_to_a_failed_log_directory(
     def has_failed_over():
         states = admin.partitions(["idle"]).values()
         if replicas[0] == 1:
-            # Without notices, a new leader keeps the former one in the ISR for the maximum lag.
             return all(s.leader for s in states) and any(s.leader != 1 for s in states)
         return any(state.in_sync == [2, 3] for state in states)
 
@@ -78,13 +77,13 @@ def test_idle_partitions_react_to_a_failed_log_directory(
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_loss_of_an_unrelated_broker_deposes_no_old_leader(
-    system, old_version, start_cluster, tmp_path
+    new_version, old_version, start_cluster, tmp_path
 ):
     settings = old_version.peer_secret_settings(write_peer_secret(tmp_path))
     cluster = start_cluster(system=old_version, nodes=4, settings=settings)
     followers = [cluster.nodes[2], cluster.nodes[3]]
     for node in followers:
-        upgrade(node, system)
+        upgrade(node, new_version)
     create_topic(cluster, "idle", 20, replica_assignment=[[1, 2, 3]] * 20)
     admin = WireAdmin(cluster)
     admin.wait_until_in_sync(["idle"])
@@ -104,7 +103,7 @@ def test_loss_of_an_unrelated_broker_deposes_no_old_leader(
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_limits_follow_each_brokers_memory_if_the_controller_is_upgraded_last(
-    system, old_version, start_cluster, tmp_path
+    new_version, old_version, start_cluster, tmp_path
 ):
     settings = old_version.peer_secret_settings(write_peer_secret(tmp_path))
     cluster = start_cluster(system=old_version, nodes=3, settings=settings)
@@ -112,7 +111,7 @@ def test_limits_follow_each_brokers_memory_if_the_controller_is_upgraded_last(
     nodes = sorted(cluster.nodes.values(), key=lambda node: node.id == controller)
     for node, mib in zip(nodes, (128, 256, 1024), strict=True):
         node.settings["millrace.memory.bytes"] = mib << 20
-        upgrade(node, system)
+        upgrade(node, new_version)
 
     def limits():
         return [metric(node, 'millrace_pool_capacity{pool="replicas"}') for node in nodes]

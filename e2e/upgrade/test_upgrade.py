@@ -13,6 +13,10 @@ from harness.program import Program
 from harness.systems import Millrace
 from harness.tools import run
 
+from .versions import MillraceWithTestLevel, OldMillrace
+
+pytestmark = pytest.mark.millrace_only("both versions are builds of Millrace")
+
 TIMEOUT_S = 120
 STATIC_RECORDS = 2000
 STATIC_CONFIG = "retention.ms=987654321"
@@ -140,7 +144,7 @@ def finalize(cluster):
 
 
 def start_with(version, node):
-    """Starts a stopped node. The log check sees only the lines of the current version."""
+    """Starts a stopped node. The log check sees only the lines of the newer version."""
     logs.unwatch(node.checked_log)
     node.checked_log.read_new_lines()
     node.system = version
@@ -161,10 +165,9 @@ def check_acknowledged_records(cluster, producer, consumer):
     assert len({value for _, _, value in stored}) == len(stored), "records are duplicated"
 
 
-@pytest.mark.millrace_only("the older version is built from this repository")
 @pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_upgrade_and_rollback_under_load(
-    system, old_version, cluster, check_static_data, producer, consumer, is_long
+    new_version, old_version, cluster, check_static_data, producer, consumer, is_long
 ):
     def restart(phase, version, node):
         print(f"{phase} of node {node.id}")
@@ -182,14 +185,53 @@ def test_upgrade_and_rollback_under_load(
     producer.await_progress()
     await_in_sync(cluster)
     _, old_level = feature_levels(cluster)
-    for phase, version in (("upgrade", system), ("rollback", old_version), ("retry", system)):
+    phases = {"upgrade": new_version, "rollback": old_version, "retry": new_version}
+    for phase, version in phases.items():
         for node in cluster.nodes.values():
             restart(phase, version, node)
         assert feature_levels(cluster)[1] == old_level, "only an administrator raises the level"
     # Equal levels promise equal formats, so the older version must then still be able to return.
     has_new_level = finalize(cluster) > old_level
-    restart("finalized", system if has_new_level else old_version, cluster.nodes[1])
+    restart("finalized", new_version if has_new_level else old_version, cluster.nodes[1])
     check_acknowledged_records(cluster, producer, consumer)
     check_static_data()
     for node in cluster.nodes.values():
         node.stop()
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_finalizing_a_level_enables_its_record_and_ends_rollbacks(system, start_cluster, tmp_path):
+    if system.programs.name == "release":
+        pytest.skip("the test level needs a build with debug assertions")
+    old = OldMillrace()
+    new = MillraceWithTestLevel()
+    settings = old.peer_secret_settings(write_peer_secret(tmp_path))
+    cluster = start_cluster(system=old, nodes=3, settings=settings)
+    level = feature_levels(cluster)[1] + 1
+    raise_level = f"upgrade --feature millrace.version={level}".split()
+    create = command(cluster, "kafka-topics --create --topic requires-test-level")
+
+    def assert_rejected(arguments, reason):
+        result = run(arguments, check=False)
+        assert result.returncode != 0
+        assert reason in result.stdout + result.stderr
+
+    # The level cannot be finalized while any broker lacks it.
+    for node in cluster.nodes.values():
+        assert_rejected([*command(cluster, "kafka-features"), *raise_level], "cannot be set")
+        node.stop()
+        start_with(new, node)
+
+    # The record needs the finalized level, and not only brokers that support it.
+    assert_rejected(create, f"needs millrace.version level {level}")
+    assert finalize(cluster) == level
+    run(create)
+
+    # A late rollback fails, and leaves the broker's data usable.
+    node = cluster.nodes[1]
+    node.stop()
+    with pytest.raises(RuntimeError, match=f"requires millrace.version level {level}"):
+        start_with(old, node)
+    start_with(new, node)
+    topics = run(command(cluster, "kafka-topics --list", node.address)).stdout
+    assert "requires-test-level" in topics

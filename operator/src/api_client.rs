@@ -3,6 +3,9 @@
 //! A request passes through three layers: retries, the [`Fence`], and the transport. The default
 //! client of `kube` is not used, because it allows neither a layer below its retries nor another
 //! idle timeout for its connections. Responses pass through [`sanitize_body`].
+//!
+//! The shared HTTP clients do not fit: `kube` needs a `tower` service that streams watches and
+//! takes its credentials from the kubeconfig.
 
 use crate::lease::Fence;
 use crate::metrics::Metrics;

@@ -245,7 +245,7 @@ impl KafkaClients {
     /// Drops clients until the rest fit in `MAX_CACHED_BYTES`. Running operations keep theirs.
     fn evict_largest(&self) {
         let mut clients = self.clients.lock();
-        // The earlier charges of such a client may be all that fills its share.
+        // The earlier charges of such a client may be all that fills its allowance.
         clients.retain(|_, cached| !cached.account.was_refused());
         let mut sizes = Vec::from_iter(
             clients

@@ -2,8 +2,8 @@
 //! changes, or when its last reconcile requested a requeue.
 //!
 //! An object that cannot be deserialized or whose reconcile fails is reported, and does not affect
-//! other objects. Each namespace has a share of the concurrent reconciles, so its slow pods delay
-//! only its own objects.
+//! other objects. Each namespace has an allowance of the concurrent reconciles, so its slow pods
+//! delay only its own objects.
 
 use crate::events::EventInfo;
 use crate::metrics::ReconcileOutcome;
@@ -21,7 +21,7 @@ use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
-use millrace_limits::{Holder, Pool, Reservation, ShareRule};
+use millrace_limits::{Holder, Pool, Reservation, AllowanceRule};
 use millrace_process::contain_panic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -152,7 +152,7 @@ impl<K: Controlled, P: Reconciler<K>> Controller<K, P> {
         store: Store<DeserializeGuard<K>>,
         reconciler: Arc<P>,
     ) -> Controller<K, P> {
-        let slots = Pool::new(RECONCILE_SLOTS, ShareRule::DEFAULT);
+        let slots = Pool::new(RECONCILE_SLOTS, AllowanceRule::DEFAULT);
         runtime
             .metrics
             .add_pool(format!("{}_reconciles", K::plural(&())), &slots);

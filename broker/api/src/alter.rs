@@ -91,10 +91,12 @@ pub async fn alter(
             *alteration = Err(error.into());
         }
     }
+
     let has_changes = requested.iter().any(|(.., alteration)| alteration.is_ok());
     if has_changes {
         ctx.metadata_barrier().await;
     }
+
     let mut results = Vec::with_capacity(requested.len());
     for (kind, name, alteration) in requested {
         let result = match alteration {
@@ -107,6 +109,7 @@ pub async fn alter(
         };
         results.push((kind, name, result));
     }
+
     if has_changes && !validate_only {
         ctx.broker.await_replicas().await;
     }
@@ -118,21 +121,28 @@ async fn alter_resource(
     alteration: &ConfigAlteration,
     validate_only: bool,
 ) -> Result<(), ApiError> {
-    // Each resource gets a turn of its own, because its values may be long lists or patterns.
+    // Each resource is scheduled separately on the request pool, because its values may be long
+    // lists or patterns.
     ctx.move_to(Executor::RequestPool).await;
+
     let names = alteration.changes.list().map(|(name, _)| name);
     if !duplicates(names).is_empty() {
         return Err(invalid_request(
             "The request repeats a config key for this resource; list each key only once.",
         ));
     }
+
     // A broker's configs are validated together with the cluster-wide defaults.
     let locked_name = match alteration.kind {
         resource::BROKER | resource::BROKER_LOGGER => String::new(),
         _ => alteration.name.to_string(),
     };
-    let locks = &ctx.broker.config_locks;
-    let _guard = locks.lock((alteration.kind, locked_name)).await;
+    let _guard = ctx
+        .broker
+        .config_locks
+        .lock((alteration.kind, locked_name))
+        .await;
+
     let (resource, before, after) = match alteration.kind {
         resource::TOPIC => plan_topic(ctx, alteration)?,
         resource::BROKER => {
@@ -160,16 +170,19 @@ async fn alter_resource(
             )));
         }
     };
+
     let changes = difference(&before, &after, &alteration.changes);
     if changes.is_empty() {
         return Ok(());
     }
-    check_lengths(&resource, &before, &changes)?;
+    check_lengths(&resource, &changes)?;
+
     if validate_only {
         let command = MetadataCommand::ChangeConfigs { resource, changes };
         let image = ctx.broker.metadata.image();
         return ctx.preview_metadata(&image, command).map(drop);
     }
+
     charge_replaced(ctx, &alteration.name, &before, &changes)?;
     let stored: Vec<_> = changes
         .iter()
@@ -187,15 +200,18 @@ async fn alter_resource(
 }
 
 /// Charges a tenant's mutation quota for the configs that a change replaces or deletes, because
-/// every node writes each change to its audit log. The tenant's share bounds the configs that stay.
+/// every node writes each change to its audit log. The tenant's allowance bounds the configs that
+/// stay.
 fn charge_replaced(
     ctx: &RequestContext,
     resource_name: &str,
     before: &ConfigMap,
     changes: &BTreeMap<String, Option<String>>,
 ) -> Result<(), ApiError> {
-    let replaced = changes.keys().filter_map(|name| before.get_key_value(name));
-    let sizes = replaced.map(|(name, value)| resource_name.len() + name.len() + value.len());
+    let sizes = changes
+        .keys()
+        .filter_map(|name| before.get_key_value(name))
+        .map(|(name, value)| resource_name.len() + name.len() + value.len());
     match config_mutations(ctx, sizes.sum()) {
         0.0 => Ok(()),
         mutations => ctx.charge_mutations_strict(mutations),
@@ -252,15 +268,13 @@ impl RequestContext {
     }
 }
 
-/// Rejects a new resource whose name is too long, and a value that grows beyond its limit, as
+/// Rejects a resource whose name is too long, and a value that grows beyond its limit, as
 /// repeated APPEND operations could.
 fn check_lengths(
     resource: &ConfigResource,
-    before: &ConfigMap,
     changes: &BTreeMap<String, Option<String>>,
 ) -> Result<(), ApiError> {
     match resource {
-        _ if !before.is_empty() => {}
         ConfigResource::Group(id) => name_limits::GROUP_ID.check(id)?,
         ConfigResource::ClientMetrics(name) => name_limits::METRICS_SUBSCRIPTION.check(name)?,
         _ => {}
@@ -268,7 +282,7 @@ fn check_lengths(
     let max_bytes = name_limits::CONFIG_VALUE.max_bytes;
     for (name, value) in changes {
         let bytes = value.as_ref().map_or(0, String::len);
-        if bytes > max_bytes.max(before.get(name).map_or(0, String::len)) {
+        if bytes > max_bytes {
             let reason = format!(
                 "The value of {name} would have {bytes} bytes; the maximum is {max_bytes}."
             );
@@ -336,6 +350,7 @@ fn plan_broker(
             (ConfigResource::Broker(id), DynamicLevel::Broker)
         }
     };
+
     let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
     let settings = if alteration.changes.is_replace() {
@@ -349,6 +364,7 @@ fn plan_broker(
     altered
         .check(&ctx.broker.static_config)
         .map_err(broker_config_error)?;
+
     let stored = |resource: &ConfigResource, level| {
         let pairs = image.configs(resource).into_iter().flat_map(pairs);
         DynamicSettings::from_stored(pairs, level).0
@@ -365,6 +381,7 @@ fn plan_broker(
         .static_config
         .check_lockout(old, new, ctx.caller.address.ip())
         .map_err(broker_config_error)?;
+
     let after = owned(altered.iter());
     Ok((resource, before, after))
 }
@@ -462,10 +479,9 @@ fn difference(
     if requested.is_replace() {
         names.extend(before.keys().map(String::as_str));
     }
-    let changed = names
+    names
         .into_iter()
-        .filter(|name| before.get(*name) != after.get(*name));
-    changed
+        .filter(|name| before.get(*name) != after.get(*name))
         .map(|name| (name.to_owned(), after.get(name).cloned()))
         .collect()
 }

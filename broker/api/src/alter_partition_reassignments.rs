@@ -171,7 +171,7 @@ fn target_replicas(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::GroupId;
+    use millrace_common::ports::RaftGroupId;
     use millrace_metadata::Broker;
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
             removing: Vec::new(),
             is_original: true,
             unclean_election: None,
-            group: GroupId(1),
+            group: RaftGroupId(1),
             replicas: vec![1],
             created: vec![1],
         };

@@ -231,11 +231,11 @@ fn producer_code(rejection: &ProducerRejection) -> ErrorCode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::GroupId;
+    use millrace_common::ports::RaftGroupId;
 
     #[test]
     fn read_of_a_deleted_replica_is_not_a_disk_failure() {
-        let error = ReadError::Storage(storage::Error::UnknownGroup(GroupId(1)));
+        let error = ReadError::Storage(storage::Error::UnknownGroup(RaftGroupId(1)));
         assert_eq!(ApiError::from(error).code, ErrorCode::NotLeaderOrFollower);
     }
 }

@@ -3,7 +3,7 @@
 use super::{Broker, Reply, RequestContext, SERVED, code, text};
 use millrace_config::name_limits;
 use millrace_metadata::MetadataImage;
-use millrace_metadata::features::{Feature, SUPPORTED};
+use millrace_metadata::features::{Feature, SUPPORTED, max_level};
 use millrace_wire::messages::ApiVersionsRequest;
 use millrace_wire::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -52,6 +52,7 @@ pub fn respond(
         response.error_code = code(error);
         return response;
     }
+
     if version >= 3 {
         let reported = (
             request.client_software_name.to_string(),
@@ -65,9 +66,13 @@ pub fn respond(
         version = &*request.client_software_version,
         "received ApiVersions request"
     );
+
     // Some clients fail on keys that Kafka does not define.
-    let listed = SERVED.iter().filter(|api| !api.is_extension());
-    response.api_keys = listed.map(|api| entry(*api)).collect();
+    response.api_keys = SERVED
+        .iter()
+        .filter(|api| !api.is_extension())
+        .map(|api| entry(*api))
+        .collect();
     if version >= FIRST_VERSION_WITH_FEATURES {
         features(&mut response, &broker.metadata.image(), version);
     }
@@ -94,7 +99,7 @@ fn features(response: &mut ApiVersionsResponse, image: &MetadataImage, version: 
         let mut key = SupportedFeatureKey::default();
         key.name = text(feature.name);
         key.min_version = feature.min;
-        key.max_version = feature.max;
+        key.max_version = max_level(*feature);
         key
     });
     response.supported_features = supported.collect();

@@ -17,7 +17,7 @@ use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
-use millrace_limits::{KeyedLocks, Pool, ShareRule};
+use millrace_limits::{KeyedLocks, Pool, AllowanceRule};
 use millrace_metadata as metadata;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
@@ -96,7 +96,7 @@ impl Broker {
             config.controller_quota_window_num,
             config.controller_quota_window_size_seconds,
         );
-        let rule = ShareRule::new(config.principal_share_percent);
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
 
         Broker {
             quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),

@@ -51,11 +51,13 @@ async fn process(
     ctx.broker
         .check_consumer_protocol_enabled()
         .map_err(|api_error| GroupRejection::new(api_error.code, api_error.message))?;
+
     for topic in request.subscribed_topic_names.iter().flatten() {
         ctx.authorize(Operation::Describe, ResourceType::Topic, topic)?;
     }
     validate(request, ctx.version)
         .map_err(|reason| GroupRejection::new(ErrorCode::InvalidRequest, reason))?;
+
     let group = request.group_id.as_str();
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     // The cost of these changes grows with the size of the group.
@@ -67,18 +69,21 @@ async fn process(
             || request.server_assignor.is_some(),
     )
     .await;
+
     if request.member_epoch < JOIN_EPOCH {
         let leave = LeaveParams {
             member_id: name(&request.member_id),
             instance_id: optional_name(request.instance_id.as_ref()),
             epoch: request.member_epoch,
         };
-        let left = coordinator.step(|state_machine, now, effects| {
-            state_machine.consumer_leave(now, effects, group, &leave)
-        });
-        return left.await?;
+        return coordinator
+            .step(|state_machine, now, effects| {
+                state_machine.consumer_leave(now, effects, group, &leave)
+            })
+            .await?;
     }
-    ctx.check_group_id(&coordinator, group)
+
+    ctx.check_group_id(group)
         .map_err(|error| GroupRejection::new(error.code, error.message))?;
     let mut input = heartbeat(ctx, request);
     if let Some(query) = coordinator.inspect(|groups| groups.pattern_query(group, &input)) {
@@ -88,20 +93,23 @@ async fn process(
         let matches = ctx.run_in(Executor::RequestPool, || query.run(&budget, is_visible));
         input.matches = Some(matches.await?);
     }
+
     let owner = ctx.state_owner();
     let growth = || coordinator.inspect(|groups| groups.heartbeat_growth(&owner, group, &input));
     admit_member(ctx, &owner, growth).await.map_err(|code| {
         if code != ErrorCode::GroupMaxSizeReached {
             return code.into();
         }
-        let message = "This principal's share of the broker's memory for group members is full; \
-             remove members or raise millrace.memory.bytes.";
+        let message = "This principal's allowance of the broker's memory for group members is \
+             full; remove members or raise millrace.memory.bytes.";
         GroupRejection::new(code, message)
     })?;
-    let result = coordinator.step(|state_machine, now, effects| {
-        state_machine.consumer_heartbeat(now, effects, group, &input)
-    });
-    result.await?
+
+    coordinator
+        .step(|state_machine, now, effects| {
+            state_machine.consumer_heartbeat(now, effects, group, &input)
+        })
+        .await?
 }
 
 /// Rejects requests that are invalid regardless of the group's state.
@@ -123,6 +131,7 @@ fn validate(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(),
     if is_empty(&request.rack_id) {
         return Err("RackId is an empty string; send a name or null.");
     }
+
     match epoch {
         JOIN_EPOCH if request.rebalance_timeout_ms == -1 => {
             Err("A joining member must set RebalanceTimeoutMs.")
@@ -161,8 +170,10 @@ fn heartbeat(ctx: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> H
     let owned = request.topic_partitions.as_ref().map(|owned| {
         let mut partitions = Partitions::new();
         for topic in owned.iter().filter(|topic| !topic.partitions.is_empty()) {
-            let partitions = partitions.entry(topic.topic_id).or_default();
-            partitions.extend(&topic.partitions);
+            partitions
+                .entry(topic.topic_id)
+                .or_default()
+                .extend(&topic.partitions);
         }
         partitions
     });

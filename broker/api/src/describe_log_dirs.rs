@@ -2,7 +2,7 @@
 
 use super::{Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::{HostedTopics, Replicas};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::BrokerConfig;
 use millrace_replica::ReplicaMove;
 use millrace_wire::ErrorCode;
@@ -105,7 +105,7 @@ fn topic(name: String, partitions: Vec<DescribeLogDirsPartition>) -> DescribeLog
 
 fn sizes(
     hosting: &HostedTopics,
-    moves: &HashMap<GroupId, ReplicaMove>,
+    moves: &HashMap<RaftGroupId, ReplicaMove>,
     filter: &PartitionFilter,
 ) -> ReplicaSizes {
     let mut sizes = ReplicaSizes::new();

@@ -37,11 +37,11 @@ impl RequestContext {
     /// Returns the holder that is charged for the coordinator state that this request creates.
     ///
     /// An empty name means that no owner is stored, and that only the total is limited. That is the
-    /// case below level 2 of `millrace.version`, and in a cluster without access control.
+    /// case in a cluster without access control.
     pub(super) fn state_owner(&self) -> Holder {
         let holder = self.holder();
         let is_open = holder.is_administrator() && self.caller.access.principal().is_anonymous();
-        if is_open || !self.broker.metadata.image().records_requesters() {
+        if is_open {
             Holder::administrator(Name::default())
         } else {
             holder
@@ -50,7 +50,7 @@ impl RequestContext {
 }
 
 /// Reserves memory for the records of a member's request, which bounds the caller's part of the
-/// coordinator's append queue, and checks that the member fits in its owner's share.
+/// coordinator's append queue, and checks that the member fits in its owner's allowance.
 pub async fn admit_member(
     ctx: &RequestContext,
     owner: &Holder,
@@ -58,8 +58,9 @@ pub async fn admit_member(
 ) -> Result<(), ErrorCode> {
     let mut growth = measure();
     if growth.record_bytes > 0 {
-        let reserved = ctx.reserve_response(growth.record_bytes).await;
-        reserved.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
+        ctx.reserve_response(growth.record_bytes)
+            .await
+            .map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
         // The member that this request replaces may have been removed during the wait.
         growth = measure();
     }

@@ -106,14 +106,14 @@ async fn init(
     let expected = transactions::producer(request.producer_id, request.producer_epoch);
     let expected = (expected.id != NO_PRODUCER_ID).then_some(expected);
     let first_reusable_producer_id = broker.metadata.image().last_rewind.producer_id;
+    name_limits::TRANSACTIONAL_ID
+        .check(id)
+        .map_err(|error| ctx.reject_name(error).code)?;
+
     let owner = ctx.state_owner();
     broker.transactions.admit_id(&owner, id).await?;
     let result = broker.transaction_step(id, |transactions, step| {
         step.new_owner = Some(owner.name().clone());
-        if transactions.get(id).is_none() {
-            let checked = name_limits::TRANSACTIONAL_ID.check(id);
-            checked.map_err(|error| ctx.reject_name(error).code)?;
-        }
         step.first_reusable_producer_id = first_reusable_producer_id;
         transactions.init_producer(step, id, request.transaction_timeout_ms, expected)
     });

@@ -40,13 +40,12 @@ async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinRes
         return Err(ErrorCode::InvalidRequest);
     }
     let coordinator = ctx.broker.groups.coordinator_for(&group).await?;
-    ctx.check_group_id(&coordinator, &group)
-        .map_err(|error| error.code)?;
+    ctx.check_group_id(&group).map_err(|error| error.code)?;
+
     let client = client(ctx);
     let instance_id = optional_name(request.group_instance_id.as_ref());
     let new_member_id = new_member_id(&client.id, instance_id.as_deref());
     let started = std::time::Instant::now();
-    let protocols = request.protocols.iter();
     let join = JoinParams {
         ticket: Ticket(0),
         member_id: name(&request.member_id),
@@ -56,7 +55,9 @@ async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinRes
         protocol_type: name(&request.protocol_type),
         // The metadata is long-lived, so copy it instead of keeping the whole request frame
         // alive.
-        protocols: protocols
+        protocols: request
+            .protocols
+            .iter()
             .map(|protocol| {
                 let metadata = bytes::Bytes::copy_from_slice(&protocol.metadata);
                 (name(&protocol.name), metadata)
@@ -70,17 +71,20 @@ async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinRes
         supports_member_id_required: ctx.version >= FIRST_VERSION_REQUIRING_MEMBER_ID,
         can_skip_assignment: ctx.version >= FIRST_VERSION_WITH_SKIP_ASSIGNMENT,
     };
+
     let owner = ctx.state_owner();
     let growth = || coordinator.inspect(|groups| groups.join_growth(&owner, &group, &join));
     admit_member(ctx, &owner, growth).await?;
     ctx.release_request(request);
-    let reply = coordinator.step_deferred(
-        || ctx.release_response(),
-        |state_machine, now, effects, ticket| {
-            state_machine.join(now, effects, &group, JoinParams { ticket, ..join });
-        },
-    );
-    let reply = reply.await;
+
+    let reply = coordinator
+        .step_deferred(
+            || ctx.release_response(),
+            |state_machine, now, effects, ticket| {
+                state_machine.join(now, effects, &group, JoinParams { ticket, ..join });
+            },
+        )
+        .await;
     ctx.record_wait(started.elapsed());
     match reply? {
         DeferredResponse::Join(joined) => Ok(joined),

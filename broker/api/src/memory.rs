@@ -16,7 +16,7 @@
 use super::{Reply, RequestContext};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan, MemoryUsage};
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holder, Ledger, MemoryBudget, Pool, Reservation, ShareRule};
+use millrace_limits::{Holder, Ledger, MemoryBudget, Pool, Reservation, AllowanceRule};
 use millrace_wire::ApiKey;
 use millrace_wire::check::MessageShape;
 use millrace_wire::messages::traits::Encodable;
@@ -55,7 +55,7 @@ pub struct MemoryPools {
 
 impl MemoryPools {
     pub fn new(plan: MemoryPlan, config: &BrokerConfig) -> MemoryPools {
-        let rule = ShareRule::new(config.principal_share_percent);
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
         let budget = |holder| MemoryBudget::new(plan.share(holder), rule);
         let data_frame_bytes = usize::try_from(config.queued_max_request_bytes)
             .unwrap_or(plan.share(MemoryHolder::DataFrames));

@@ -19,8 +19,8 @@ const METADATA_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const TIMEOUT_WITHOUT_QUORUM: Duration = Duration::from_millis(200);
 
 impl RequestContext {
-    /// Runs [`millrace_metadata::MetadataHandle::read_barrier`] within the caller's share of the
-    /// barriers. Returns true if the barrier passed in time.
+    /// Runs [`millrace_metadata::MetadataHandle::read_barrier`] within the caller's allowance of
+    /// the barriers. Returns true if the barrier passed in time.
     pub(super) async fn metadata_barrier(&self) -> bool {
         let broker = &self.broker;
         let barrier = async {

@@ -1,8 +1,7 @@
-//! Changes the metadata on behalf of a client: within its shares, and with an audit line.
+//! Changes the metadata on behalf of a client: within its allowances, and with an audit line.
 //!
-//! A command names its requester, so the active controller enforces the shares and every replica
-//! audits the commit. At level 1 of `millrace.version` it cannot, and this broker does both as far
-//! as it can.
+//! A command names its requester, so the active controller enforces the allowances and every
+//! replica audits the commit.
 
 use super::api_error::ApiError;
 use super::audit::Uncancellable;
@@ -10,9 +9,9 @@ use super::{Broker, RequestContext};
 use millrace_limits::{Holder, Ledger};
 use millrace_metadata::{
     self as metadata, MetadataCommand, MetadataError, MetadataImage, MetadataLimits,
-    MetadataOutput, MetadataRejection, NewTopic, Placement, Requester,
+    MetadataOutput, NewTopic, Placement, Requester,
 };
-use millrace_security::{AuditedChange, audit_outcome};
+use millrace_security::AuditedChange;
 use millrace_wire::ErrorCode;
 use tokio::time::{Instant, timeout_at};
 
@@ -32,7 +31,8 @@ impl RequestContext {
         command: MetadataCommand,
         deadline: Instant,
     ) -> Result<MetadataOutput, ApiError> {
-        let (broker, requester) = (&self.broker, self.requester());
+        let broker = &self.broker;
+        let requester = self.requester();
         let changes = AuditedChange::of_command(&command, &broker.metadata.image());
         let result = broker.change_metadata(&requester, command, deadline).await;
         if let Err(error) = &result {
@@ -97,7 +97,7 @@ impl Broker {
     async fn submit(
         &self,
         requester: Requester,
-        mut command: MetadataCommand,
+        command: MetadataCommand,
         deadline: Instant,
     ) -> Result<MetadataOutput, MetadataError> {
         let holder = if requester.is_administrator {
@@ -107,45 +107,16 @@ impl Broker {
         };
         let bytes = command.estimated_bytes().max(MIN_COMMAND_BYTES);
         let reservation = self.metadata_commands.reserve(&holder, bytes).await;
-        let image = self.metadata.image();
-        let unrecorded = if image.records_requesters() {
-            command = command.requested_by(requester);
-            None
-        } else {
-            self.check_share_locally(&image, &requester, &command)?;
-            Some((requester, AuditedChange::of_command(&command, &image)))
-        };
-        drop(image);
+
+        let command = command.requested_by(requester);
         let metadata = self.metadata.clone();
         // The reservation lasts as long as the command, so a short timeout does not evade the pool.
         let submission = Uncancellable::new(async move {
             let result = metadata.submit_until(command, Some(deadline)).await;
             drop(reservation);
-            if let Some((requester, changes)) = unrecorded {
-                audit_locally(&requester, changes, &result);
-            }
             result
         });
         submission.await
-    }
-
-    /// Without recorded owners, this only keeps tenants out of the room for administrators.
-    fn check_share_locally(
-        &self,
-        image: &MetadataImage,
-        requester: &Requester,
-        command: &MetadataCommand,
-    ) -> Result<(), MetadataError> {
-        if requester.is_administrator {
-            return Ok(());
-        }
-        let command = command.clone().requested_by(requester.clone());
-        match metadata::preview(image, command, self.metadata_limits()) {
-            Err(rejection @ MetadataRejection::LimitExceeded(_)) => {
-                Err(MetadataError::Rejected(rejection))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Checks that each manually assigned partition has at least one live broker to create it.
@@ -177,25 +148,5 @@ impl Broker {
             let brokers = image.brokers.keys().copied();
             *away = brokers.filter(|id| !cluster.may_be_up(*id)).collect();
         }
-    }
-}
-
-/// Audits a command whose log entry does not name the requester, unless it had no effect.
-fn audit_locally(
-    requester: &Requester,
-    mut changes: Vec<AuditedChange>,
-    result: &Result<MetadataOutput, MetadataError>,
-) {
-    match result {
-        Err(MetadataError::Rejected(_)) => return,
-        Ok(MetadataOutput::DeletedAcls(matches)) => {
-            let deleted = matches.iter().flatten();
-            changes.extend(deleted.map(|acl| AuditedChange::acl("delete", acl)));
-        }
-        _ => {}
-    }
-    let error = result.is_err().then_some(ErrorCode::RequestTimedOut);
-    for change in &changes {
-        audit_outcome(requester, change, error);
     }
 }

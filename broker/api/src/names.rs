@@ -1,6 +1,6 @@
 //! Checks the names that a group request would make its coordinator keep, against
-//! [`millrace_config::name_limits`]. The `names()` rule of the API table calls this module. Only
-//! the coordinator knows whether a group is new, so the handlers check the group ID.
+//! [`millrace_config::name_limits`]. The `names()` rule of the API table calls this module. The
+//! handlers that can create a group check its ID.
 
 use super::api_error::ApiError;
 use super::denied::Denied;
@@ -8,9 +8,7 @@ use super::{RequestContext, text};
 use millrace_config::name_limits::{
     GROUP_ID, INSTANCE_ID, MEMBER_ID, NameTooLong, PROTOCOL, RACK, TOPIC,
 };
-use millrace_coordinator::coordinator::Coordinator;
 use millrace_group::consumer::JOIN_EPOCH;
-use millrace_group::state_machine::GroupStateMachine;
 use millrace_wire::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest};
 
 /// A request with names that outlive it.
@@ -29,18 +27,11 @@ pub(super) fn rejection<R: StoredNames>(ctx: &RequestContext, request: &R) -> Op
 }
 
 impl RequestContext {
-    /// Rejects an ID that is too long, unless its group predates the limit.
-    pub(super) fn check_group_id(
-        &self,
-        coordinator: &Coordinator<GroupStateMachine>,
-        group: &str,
-    ) -> Result<(), ApiError> {
-        match GROUP_ID.check(group) {
-            Err(error) if !coordinator.inspect(|groups| groups.has_group(group)) => {
-                Err(self.reject_name(error))
-            }
-            _ => Ok(()),
-        }
+    /// Rejects an ID that is too long.
+    pub(super) fn check_group_id(&self, group: &str) -> Result<(), ApiError> {
+        GROUP_ID
+            .check(group)
+            .map_err(|error| self.reject_name(error))
     }
 
     /// Logs the reason, because most of these responses have no field for an error message.
@@ -64,8 +55,9 @@ impl StoredNames for JoinGroupRequest {
         MEMBER_ID.check(&self.member_id)?;
         INSTANCE_ID.check(self.group_instance_id.as_deref().unwrap_or(""))?;
         PROTOCOL.check(&self.protocol_type)?;
-        let mut protocols = self.protocols.iter();
-        protocols.try_for_each(|protocol| PROTOCOL.check(&protocol.name))
+        self.protocols
+            .iter()
+            .try_for_each(|protocol| PROTOCOL.check(&protocol.name))
     }
 }
 
@@ -79,8 +71,10 @@ impl StoredNames for ConsumerGroupHeartbeatRequest {
         INSTANCE_ID.check(self.instance_id.as_deref().unwrap_or(""))?;
         RACK.check(self.rack_id.as_deref().unwrap_or(""))?;
         PROTOCOL.check(self.server_assignor.as_deref().unwrap_or(""))?;
-        let mut topics = self.subscribed_topic_names.iter().flatten();
-        topics.try_for_each(|topic| TOPIC.check(topic))
+        self.subscribed_topic_names
+            .iter()
+            .flatten()
+            .try_for_each(|topic| TOPIC.check(topic))
     }
 
     fn rejected(&self, version: i16, error: ApiError) -> Self::Response {

@@ -30,6 +30,7 @@ pub async fn handle(
     let mut partitions = Vec::new();
     let mut indexes = HashMap::new();
     let hosting = ctx.broker.replicas.hosted();
+
     for topic in &request.topics {
         let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
         let found = ctx
@@ -78,6 +79,8 @@ pub async fn handle(
         }
         response.topics.push(topic_response);
     }
+
+    // Commit the valid partitions, and fill in their entries of the response.
     let results = if positions.is_empty() {
         Ok(Vec::new())
     } else {
@@ -126,8 +129,7 @@ pub(super) async fn admit(
     group: &str,
     partitions: &[CommitPartition],
 ) -> Result<usize, ErrorCode> {
-    ctx.check_group_id(coordinator, group)
-        .map_err(|error| error.code)?;
+    ctx.check_group_id(group).map_err(|error| error.code)?;
     let owner = ctx.state_owner();
     // Each record also names the group's creator, if that is another principal.
     let creator = coordinator.inspect(|groups| groups.creator_or(group, owner.name()));

@@ -55,7 +55,7 @@ impl Broker {
 }
 
 impl RequestContext {
-    /// Runs `read` on a blocking thread, within the caller's share of these threads.
+    /// Runs `read` on a blocking thread, within the caller's allowance of these threads.
     pub(crate) async fn read_from_disk<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> T + Send + 'static,

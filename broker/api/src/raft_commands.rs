@@ -1,4 +1,4 @@
-//! The tenants' shares of the commands that wait for the partitions' raft workers.
+//! The tenants' allowances of the commands that wait for the partitions' raft workers.
 //!
 //! A worker has one event queue for all of its partitions. While that queue is full, the worker
 //! rejects every client's commands and drops the messages of its peers. A tenant therefore takes a

@@ -2,7 +2,7 @@
 //!
 //! The client sends the request to every broker. Each response lists the partitions of the
 //! coordinators' topics that the broker skipped, so that the client notices a coordinator that was
-//! moving or had no leader. See docs/design/coordinator-shares.md.
+//! moving or had no leader. See docs/design/coordinator-allowances.md.
 
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
@@ -15,7 +15,7 @@ use millrace_wire::messages::release_principal_response::PrincipalResource;
 use millrace_wire::messages::{ReleasePrincipalRequest, ReleasePrincipalResponse};
 
 /// Group configs are deleted in batches that share a sync of the metadata log. One at a time, a
-/// tenant's full share would take longer than the client waits.
+/// tenant's full allowance would take longer than the client waits.
 const MAX_CONCURRENT_DELETIONS: usize = 128;
 
 /// The resources that the principal holds, or that have been released so far.
@@ -51,6 +51,7 @@ async fn process(
         let message = "The principal must have the form User:name.";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
+
     if request.describe_only {
         report.connections = ctx.broker.connections.open.count_of(principal);
         return visit_state(ctx, request, ReleaseMode::Describe, report).await;
@@ -59,12 +60,14 @@ async fn process(
         let message = "A principal cannot release itself; log in as another administrator.";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
+
     let delete_offsets = request.delete_offsets;
     let audited = ctx.start_cluster_change(&format!(
         "release {principal} with delete_offsets={delete_offsets} delete_group_configs={}",
         request.delete_group_configs
     ));
-    // The connections go first, so that their requests do not add state behind the release.
+
+    // Close the connections first, so that their requests do not add state after the release.
     let disconnected = ctx.broker.disconnect(principal).await;
     report.connections = disconnected.connections;
     let mut result = visit_state(
@@ -78,6 +81,7 @@ async fn process(
         let message = "Requests of this principal are still running; repeat the release.";
         result = Err(ApiError::new(ErrorCode::RequestTimedOut, message));
     }
+
     audited.finish(result.as_ref().err().map(|error| error.code));
     result
 }
@@ -90,12 +94,8 @@ async fn visit_state(
     mode: ReleaseMode,
     report: &mut BrokerReport,
 ) -> Result<(), ApiError> {
-    if !ctx.broker.metadata.image().records_requesters() {
-        let message = "Groups and transactions have owners only from level 2 of millrace.version; \
-             upgrade that feature.";
-        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
-    }
-    let (broker, owner) = (&ctx.broker, request.principal.as_str());
+    let broker = &ctx.broker;
+    let owner = request.principal.as_str();
     let transactions = broker
         .transactions
         .release(owner, mode, &mut report.coordinators)
@@ -145,12 +145,17 @@ async fn visit_group_configs(
             deletions.push(group);
         }
     }
+
     for batch in deletions.chunks(MAX_CONCURRENT_DELETIONS) {
         let mut commits = Vec::new();
         for &group in batch {
             let resource = ConfigResource::Group(group.to_owned());
-            let configs = image.configs(&resource).into_iter().flatten();
-            let changes = configs.map(|(name, _)| (name.clone(), None)).collect();
+            let changes = image
+                .configs(&resource)
+                .into_iter()
+                .flatten()
+                .map(|(name, _)| (name.clone(), None))
+                .collect();
             let command = MetadataCommand::ChangeConfigs { resource, changes };
             commits.push(ctx.change_metadata(command, ctx.deadline(0)));
         }
@@ -164,7 +169,8 @@ async fn visit_group_configs(
 }
 
 fn response(ctx: &RequestContext, report: &BrokerReport) -> ReleasePrincipalResponse {
-    let (image, state) = (ctx.broker.metadata.image(), &report.coordinators);
+    let image = ctx.broker.metadata.image();
+    let state = &report.coordinators;
     let skipped = |topic: &str, done: &[i32]| {
         let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
         (0..)

@@ -415,7 +415,7 @@ macro_rules! throttled {
                 let quotas = Quotas::new(QuotaLimiter::new(
                     millrace_quota::QuotaWindows::new(11, 1),
                     millrace_quota::QuotaWindows::new(11, 1),
-                    millrace_limits::ShareRule::DEFAULT,
+                    millrace_limits::AllowanceRule::DEFAULT,
                 ));
                 let mute = Mute::default();
                 assert_eq!(mute.remaining(&quotas), None);

@@ -203,7 +203,8 @@ impl RequestContext {
 
 impl Broker {
     /// Creates a topic whose configs are already validated, and waits for its local replicas. The
-    /// broker itself is the requester, so that no tenant's share can block a coordinator's topic.
+    /// broker itself is the requester, so that no tenant's allowance can block a coordinator's
+    /// topic.
     pub async fn create_topic(&self, new: NewTopic) -> Result<Arc<Topic>, ApiError> {
         topic_name::check(&new.name)
             .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;

@@ -2,14 +2,14 @@
 
 use crate::model::{Model, Node, NodeRole};
 use crate::{BlockedReassignment, Blocker, Mobility};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub fn run(
     model: &mut Model<'_>,
-    reassignments: &BTreeMap<GroupId, BlockedReassignment>,
+    reassignments: &BTreeMap<RaftGroupId, BlockedReassignment>,
 ) -> BTreeMap<BrokerId, Blocker> {
     let mut replicas = Vec::new();
     for (from, node) in model.nodes.iter().enumerate() {
@@ -63,7 +63,7 @@ pub fn run(
 /// Cancelling it would discard the progress on a broker that is only restarting.
 fn report_blocked_reassignments(
     model: &Model<'_>,
-    reassignments: &BTreeMap<GroupId, BlockedReassignment>,
+    reassignments: &BTreeMap<RaftGroupId, BlockedReassignment>,
     blocked: &mut BTreeMap<BrokerId, Blocker>,
 ) {
     let is_evacuated = |node: &&Node| matches!(node.role, NodeRole::Evacuated(_));

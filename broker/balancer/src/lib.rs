@@ -32,7 +32,7 @@ mod waits;
 pub use schedule::take_startable;
 pub use waits::{BlockedReassignment, ReassignmentWait, WaitReason};
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use model::Model;
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ pub struct PlannerInput<'a> {
     pub image: &'a MetadataImage,
     /// A registered broker that is not listed counts as down.
     pub brokers: &'a BTreeMap<BrokerId, BrokerStatus>,
-    pub partition: &'a dyn Fn(GroupId) -> PartitionStatus,
+    pub partition: &'a dyn Fn(RaftGroupId) -> PartitionStatus,
     /// Whether to pursue any goal besides the first.
     pub is_balancing: bool,
     /// `millrace.balancer.tolerance.percent`
@@ -103,7 +103,7 @@ pub struct Plan {
     pub moves: Vec<Move>,
     /// The draining and dead brokers that have replicas which cannot be moved.
     pub blocked: BTreeMap<BrokerId, Blocker>,
-    pub blocked_reassignments: BTreeMap<GroupId, BlockedReassignment>,
+    pub blocked_reassignments: BTreeMap<RaftGroupId, BlockedReassignment>,
     /// The load of each broker before the moves, with the reassignments in progress completed.
     pub totals: BTreeMap<BrokerId, BrokerTotals>,
 }

@@ -1,7 +1,7 @@
 //! Decides which planned moves start now.
 
 use crate::{BlockedReassignment, Move};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const MAX_STARTS_PER_ROUND: usize = 100;
 pub fn take_startable(
     queue: &mut Vec<Move>,
     image: &MetadataImage,
-    blocked: &BTreeMap<GroupId, BlockedReassignment>,
+    blocked: &BTreeMap<RaftGroupId, BlockedReassignment>,
     max_per_broker: usize,
 ) -> Vec<Move> {
     let mut filling: BTreeMap<BrokerId, usize> = BTreeMap::new();

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::{BrokerStatus, Move, PartitionLoad, PartitionStatus, Plan, PlannerInput};
-use millrace_common::ports::{GroupId, PreparedCommand, StateMachine as _};
+use millrace_common::ports::{RaftGroupId, PreparedCommand, StateMachine as _};
 use millrace_metadata::{
     Broker, BrokerId, BrokerState, MetadataCommand, MetadataImage, MetadataStateMachine, NewTopic,
     Partition, Placement, features,
@@ -32,7 +32,7 @@ pub struct TestCluster {
     /// Brokers that are not listed have no limit.
     pub max_replicas: BTreeMap<BrokerId, usize>,
     /// Partitions that are not listed are empty, idle and free to move.
-    pub partitions: HashMap<GroupId, PartitionStatus>,
+    pub partitions: HashMap<RaftGroupId, PartitionStatus>,
     pub is_balancing: bool,
 }
 
@@ -184,7 +184,7 @@ impl TestCluster {
         image.brokers.keys().map(status).collect()
     }
 
-    fn partition_status(&self, group: GroupId) -> PartitionStatus {
+    fn partition_status(&self, group: RaftGroupId) -> PartitionStatus {
         self.partitions.get(&group).copied().unwrap_or_default()
     }
 

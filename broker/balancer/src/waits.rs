@@ -3,7 +3,7 @@
 
 use crate::Mobility;
 use crate::model::{Model, PartitionModel};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ impl ReassignmentWait {
     }
 }
 
-pub(crate) fn blocked_reassignments(model: &Model<'_>) -> BTreeMap<GroupId, BlockedReassignment> {
+pub(crate) fn blocked_reassignments(model: &Model<'_>) -> BTreeMap<RaftGroupId, BlockedReassignment> {
     model
         .partitions
         .iter()

@@ -4,7 +4,7 @@
 use crate::connections::dispatcher::BrokerInfo;
 use crate::quorum::history::LocalHistory;
 use millrace_balancer::ReassignmentWait;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::Peers;
@@ -33,13 +33,13 @@ pub(crate) struct Context {
     /// Incremented after local replicas have changed their roles or have been reconciled.
     pub replica_changes: AtomicU64,
     /// The waiting reassignments of the partitions that this broker leads, as of the last check.
-    pub reassignment_waits: Mutex<Vec<(GroupId, ReassignmentWait)>>,
-    /// For the partitions that this broker leads, the followers that were behind by more than one
-    /// ISR check at the last one. They may still be in the ISR.
-    pub trailing_followers: Mutex<BTreeMap<GroupId, Vec<PeerId>>>,
+    pub reassignment_waits: Mutex<Vec<(RaftGroupId, ReassignmentWait)>>,
+    /// For the partitions that this broker leads, the followers that trail: they lack entries that
+    /// the leader already had at the previous ISR check. They may still be in the ISR.
+    pub trailing_followers: Mutex<BTreeMap<RaftGroupId, Vec<PeerId>>>,
     /// The local replicas that this process has found lost or has discarded, each with the lowest
     /// peer id that its replacement can have. A report removes those whose replacement votes.
-    pub rebuilding: Mutex<BTreeMap<GroupId, PeerId>>,
+    pub rebuilding: Mutex<BTreeMap<RaftGroupId, PeerId>>,
     /// Whether the last reconciliation kept a replica that the metadata does not account for.
     pub has_strays: AtomicBool,
     /// Keeps an older set of metadata routes from overwriting a newer set.
@@ -67,13 +67,6 @@ impl Context {
     /// Returns true if `broker` is connected or is this broker.
     pub(crate) fn is_up(&self, broker: BrokerId) -> bool {
         broker == self.me || self.up.lock().contains_key(&broker)
-    }
-
-    /// Returns true if `broker` is connected, and has set [`BrokerInfo::reads_compact_messages`].
-    pub(crate) fn reads_compact_messages(&self, broker: BrokerId) -> bool {
-        let up = self.up.lock();
-        up.get(&broker)
-            .is_some_and(|info| info.reads_compact_messages)
     }
 
     pub(crate) fn may_be_partitioned(&self) -> bool {

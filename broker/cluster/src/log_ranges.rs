@@ -7,7 +7,7 @@ use crate::Cluster;
 use crate::connections::dispatcher::{LOG_RANGES, decode, encode};
 use crate::context::Context;
 use futures_util::future::join_all;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;
 use serde::{Deserialize, Serialize};
@@ -41,8 +41,8 @@ impl LogRange {
 impl Cluster {
     /// Returns the ranges of partitions that other brokers lead. A partition is missing from the
     /// result if it has no leader, or if its leader does not respond in time.
-    pub async fn remote_log_ranges(&self, groups: BTreeSet<GroupId>) -> HashMap<GroupId, LogRange> {
-        let mut by_leader: BTreeMap<BrokerId, Vec<GroupId>> = BTreeMap::new();
+    pub async fn remote_log_ranges(&self, groups: BTreeSet<RaftGroupId>) -> HashMap<RaftGroupId, LogRange> {
+        let mut by_leader: BTreeMap<BrokerId, Vec<RaftGroupId>> = BTreeMap::new();
         for group in groups {
             if let Some(leader) = self.leaders().get(group) {
                 by_leader.entry(leader.broker).or_default().push(group);
@@ -58,8 +58,8 @@ impl Cluster {
     async fn request_log_ranges(
         &self,
         leader: BrokerId,
-        groups: Vec<GroupId>,
-    ) -> Vec<(GroupId, LogRange)> {
+        groups: Vec<RaftGroupId>,
+    ) -> Vec<(RaftGroupId, LogRange)> {
         let deadline = Instant::now() + LOOKUP_TIMEOUT;
         let mut ranges = Vec::new();
         for chunk in groups.chunks(MAX_PARTITIONS_PER_REQUEST) {
@@ -68,7 +68,7 @@ impl Cluster {
                 .peers()
                 .request(leader, LOG_RANGES, encode(&chunk), timeout);
             let Ok(response) = request.await else { break };
-            let found = decode::<Vec<(GroupId, LogRange)>>(leader, &response);
+            let found = decode::<Vec<(RaftGroupId, LogRange)>>(leader, &response);
             ranges.extend(found.unwrap_or_default());
         }
         ranges
@@ -76,7 +76,7 @@ impl Cluster {
 }
 
 /// Returns the ranges of those partitions among `groups` that this broker leads.
-pub(crate) fn led_log_ranges(context: &Context, groups: Vec<GroupId>) -> Vec<(GroupId, LogRange)> {
+pub(crate) fn led_log_ranges(context: &Context, groups: Vec<RaftGroupId>) -> Vec<(RaftGroupId, LogRange)> {
     let Some(engine) = context.engine() else {
         return Vec::new();
     };

@@ -1,7 +1,7 @@
 //! Queries the raft workers for the status of many local replicas, without waking quiesced groups.
 //! The replicas of a worker that is overloaded or hangs on its disk are missing from the result.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_raft::RaftStatus;
 use millrace_replica::Engine;
 use std::collections::HashMap;
@@ -19,8 +19,8 @@ pub(crate) const MAX_STATUS_REQUESTS: usize = 64;
 /// Returns the status of those `groups` that this broker leads.
 pub(crate) async fn leader_statuses(
     engine: &Engine,
-    groups: Vec<GroupId>,
-) -> HashMap<GroupId, RaftStatus> {
+    groups: Vec<RaftGroupId>,
+) -> HashMap<RaftGroupId, RaftStatus> {
     if groups.is_empty() {
         return HashMap::new();
     }
@@ -35,8 +35,8 @@ pub(crate) async fn leader_statuses(
 /// Returns the status of the local replicas of `groups`, in any role.
 pub(crate) async fn replica_statuses(
     engine: &Engine,
-    mut groups: Vec<GroupId>,
-) -> HashMap<GroupId, RaftStatus> {
+    mut groups: Vec<RaftGroupId>,
+) -> HashMap<RaftGroupId, RaftStatus> {
     groups.retain(|group| engine.partition(*group).is_some());
     if groups.is_empty() {
         return HashMap::new();
@@ -49,9 +49,9 @@ pub(crate) async fn replica_statuses(
 }
 
 async fn receive(
-    mut receiver: mpsc::UnboundedReceiver<(GroupId, RaftStatus)>,
+    mut receiver: mpsc::UnboundedReceiver<(RaftGroupId, RaftStatus)>,
     expected: usize,
-) -> HashMap<GroupId, RaftStatus> {
+) -> HashMap<RaftGroupId, RaftStatus> {
     let mut statuses = HashMap::with_capacity(expected);
     while statuses.len() < expected
         && let Ok(Some((group, status))) = timeout(WORKER_TIMEOUT, receiver.recv()).await

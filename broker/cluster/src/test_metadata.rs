@@ -1,6 +1,6 @@
 //! Metadata images for unit tests.
 
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, Topic};
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use std::ops::Range;
 pub(crate) fn image_with_groups(groups: Range<u64>, replicas: &[BrokerId]) -> MetadataImage {
     let last_peer = replicas.len() as PeerId;
     let partition = |group| Partition {
-        group: GroupId(group),
+        group: RaftGroupId(group),
         replicas: replicas.to_vec(),
         peers: (1..=last_peer).collect(),
         last_peer,

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies a raft group: one partition, or the cluster metadata. IDs are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct GroupId(pub u64);
+pub struct RaftGroupId(pub u64);
 
-impl std::fmt::Display for GroupId {
+impl std::fmt::Display for RaftGroupId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}", self.0)
     }
@@ -21,6 +21,20 @@ impl std::fmt::Display for GroupId {
 /// Identifies one incarnation of a replica. It is allocated by the metadata quorum, is distinct
 /// from the broker ID, is never zero and is never reused.
 pub type PeerId = u64;
+
+/// A raft term. Each election starts a higher term, and a term has at most one leader.
+pub type Term = u64;
+
+/// The position of an entry in a raft log, starting at 1. It is not a Kafka offset: an entry holds
+/// any number of records.
+pub type Index = u64;
+
+/// Identifies an entry of a raft group's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EntryId {
+    pub term: Term,
+    pub index: Index,
+}
 
 /// Returns all voters and learners of a membership. A peer may appear twice in a joint
 /// configuration.
@@ -36,7 +50,7 @@ pub fn all_members(membership: &ConfState) -> impl Iterator<Item = PeerId> {
 
 /// The term in which a bootstrapped group starts, without a leader. The first election raises it,
 /// so every leader has a higher term.
-pub const BOOTSTRAP_TERM: u64 = 1;
+pub const BOOTSTRAP_TERM: Term = 1;
 
 /// The data that one group needs to persist, in the order in which raft produced it.
 #[derive(Clone, Debug, Default)]
@@ -71,10 +85,10 @@ pub trait GroupLog: raft::Storage {
     /// durable before the log is next opened with an applied index at or above `index`. `raft` then
     /// reads `conf_state` from `initial_state`, the worker receives `index` as
     /// `GroupConfig::membership_index`, and changes up to that index are not applied again.
-    fn set_conf_state(&mut self, index: u64, conf_state: &ConfState);
+    fn set_conf_state(&mut self, index: Index, conf_state: &ConfState);
     /// Returns the requested index if `raft::Storage::snapshot` was called while no suitable
     /// snapshot existed. The runtime then takes one from the state machine.
-    fn take_snapshot_request(&mut self) -> Option<u64>;
+    fn take_snapshot_request(&mut self) -> Option<Index>;
     /// Stores the requested snapshot, which `raft` picks up on its next attempt.
     fn offer_snapshot(&mut self, snapshot: Snapshot);
     /// Releases unused memory. Called when the group quiesces.
@@ -86,7 +100,7 @@ pub trait LogStore {
     type Log: GroupLog;
     /// Queues a batch, which holds at most one write per group. Completion is reported to the
     /// worker as `persisted(token, result)`, in submission order.
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>);
+    fn submit(&mut self, token: u64, writes: Vec<(RaftGroupId, GroupWrite)>);
 }
 
 /// Sends raft messages to other brokers. It may drop messages, but must not block.
@@ -95,24 +109,19 @@ pub trait LogStore {
 /// was delivered, because `raft` sends nothing else to that replica until then. An unreachable
 /// replica should be reported with `report_unreachable`.
 pub trait Transport {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>);
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>);
     /// Returns whether the broker hosting `peer` is believed to be alive. Quiescence relies on
     /// this, so an implementation that returns true must call the worker's `liveness_changed`
     /// whenever the result changes, and `leader_lost` when a leader's broker goes down.
-    fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_up(&self, group: RaftGroupId, peer: PeerId) -> bool {
         let _ = (group, peer);
         false
     }
     /// Returns whether the broker hosting `peer` is up, has just been heard from, and has no raft
     /// worker that hangs. A late message from `peer` then means that a worker is busy, and causes
     /// no election. `liveness_changed` must be called when a worker starts to hang.
-    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_responsive(&self, group: RaftGroupId, peer: PeerId) -> bool {
         self.is_up(group, peer)
-    }
-    /// Returns whether the broker hosting `peer` is late or has a raft worker that hangs. A broker
-    /// that cannot report hung workers is neither stalled nor responsive.
-    fn is_stalled(&self, group: GroupId, peer: PeerId) -> bool {
-        !self.is_responsive(group, peer)
     }
     /// Sends any buffered messages. Called when the worker has finished a round of work.
     fn flush(&mut self) {}
@@ -142,7 +151,7 @@ pub enum PreparedCommand<O> {
     },
     /// Nothing to propose: the command duplicates the entry at `index`, and the response waits for
     /// that entry.
-    After { index: u64, output: O },
+    After { index: Index, output: O },
     /// Nothing to propose: respond immediately.
     Done(O),
 }
@@ -160,7 +169,7 @@ pub trait StateMachine {
     /// decides what to propose.
     fn prepare(
         &mut self,
-        term: u64,
+        term: Term,
         command: Self::Command,
     ) -> Result<PreparedCommand<Self::Output>, Self::Rejection>;
     /// Returns whether a command is accepted even when the worker is overloaded, and up to a
@@ -172,7 +181,7 @@ pub trait StateMachine {
     }
     /// Returns the index of the last entry that the latest rejection by `prepare` may depend on.
     /// The rejection is returned once that entry is committed, or immediately if this is 0.
-    fn rejection_depends_on(&self) -> u64 {
+    fn rejection_depends_on(&self) -> Index {
         0
     }
     /// Returns whether more commands may be merged into the last prepared entry before it is
@@ -184,7 +193,7 @@ pub trait StateMachine {
     /// yet. Merged commands share the cost of replicating, writing and applying an entry.
     fn merge(
         &mut self,
-        term: u64,
+        term: Term,
         command: Self::Command,
     ) -> MergeResult<Self::Command, Self::Output, Self::Rejection> {
         let _ = term;
@@ -193,13 +202,13 @@ pub trait StateMachine {
     /// Called when raft has accepted the last prepared entry, including merged commands, at
     /// `index`. It is not called if raft drops the entry, so `prepare` and `merge` must not change
     /// any state.
-    fn proposed(&mut self, term: u64, index: u64);
+    fn proposed(&mut self, term: Term, index: Index);
     /// Called when this replica becomes the leader. `unapplied` holds its log entries after the
     /// applied index.
-    fn become_leader(&mut self, term: u64, unapplied: &[Entry]);
+    fn become_leader(&mut self, term: Term, unapplied: &[Entry]);
     /// Called when this replica becomes a follower or its leader changes. `leader` is 0 if there is
     /// none.
-    fn become_follower(&mut self, term: u64, leader: PeerId);
+    fn become_follower(&mut self, term: Term, leader: PeerId);
     /// Follower only: returns whether anything waits for entries to be applied here. Otherwise the
     /// leader sends a new commit index only with its next append or heartbeat.
     fn awaits_commits(&self) -> bool {
@@ -209,7 +218,7 @@ pub trait StateMachine {
     fn apply(&mut self, entry: &Entry) -> Result<(), Self::Fault>;
     /// Called when entries up to `index` are persisted on this replica. They may still be
     /// overwritten.
-    fn persisted(&mut self, index: u64);
+    fn persisted(&mut self, index: Index);
     /// Returns the state as of the last applied entry. A snapshot is small: it refers to bulk data
     /// but does not contain it.
     fn snapshot(&mut self) -> Result<Bytes, Self::Fault>;

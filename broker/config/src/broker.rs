@@ -173,7 +173,7 @@ broker_config! {
     log_limit_bytes: i64 = "millrace.log.limit.bytes";
     min_free_bytes: u64 = "millrace.min.free.bytes";
     memory_bytes: i64 = "millrace.memory.bytes";
-    principal_share_percent: usize = "millrace.principal.share.percent";
+    principal_allowance_percent: usize = "millrace.principal.allowance.percent";
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";

@@ -168,7 +168,7 @@ impl ClientMetricsSettings {
     }
 
     /// Returns the pattern for each selector. If a selector is repeated, the last pattern wins, as
-    /// in Kafka. Returns `None` if an earlier version stored a pattern that is now invalid.
+    /// in Kafka. Returns `None` if a stored pattern is invalid.
     pub fn selectors(&self) -> Option<BTreeMap<ClientSelector, Pattern>> {
         compile(self.0.get(MATCH).map_or("", String::as_str)).ok()
     }

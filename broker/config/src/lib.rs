@@ -30,7 +30,6 @@ mod quorum;
 pub mod reference;
 mod sasl;
 mod sources;
-mod suggest;
 #[cfg(test)]
 mod tests;
 mod tiering;
@@ -60,7 +59,7 @@ pub use topic::{
 };
 pub use value::{ConfigType, InvalidValue, Value};
 
-use millrace_settings::value;
+use millrace_settings::{suggest, value};
 use std::fmt;
 
 /// One error in a broker's static configuration.

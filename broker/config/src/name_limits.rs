@@ -1,7 +1,7 @@
 //! The maximum lengths of the names and other strings that a client can make a broker keep.
 //!
 //! Kafka's protocol allows 32,767 bytes for each. A limit applies where a string is stored, and not
-//! where it is looked up, so an existing longer name can still be described and deleted.
+//! where it is looked up.
 
 /// The maximum length of one kind of string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! leads, loaded when it becomes leader.
 
 use super::coordinator::Coordinator;
-use super::group_shares::GroupBudgets;
+use super::group_allowances::GroupBudgets;
 use super::replication;
 use super::settings_cache::SettingsCache;
 use super::slots::CoordinatorSlots;
@@ -13,7 +13,7 @@ use millrace_group::catalog::TopicCatalog;
 use millrace_group::effects::Effects;
 use millrace_group::settings::CoordinatorSettings;
 use millrace_group::state_machine::GroupStateMachine;
-use millrace_limits::ShareRule;
+use millrace_limits::AllowanceRule;
 use millrace_metadata::{self as metadata, MetadataImage};
 use millrace_wire::ErrorCode;
 use millrace_wire::group_records::GroupRecord;
@@ -61,7 +61,7 @@ impl GroupCoordinators {
         let image = metadata.image();
         let catalog = Arc::new(TopicCatalog::from_image(&image));
         let groups = Arc::new(GroupCoordinators {
-            budgets: GroupBudgets::new(memory, ShareRule::new(config.principal_share_percent)),
+            budgets: GroupBudgets::new(memory, AllowanceRule::new(config.principal_allowance_percent)),
             slots: CoordinatorSlots::new(
                 replicas.clone(),
                 ms(config.offsets_commit_timeout_ms.into()),

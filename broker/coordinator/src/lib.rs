@@ -10,7 +10,7 @@
 //! append fails, the state machine is discarded and rebuilt from the log.
 
 pub mod coordinator;
-mod group_shares;
+mod group_allowances;
 mod group_transactions;
 mod groups;
 mod log;

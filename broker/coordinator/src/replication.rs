@@ -128,13 +128,13 @@ fn plan_missing_replicas(
 mod tests {
     use super::*;
     use crate::OFFSETS_TOPIC;
-    use millrace_common::ports::GroupId;
+    use millrace_common::ports::RaftGroupId;
     use millrace_metadata::{Broker, Partition, Topic};
     use std::sync::Arc;
 
     fn image(brokers: &[(BrokerId, &str)], replicas: &[&[BrokerId]]) -> MetadataImage {
         let partition = |(group, replicas): (u64, &&[BrokerId])| Partition {
-            group: GroupId(group),
+            group: RaftGroupId(group),
             replicas: replicas.to_vec(),
             peers: (1..=replicas.len() as u64).collect(),
             last_peer: replicas.len() as u64,
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(plan, [(0, vec![1, 3, 2]), (1, vec![1, 3, 2])]);
         let mut changed = image.clone();
         changed.amend_partitions(|partition| {
-            partition.last_peer += u64::from(partition.group == GroupId(1))
+            partition.last_peer += u64::from(partition.group == RaftGroupId(1))
         });
         let (_, plan) = plan_missing_replicas(&changed, OFFSETS_TOPIC, 3, |_| true)
             .expect("some partitions need replicas");

@@ -3,10 +3,10 @@
 //! Measuring the state means walking all of it, so the budget adds the growth of each admitted
 //! request to its last measurement and measures again from time to time. Requests that add nothing
 //! are always admitted, so existing groups keep working at the limit.
-//! Each principal has a share of the limit: see docs/design/coordinator-shares.md.
+//! Each principal has an allowance of the limit: see docs/design/coordinator-allowances.md.
 
 use millrace_common::log_limiter::LogLimiter;
-use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
+use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ pub(crate) struct StateBudget {
     /// The name of the pool in metrics and logs.
     pool: &'static str,
     limit_bytes: usize,
-    rule: ShareRule,
+    rule: AllowanceRule,
     estimate: Mutex<Estimate>,
     log_limiter: LogLimiter,
 }
@@ -42,7 +42,7 @@ pub(crate) fn with_unavailable(mut usage: Holdings, bytes: usize) -> Holdings {
 }
 
 impl StateBudget {
-    pub fn new(pool: &'static str, limit_bytes: usize, rule: ShareRule) -> StateBudget {
+    pub fn new(pool: &'static str, limit_bytes: usize, rule: AllowanceRule) -> StateBudget {
         StateBudget {
             pool,
             limit_bytes,
@@ -132,7 +132,7 @@ mod tests {
     }
 
     fn budget(limit_bytes: usize) -> (StateBudget, Holder, Instant) {
-        let budget = StateBudget::new("test", limit_bytes, ShareRule::DEFAULT);
+        let budget = StateBudget::new("test", limit_bytes, AllowanceRule::DEFAULT);
         (budget, Holder::administrator("admin"), Instant::now())
     }
 

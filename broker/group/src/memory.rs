@@ -27,7 +27,7 @@ const RECORDS_PER_MEMBER: usize = 3;
 /// The memory that a request of a member needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MemberGrowth {
-    /// The bytes that the request adds to its caller's share of the members' memory.
+    /// The bytes that the request adds to its caller's allowance of the members' memory.
     pub state_bytes: usize,
     /// The size of the state that the request rewrites, which can be far larger than the request.
     pub record_bytes: usize,

@@ -7,7 +7,7 @@
 use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecord};
 use super::rewind::IDS_PER_INDEX;
 use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -16,7 +16,7 @@ use uuid::Uuid;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Adoption {
     pub broker: BrokerId,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     /// The stray's peer ID, or 0 if it has no label.
     pub peer: PeerId,
     /// The highest peer ID that the stray knows. It may have been allocated in another history.
@@ -25,7 +25,7 @@ pub struct Adoption {
     /// The name of the topic, if it has to be created.
     pub topic: String,
     /// The raft groups of all partitions of the topic, in order.
-    pub groups: Vec<GroupId>,
+    pub groups: Vec<RaftGroupId>,
     /// The partition whose replicas were compared with the stray, if it existed.
     pub surveyed: Option<Partition>,
     /// A term above those of the stray and of all other replicas.
@@ -92,7 +92,7 @@ fn add_partitions(
     adoption: &Adoption,
 ) -> Result<ChangeKind, MetadataRejection> {
     let topic = image.topic_by_id(&adoption.topic_id);
-    let known: Vec<GroupId> = topic
+    let known: Vec<RaftGroupId> = topic
         .into_iter()
         .flat_map(|topic| &topic.partitions)
         .map(|partition| partition.group)

@@ -2,11 +2,12 @@
 //! snapshot. The snapshot has the same compatibility rules across releases as the metadata itself.
 //!
 //! ```text
-//! millrace-metadata 2
+//! millrace-metadata 3
 //! {"cluster_id":"...","broker":1,"index":40,"term":3,"taken_at_s":1700000000,"bytes":1234,"crc32c":567}
 //! <bytes>
 //! ```
 
+use millrace_common::ports::{Index, Term, EntryId};
 use crate::{BrokerId, MetadataImage, MetadataStateMachine, machine};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-const MAGIC: &str = "millrace-metadata 2";
+const MAGIC: &str = "millrace-metadata 3";
 
 const MAX_HEADER_BYTES: usize = 4096;
 
@@ -36,8 +37,8 @@ pub struct BackupHeader {
     /// The broker that the backup was taken from.
     pub broker: BrokerId,
     /// The index of the last metadata log entry that the backup includes.
-    pub index: u64,
-    pub term: u64,
+    pub index: Index,
+    pub term: Term,
     /// Seconds since the Unix epoch.
     pub taken_at_s: u64,
     bytes: u64,
@@ -48,7 +49,7 @@ impl BackupHeader {
     pub fn new(
         cluster_id: String,
         broker: BrokerId,
-        (term, index): (u64, u64),
+        EntryId { term, index }: EntryId,
         at_s: u64,
     ) -> BackupHeader {
         BackupHeader {
@@ -163,7 +164,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn backup(cluster_id: String, body: Vec<u8>) -> Backup {
-        let mut header = BackupHeader::new(cluster_id, 3, (4, 50), 1_700_000_000);
+        let mut header = BackupHeader::new(cluster_id, 3, EntryId { term: 4, index: 50 }, 1_700_000_000);
         header.bytes = body.len() as u64;
         header.crc32c = crc32c::crc32c(&body);
         Backup {
@@ -200,7 +201,7 @@ mod tests {
 
     #[test]
     fn unknown_format_is_reported() {
-        for other in [b"millrace-metadata 1\n{}\n", b"millrace-metadata 3\n{}\n"] {
+        for other in [b"millrace-metadata 2\n{}\n", b"millrace-metadata 4\n{}\n"] {
             let error = Backup::decode(other).unwrap_err();
             assert!(error.contains("this release reads"), "{error}");
         }

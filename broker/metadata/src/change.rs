@@ -4,7 +4,7 @@
 use super::acls::{AclRecord, AclsChanged};
 pub use super::broker_state::BrokerStateRecord;
 use super::deleted_topics::DeletedTopicRecord;
-use super::features::{LevelRange, MillraceVersion};
+use super::features::{HAS_TEST_LEVEL, LevelRange, MillraceVersion, TEST_LEVEL, TEST_LEVEL_TOPIC};
 use super::owners::OwnerRecord;
 use super::quotas::{EntityQuotas, QuotasChanged};
 use super::remote::{self, RemoteChanged, RemoteStorageState, RemoteTopic};
@@ -23,7 +23,6 @@ pub struct MetadataChange {
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28"
     )]
     pub kind: Option<ChangeKind>,
-    /// Only written from [`MillraceVersion::Principals`] on.
     #[prost(message, optional, tag = "100")]
     pub requester: Option<Requester>,
 }
@@ -86,15 +85,12 @@ impl ChangeKind {
         }
     }
 
-    /// Returns the `millrace.version` that must be finalized before this record is written. A new
-    /// record needs a new level, and so does a new field that an older release must not ignore.
+    /// Returns the `millrace.version` that must be finalized before this record is written. See
+    /// [`MillraceVersion`] for when a record needs a new level.
     pub fn required_level(&self) -> i16 {
         match self {
-            change if change.enables_tiering() => MillraceVersion::TieredStorage.level(),
-            ChangeKind::RemoteChanged(_) => MillraceVersion::TieredStorage.level(),
-            #[cfg(test)]
-            ChangeKind::TopicCreated(topic) if topic.name == crate::features::TEST_LEVEL_TOPIC => {
-                crate::features::TEST_LEVEL
+            ChangeKind::TopicCreated(topic) if HAS_TEST_LEVEL && topic.name == TEST_LEVEL_TOPIC => {
+                TEST_LEVEL
             }
             ChangeKind::ConfigsChanged(record) => match record.resource {
                 Some(
@@ -123,7 +119,8 @@ impl ChangeKind {
             | ChangeKind::AclsChanged(_)
             | ChangeKind::ScramChanged(_)
             | ChangeKind::BrokerStatesChanged(_)
-            | ChangeKind::TopicPinChanged(_) => MillraceVersion::Base.level(),
+            | ChangeKind::TopicPinChanged(_)
+            | ChangeKind::RemoteChanged(_) => MillraceVersion::Base.level(),
         }
     }
 }
@@ -183,8 +180,7 @@ pub struct BrokerRecord {
     pub is_dedicated_controller: bool,
     #[prost(bool, tag = "11")]
     pub is_cordoned: bool,
-    /// The node's `millrace.memory.bytes`, or 0 if it is unknown. An older release may ignore this,
-    /// because it only affects which changes the active controller accepts.
+    /// The node's `millrace.memory.bytes`.
     #[prost(uint64, tag = "12")]
     pub memory_bytes: u64,
 }

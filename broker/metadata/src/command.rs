@@ -127,8 +127,7 @@ pub enum MetadataCommand {
     /// Continues the producer IDs at this value or later, so that they differ from those in a
     /// restored cluster's records.
     SkipProducerIds(i64),
-    /// A command on behalf of a client. Submit it only if
-    /// [`crate::MetadataImage::records_requesters`], because an older controller cannot decode it.
+    /// A command on behalf of a client.
     Requested(Box<Requester>, Box<MetadataCommand>),
 }
 

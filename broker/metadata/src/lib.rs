@@ -56,10 +56,10 @@ pub use topics::Topics;
 pub use unclean_election::UncleanElection;
 pub use usage::ImageUsage;
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// The ID of the metadata raft group. Partition groups are numbered from 1.
-pub const GROUP: GroupId = GroupId(0);
+pub const GROUP: RaftGroupId = RaftGroupId(0);
 
 /// The name of Kafka's metadata topic. It is reserved and cannot be used for a regular topic.
 pub const TOPIC: &str = "__cluster_metadata";

@@ -2,7 +2,8 @@
 //!
 //! They are checked before a change is proposed and never when it is applied, so replicas with
 //! different settings still agree, and an image that is already too large still loads. A change
-//! that does not grow the image is always allowed. A tenant may only use its share of each limit.
+//! that does not grow the image is always allowed. A tenant may only use its allowance of each
+//! limit.
 //!
 //! A limit that is not configured follows from the memory that the nodes have registered, and not
 //! from that of the active controller, which may be a small dedicated one.
@@ -16,7 +17,7 @@ use super::quotas;
 use super::usage;
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holdings, Ledger, ShareRule};
+use millrace_limits::{Holdings, Ledger, AllowanceRule};
 use std::collections::BTreeMap;
 use std::io;
 use uuid::Uuid;
@@ -30,7 +31,7 @@ const MAX_REPLICAS_PER_COMMAND: usize = 50_000;
 
 /// How far ACLs that deny access may exceed `millrace.metadata.max.bytes`. An offender can thus be
 /// denied even if the room for administrators is used up.
-const DENIAL_ALLOWANCE_BYTES: usize = 1 << 20;
+const DENIAL_HEADROOM_BYTES: usize = 1 << 20;
 
 /// How far commands may grow the image.
 #[derive(Clone, Copy, Debug)]
@@ -39,22 +40,22 @@ pub struct MetadataLimits {
     pub image_bytes: Option<usize>,
     /// `millrace.max.replicas.per.broker`, if it is configured.
     pub replicas_per_broker: Option<usize>,
-    /// `millrace.principal.share.percent`
-    pub shares: ShareRule,
+    /// `millrace.principal.allowance.percent`
+    pub allowances: AllowanceRule,
 }
 
 impl MetadataLimits {
     pub const UNLIMITED: MetadataLimits = MetadataLimits {
         image_bytes: Some(usize::MAX),
         replicas_per_broker: Some(usize::MAX),
-        shares: ShareRule::DEFAULT,
+        allowances: AllowanceRule::DEFAULT,
     };
 
     pub fn from_config(config: &BrokerConfig) -> MetadataLimits {
         MetadataLimits {
             image_bytes: usize::try_from(config.metadata_max_bytes).ok(),
             replicas_per_broker: usize::try_from(config.max_replicas_per_broker).ok(),
-            shares: ShareRule::new(config.principal_share_percent),
+            allowances: AllowanceRule::new(config.principal_allowance_percent),
         }
     }
 
@@ -84,14 +85,14 @@ impl MetadataLimits {
         let (before, after) = bytes_before_and_after(image, change);
         let total = (image.usage.bytes() + after).saturating_sub(before);
         let is_denial = |acl: &AclRecord| acl.permission == i32::from(Permission::Deny.code());
-        let allowance = match change {
+        let headroom = match change {
             ChangeKind::AclsChanged(acls) if acls.added.iter().all(is_denial) => {
-                DENIAL_ALLOWANCE_BYTES
+                DENIAL_HEADROOM_BYTES
             }
             _ => 0,
         };
         let limit = self.max_image_bytes(image);
-        if after > before && total > limit.saturating_add(allowance) {
+        if after > before && total > limit.saturating_add(headroom) {
             return Err(MetadataRejection::LimitExceeded(format!(
                 "the cluster metadata would grow to {total} bytes, but \
                  millrace.metadata.max.bytes is {limit}: delete topics, configs or quotas, or \
@@ -112,9 +113,9 @@ impl MetadataLimits {
         Ok(())
     }
 
-    /// Checks that a tenant's change leaves the tenant within its shares. Replicas are limited on
-    /// each broker, because one full broker would block the automatic placement of all topics.
-    pub(super) fn check_share(
+    /// Checks that a tenant's change leaves the tenant within its allowances. Replicas are limited
+    /// on each broker, because one full broker would block the automatic placement of all topics.
+    pub(super) fn check_allowance(
         self,
         image: &MetadataImage,
         change: &MetadataChange,
@@ -129,15 +130,16 @@ impl MetadataLimits {
         debug_assert!(applied.is_ok(), "{applied:?}");
 
         let check = |held: usize, total: usize, capacity, unit: &str, setting: &str| {
-            let share = self
-                .shares
+            let allowance = self
+                .allowances
                 .tenant_limit(capacity, total.saturating_sub(held));
-            if held <= share {
+            if held <= allowance {
                 return Ok(());
             }
             Err(MetadataRejection::LimitExceeded(format!(
-                "{tenant} would hold {held} {unit}, but its share of {setting} is {share}: delete \
-                 topics or configs, or raise that setting or millrace.principal.share.percent"
+                "{tenant} would hold {held} {unit}, but its allowance of {setting} is \
+                 {allowance}: delete topics or configs, or raise that setting or \
+                 millrace.principal.allowance.percent"
             )))
         };
 
@@ -179,7 +181,7 @@ impl MetadataLimits {
             bytes.add(tenant, held.bytes);
             replicas.add(tenant, held.replicas(broker));
         }
-        let ledger = |capacity, holdings| Ledger::with_holdings(capacity, self.shares, holdings);
+        let ledger = |capacity, holdings| Ledger::with_holdings(capacity, self.allowances, holdings);
         [
             ("metadata", ledger(self.max_image_bytes(image), bytes)),
             (

@@ -2,8 +2,8 @@
 
 use super::*;
 
-#[path = "tests/shares.rs"]
-mod shares;
+#[path = "tests/allowances.rs"]
+mod allowances;
 
 fn limited(image_bytes: usize, replicas_per_broker: usize) -> TestController {
     let mut controller = TestController::new();

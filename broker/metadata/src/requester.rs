@@ -1,12 +1,11 @@
 //! The client on whose behalf the metadata is changed.
 //!
 //! The broker that receives a request wraps its command in [`crate::MetadataCommand::Requested`].
-//! The active controller checks the requester's share and copies the requester into the log entry,
-//! from which every replica audits the change and updates the owners.
+//! The active controller checks the requester's allowance and copies the requester into the log
+//! entry, from which every replica audits the change and updates the owners.
 
 use crate::MetadataImage;
 use crate::change::MetadataChange;
-use crate::features::{MILLRACE_VERSION, MillraceVersion};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
@@ -35,14 +34,6 @@ pub struct CommittedChange<'a> {
 }
 
 pub type CommitObserver = fn(CommittedChange<'_>);
-
-impl MetadataImage {
-    /// Returns whether `millrace.version` is high enough for the metadata log to record which
-    /// principal requested each change.
-    pub fn records_requesters(&self) -> bool {
-        self.level(MILLRACE_VERSION.name) >= MillraceVersion::Principals.level()
-    }
-}
 
 impl MetadataChange {
     /// Returns the principal that requested the change, unless it is an administrator.

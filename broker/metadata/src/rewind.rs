@@ -6,7 +6,7 @@
 //! that one backup is restored. See `docs/design/disaster-recovery.md`.
 
 use super::{BrokerId, MetadataImage, PRODUCER_ID_BLOCK, Partition};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 
 /// 2025-01-01 in Unix time. Log indexes count the milliseconds since then, and terms the seconds.
 const CLOCK_ORIGIN_MS: u64 = 1_735_689_600_000;
@@ -101,7 +101,7 @@ impl MetadataImage {
                 partition.created.clone_from(&partition.replicas);
             }
             RewindMode::RecreateEmpty => {
-                recreate(partition, GroupId(next_group));
+                recreate(partition, RaftGroupId(next_group));
                 next_group += 1;
             }
         });
@@ -135,7 +135,7 @@ fn skip(used: u64, from_clock: u64, fallback: u64) -> u64 {
 
 /// Resets a partition to a new raft group, so that leftovers of the old group are never mistaken
 /// for it.
-fn recreate(partition: &mut Partition, group: GroupId) {
+fn recreate(partition: &mut Partition, group: RaftGroupId) {
     let replicas: Vec<BrokerId> = partition
         .target_members()
         .map(|(_, broker)| broker)

@@ -3,7 +3,7 @@ use super::*;
 use crate::change::*;
 use crate::features::MILLRACE_VERSION;
 use crate::*;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -476,7 +476,7 @@ fn a_partition_is_found_by_its_group() {
             assert_eq!(image.partition_of(partition.group), Some(partition));
         }
         (0..10)
-            .map(GroupId)
+            .map(RaftGroupId)
             .filter(|group| image.partition_of(*group).is_some())
             .count()
     };

@@ -5,7 +5,7 @@
 
 use super::image::{Partition, Topic};
 use super::usage::ImageUsage;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::topic_name::collision_key;
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 use std::collections::BTreeSet;
@@ -21,10 +21,10 @@ pub struct Topics {
     by_id: HashTrieMapSync<Uuid, Arc<Topic>>,
     /// Maps the first group ID of each range of consecutive IDs to its topic and partition index.
     /// Partitions that are created together have consecutive group IDs.
-    by_group: RedBlackTreeMapSync<GroupId, (Uuid, usize)>,
+    by_group: RedBlackTreeMapSync<RaftGroupId, (Uuid, usize)>,
     /// The topics whose names contain `.` or `_`.
     by_collision_key: HashTrieMapSync<String, Uuid>,
-    reassigning: RedBlackTreeSetSync<GroupId>,
+    reassigning: RedBlackTreeSetSync<RaftGroupId>,
     /// The log index and the topic of each recent change.
     journal: RedBlackTreeSetSync<(u64, Uuid)>,
     /// The journal has all changes after this log index.
@@ -62,7 +62,7 @@ impl Topics {
     }
 
     /// Returns the topic and the partition index of a raft group.
-    pub fn locate(&self, group: GroupId) -> Option<(&Arc<Topic>, usize)> {
+    pub fn locate(&self, group: RaftGroupId) -> Option<(&Arc<Topic>, usize)> {
         let (first, (id, at)) = self.by_group.range(..=group).next_back()?;
         let index = at.checked_add(usize::try_from(group.0 - first.0).ok()?)?;
         let topic = self.by_id(id)?;

@@ -3,21 +3,21 @@
 //! A partition forgets a producer after [`MAX_PRODUCERS`] others have written, and would then
 //! append a retried batch twice. The log does not name principals, so the replicas cannot choose
 //! fairly which producer to forget. Instead, the leader tracks the recent writers in the order of
-//! its log. A tenant's new producer must fit in the tenant's share, or else displace the oldest
+//! its log. A tenant's new producer must fit in the tenant's allowance, or else displace the oldest
 //! writer, and waits if that writer belongs to a principal with fewer producers. A principal that
 //! is alone in a partition is therefore never delayed, and still leaves room for the next.
 
 use crate::producers::MAX_PRODUCERS;
 use crate::small_map::SmallMap;
-use millrace_limits::{Holder, Holdings, ShareRule};
+use millrace_limits::{Holder, Holdings, AllowanceRule};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a producer may retry a batch. This is the default of `delivery.timeout.ms`.
 const ACTIVE_PERIOD: Duration = Duration::from_secs(120);
 
-/// A tenant's share is larger than in other pools, because one principal often stands for a whole
-/// fleet of producers. The first tenant gets 7,875 producers and the second 788.
+/// A tenant's allowance is larger than in other pools, because one principal often stands for a
+/// whole fleet of producers. The first tenant gets 7,875 producers and the second 788.
 const TENANT_PERCENT: usize = 90;
 
 #[derive(Debug)]
@@ -78,7 +78,7 @@ impl ActiveProducers {
     }
 
     fn make_room_for(&mut self, holder: &Holder) -> bool {
-        let rule = ShareRule::new(TENANT_PERCENT);
+        let rule = AllowanceRule::new(TENANT_PERCENT);
         if self.counts.check(rule, MAX_PRODUCERS, holder, 1).is_ok() {
             return true;
         }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     const FULL: i64 = MAX_PRODUCERS as i64;
-    const SHARE: i64 = 7_875;
+    const ALLOWANCE: i64 = 7_875;
 
     #[test]
     fn flood_displaces_its_own_and_idle_producers_only() {
@@ -119,7 +119,7 @@ mod tests {
         let mallory = Holder::tenant("mallory");
         assert!((1..=2 * FULL).all(|id| active.admit(&mallory, id, now)));
         assert!(active.admit(&alice, 0, now));
-        assert!((1..=SHARE).all(|id| active.admit(&mallory, id, now)));
+        assert!((1..=ALLOWANCE).all(|id| active.admit(&mallory, id, now)));
         assert!(!active.admit(&mallory, FULL, now));
         assert!(active.admit(&mallory, 1, now), "known producers continue");
         assert!(active.admit(&mallory, FULL, now + ACTIVE_PERIOD));

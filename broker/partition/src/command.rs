@@ -21,8 +21,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the `millrace.version` that must be finalized before this command is proposed. A
-    /// command whose entry an older release would reject or apply differently needs a new level.
+    /// Returns the `millrace.version` that must be finalized before this command is proposed. See
+    /// [`MillraceVersion`] for when a command needs a new level.
     pub fn required_level(&self) -> i16 {
         match self {
             Command::Append(append) => match append.origin {
@@ -30,8 +30,7 @@ impl Command {
                 | AppendOrigin::Coordinator { .. }
                 | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base.level(),
             },
-            Command::SetLogStart(_) => MillraceVersion::Base.level(),
-            Command::Tiered(_) => MillraceVersion::TieredStorage.level(),
+            Command::SetLogStart(_) | Command::Tiered(_) => MillraceVersion::Base.level(),
         }
     }
 }

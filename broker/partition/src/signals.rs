@@ -1,7 +1,7 @@
 //! How partitions tell their log directory's maintenance thread that it has work, so that the
 //! thread need not poll idle partitions.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ pub const MAX_RECENT_ABORTED: usize = 1024;
 #[derive(Debug, Default)]
 pub struct MaintenanceSignals {
     has_log_start_moved: AtomicBool,
-    many_aborted: Mutex<BTreeSet<GroupId>>,
+    many_aborted: Mutex<BTreeSet<RaftGroupId>>,
 }
 
 impl MaintenanceSignals {
@@ -27,13 +27,13 @@ impl MaintenanceSignals {
     }
 
     /// Reports `group` if it has [`MAX_RECENT_ABORTED`] aborted transactions in memory.
-    pub fn note_aborted(&self, group: GroupId, count: usize) {
+    pub fn note_aborted(&self, group: RaftGroupId, count: usize) {
         if count >= MAX_RECENT_ABORTED {
             self.many_aborted.lock().insert(group);
         }
     }
 
-    pub fn take_many_aborted(&self) -> BTreeSet<GroupId> {
+    pub fn take_many_aborted(&self) -> BTreeSet<RaftGroupId> {
         std::mem::take(&mut *self.many_aborted.lock())
     }
 }

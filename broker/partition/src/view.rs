@@ -10,7 +10,7 @@ use super::producer::{ProducerBatch, is_ahead};
 use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_limits::Holder;
 use millrace_raft::RaftError;
 use millrace_tiered::{EpochRecord, Manifest};
@@ -204,7 +204,7 @@ struct History {
     aborted_from: Offset,
     manifest: Option<Arc<Manifest>>,
     /// The signals of the log directory that hosts this replica.
-    maintenance: Option<(GroupId, Arc<MaintenanceSignals>)>,
+    maintenance: Option<(RaftGroupId, Arc<MaintenanceSignals>)>,
 }
 
 impl History {
@@ -218,12 +218,12 @@ impl History {
 /// The set of partitions whose role has changed. Its size is bounded by the number of partitions.
 #[derive(Debug, Default)]
 pub struct RoleChanges {
-    changed: Mutex<BTreeSet<GroupId>>,
+    changed: Mutex<BTreeSet<RaftGroupId>>,
     notify: Notify,
 }
 
 impl RoleChanges {
-    fn insert(&self, group: GroupId) {
+    fn insert(&self, group: RaftGroupId) {
         self.changed.lock().insert(group);
         self.notify.notify_one();
     }
@@ -236,7 +236,7 @@ impl RoleChanges {
     }
 
     /// Removes and returns the partitions that changed since the last call.
-    pub fn take(&self) -> BTreeSet<GroupId> {
+    pub fn take(&self) -> BTreeSet<RaftGroupId> {
         std::mem::take(&mut *self.changed.lock())
     }
 }
@@ -245,7 +245,7 @@ impl RoleChanges {
 struct Shared {
     positions: Mutex<Positions>,
     /// Signaled when the positions change or the partition is closed. A connection waits here at
-    /// most once, so the limit and the shares of connections also bound the waiters.
+    /// most once, so the limit and the allowances of connections also bound the waiters.
     moved: Notify,
     /// Whether a reader has fetched or waited since the last change of role or term.
     has_had_reader: AtomicBool,
@@ -255,7 +255,7 @@ struct Shared {
     history: Mutex<History>,
     is_closed: AtomicBool,
     /// The subscriber to role changes.
-    role_changes: OnceLock<(GroupId, Arc<RoleChanges>)>,
+    role_changes: OnceLock<(RaftGroupId, Arc<RoleChanges>)>,
     retry_guard: Mutex<RetryOrderGuard>,
     active_producers: Mutex<ActiveProducers>,
     verifications: Verifications,
@@ -298,14 +298,14 @@ impl PartitionView {
     }
 
     /// Reports this replica to `role_changes` now and whenever its role changes.
-    pub fn subscribe_role_changes(&self, group: GroupId, role_changes: &Arc<RoleChanges>) {
+    pub fn subscribe_role_changes(&self, group: RaftGroupId, role_changes: &Arc<RoleChanges>) {
         let _ = self.shared.role_changes.set((group, role_changes.clone()));
         role_changes.insert(group);
     }
 
     /// Sends this replica's signals to a log directory, in place of any earlier one. Repeats those
     /// that the current state calls for, because the directory may not have acted on them.
-    pub fn subscribe_maintenance(&self, group: GroupId, signals: &Arc<MaintenanceSignals>) {
+    pub fn subscribe_maintenance(&self, group: RaftGroupId, signals: &Arc<MaintenanceSignals>) {
         let mut history = self.shared.history.lock();
         history.maintenance = Some((group, signals.clone()));
         history.signal_aborted();

@@ -6,7 +6,7 @@ use super::pacer::{Pacer, Pacing, PacingQueue};
 use super::rate::{QuotaWindows, Rate};
 use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 use super::token_bucket::TokenBucket;
-use millrace_limits::{Holder, Ledger, ShareRule};
+use millrace_limits::{Holder, Ledger, AllowanceRule};
 use millrace_metadata::Quotas;
 use parking_lot::{Mutex, RwLock};
 use std::hash::{BuildHasher as _, RandomState};
@@ -43,11 +43,18 @@ struct CurrentQuotas {
     table: Arc<QuotaTable>,
 }
 
+/// A request quota that a client currently exceeds.
+struct ExceededQuota {
+    bound: f64,
+    key: u64,
+    throttle_ms: u64,
+}
+
 impl QuotaLimiter {
     pub fn new(
         windows: QuotaWindows,
         controller_windows: QuotaWindows,
-        rule: ShareRule,
+        rule: AllowanceRule,
     ) -> QuotaLimiter {
         QuotaLimiter {
             windows,
@@ -175,16 +182,17 @@ impl QuotaLimiter {
 
     /// Decides whether the client's request quota admits expensive work, on any of its connections.
     pub fn pace(&self, client: ClientIdentity<'_>, now_ms: u64) -> Pacing {
-        let Some((bound, key, throttle_ms)) = self.exceeded_request_quota(client, now_ms) else {
+        let Some(quota) = self.exceeded_request_quota(client, now_ms) else {
             return Pacing::WithinQuota;
         };
-        let pace = |pacer: &mut Pacer| pacer.pace(self.windows, bound, throttle_ms, now_ms);
-        self.with_pacer(key, client, now_ms, pace)
+        self.with_pacer(quota.key, client, now_ms, |pacer| {
+            pacer.pace(self.windows, quota.bound, quota.throttle_ms, now_ms)
+        })
     }
 
     /// Returns the queue for [`QuotaLimiter::pace`], if the client exceeds its request quota.
     pub fn pacing_queue(&self, client: ClientIdentity<'_>, now_ms: u64) -> Option<PacingQueue> {
-        let (_, key, _) = self.exceeded_request_quota(client, now_ms)?;
+        let key = self.exceeded_request_quota(client, now_ms)?.key;
         Some(self.with_pacer(key, client, now_ms, |pacer| pacer.queue.clone()))
     }
 
@@ -201,12 +209,16 @@ impl QuotaLimiter {
         &self,
         client: ClientIdentity<'_>,
         now_ms: u64,
-    ) -> Option<(f64, u64, u64)> {
+    ) -> Option<ExceededQuota> {
         let (limit, key) = self.limit(QuotaKind::Request, client)?;
         let mut rates = self.request.lock();
         let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
         let excess_ms = rate.excess_ms(self.windows, limit.bound, now_ms);
-        (excess_ms > 0).then_some((limit.bound, key, excess_ms.min(self.windows.length_ms)))
+        (excess_ms > 0).then_some(ExceededQuota {
+            bound: limit.bound,
+            key,
+            throttle_ms: excess_ms.min(self.windows.length_ms),
+        })
     }
 
     /// Users that share a quota by client ID have a pacer each, so that the backlog of one user does
@@ -321,7 +333,7 @@ mod tests {
         QuotaLimiter::new(
             QuotaWindows::new(11, 1),
             QuotaWindows::new(11, 1),
-            ShareRule::DEFAULT,
+            AllowanceRule::DEFAULT,
         )
     }
 
@@ -452,7 +464,7 @@ mod tests {
     #[test]
     fn no_connection_quota_locks_an_admin_client_out() {
         let windows = QuotaWindows::new(1, 1);
-        let limiter = QuotaLimiter::new(windows, windows, ShareRule::DEFAULT);
+        let limiter = QuotaLimiter::new(windows, windows, AllowanceRule::DEFAULT);
         let entity = QuotaEntity {
             ip: Some(QuotaName::Default),
             ..Default::default()

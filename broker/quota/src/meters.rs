@@ -2,13 +2,13 @@
 
 use super::rate::{QuotaWindows, Rate};
 use super::token_bucket::TokenBucket;
-use millrace_limits::{Holder, Ledger, ShareRule};
+use millrace_limits::{Holder, Ledger, AllowanceRule};
 use std::collections::hash_map::{Entry, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// Maximum clients tracked individually. A principal's clients beyond its share use one meter until
-/// others expire, so a client cannot evade its quota by changing its name.
+/// Maximum clients tracked individually. A principal's clients beyond its allowance use one meter
+/// until others expire, so a client cannot evade its quota by changing its name.
 const MAX_METERS: usize = 10_000;
 
 /// A usage measurement that returns to its initial state after a period of inactivity.
@@ -33,7 +33,7 @@ pub struct Meters<K, M> {
     /// Each meter, with the name of the holder that it is charged to.
     by_key: HashMap<K, (M, Arc<str>)>,
     ledger: Ledger,
-    /// For each holder, the meter of all its clients beyond its share. If this map is full too,
+    /// For each holder, the meter of all its clients beyond its allowance. If this map is full too,
     /// further holders share the meter with the key `None`.
     overflow: HashMap<Option<Arc<str>>, M>,
     windows: QuotaWindows,
@@ -44,7 +44,7 @@ pub struct Meters<K, M> {
 const SWEEP_INTERVAL_MS: u64 = 1_000;
 
 impl<K: Hash + Eq, M: Meter> Meters<K, M> {
-    pub fn new(windows: QuotaWindows, rule: ShareRule) -> Meters<K, M> {
+    pub fn new(windows: QuotaWindows, rule: AllowanceRule) -> Meters<K, M> {
         Meters::bounded(windows, Ledger::new(MAX_METERS, rule))
     }
 
@@ -126,7 +126,7 @@ mod tests {
     fn meters(capacity: usize) -> Meters<u32, FakeMeter> {
         Meters::bounded(
             QuotaWindows::new(1, 1),
-            Ledger::new(capacity, ShareRule::DEFAULT),
+            Ledger::new(capacity, AllowanceRule::DEFAULT),
         )
     }
 

@@ -1,13 +1,20 @@
 //! Group commit: combines the writes of many raft groups into one log write.
 
-use millrace_common::ports::{GroupId, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupWrite};
 
 /// The next batch to be submitted. Its token is assigned up front, so that a group can record which
 /// batch it is waiting for.
 pub(super) struct LogBatch {
     pub(super) token: u64,
-    writes: Vec<(GroupId, GroupWrite)>,
+    writes: Vec<(RaftGroupId, GroupWrite)>,
     pub(super) bytes: usize,
+}
+
+/// The location of a group's write: the token of its batch, and its place among the batch's writes.
+#[derive(Clone, Copy)]
+pub(super) struct BatchPosition {
+    token: u64,
+    at: usize,
 }
 
 impl LogBatch {
@@ -27,15 +34,15 @@ impl LogBatch {
     /// write. If that write is in this batch, the two are merged.
     pub(super) fn add(
         &mut self,
-        group: GroupId,
-        position: &mut Option<(u64, usize)>,
+        group: RaftGroupId,
+        position: &mut Option<BatchPosition>,
         write: GroupWrite,
     ) {
         self.bytes += entry_bytes(&write);
         let at = match *position {
-            Some((token, at)) if token == self.token => at,
+            Some(BatchPosition { token, at }) if token == self.token => at,
             _ => {
-                *position = Some((self.token, self.writes.len()));
+                *position = Some(BatchPosition { token: self.token, at: self.writes.len() });
                 return self.writes.push((group, write));
             }
         };
@@ -57,8 +64,8 @@ impl LogBatch {
 
     /// Discards the write of a removed group, so that it is not attributed to a later group with
     /// the same ID.
-    pub(super) fn discard(&mut self, position: Option<(u64, usize)>) {
-        if let Some((token, at)) = position
+    pub(super) fn discard(&mut self, position: Option<BatchPosition>) {
+        if let Some(BatchPosition { token, at }) = position
             && token == self.token
         {
             let (_, write) = &mut self.writes[at];
@@ -67,7 +74,7 @@ impl LogBatch {
         }
     }
 
-    pub(super) fn into_writes(self) -> Vec<(GroupId, GroupWrite)> {
+    pub(super) fn into_writes(self) -> Vec<(RaftGroupId, GroupWrite)> {
         self.writes
     }
 }

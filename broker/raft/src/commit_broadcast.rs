@@ -2,8 +2,7 @@
 //!
 //! Those messages and their responses are half of the traffic for a single entry. A follower whose
 //! state machine has no reader therefore marks its append responses. If all followers do, they
-//! learn the commit index from the next append or heartbeat. Older releases neither set nor read
-//! the mark.
+//! learn the commit index from the next append or heartbeat.
 
 use raft::eraftpb::{Message, MessageType};
 

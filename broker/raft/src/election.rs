@@ -11,7 +11,7 @@ use super::election_queue::Priority;
 use super::liveness::PeerLiveness;
 use super::node::Node;
 use super::ready::WritePipeline;
-use millrace_common::ports::{GroupLog, PeerId, Transport};
+use millrace_common::ports::{Term, GroupLog, PeerId, Transport};
 
 /// While a replica is waiting for votes, only one tick in this many counts. The election is still
 /// retried eventually if the votes were lost.
@@ -27,7 +27,7 @@ pub(super) enum LeaderChange {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct LeadershipState {
     state: StateRole,
-    term: u64,
+    term: Term,
     leader: PeerId,
 }
 

@@ -18,7 +18,7 @@ use std::cell::{Cell, RefCell};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{GroupLog, all_members};
+use millrace_common::ports::{Term, Index, PeerId, GroupLog, all_members};
 
 /// An error opening a replica from its log and state machine.
 #[derive(Debug, thiserror::Error)]
@@ -26,15 +26,15 @@ pub enum OpenError {
     #[error("cannot read the raft log: {0}")]
     Read(#[from] raft::Error),
     #[error("applied index {applied} is outside the log, which spans indexes {first} to {last}")]
-    Gap { applied: u64, first: u64, last: u64 },
+    Gap { applied: Index, first: Index, last: Index },
     #[error("commit index {commit} is beyond the last log index {last}")]
-    CommitMissing { commit: u64, last: u64 },
+    CommitMissing { commit: Index, last: Index },
     #[error(
         "the last entry has term {last_term}, which is newer than the hard state's term {term}"
     )]
-    TermMissing { term: u64, last_term: u64 },
+    TermMissing { term: Term, last_term: Term },
     #[error("raft group {0} already exists on this worker")]
-    Exists(millrace_common::ports::GroupId),
+    Exists(millrace_common::ports::RaftGroupId),
     #[error("peer ID must not be 0")]
     InvalidPeerId,
     #[error("the worker is offline: {0}")]
@@ -45,15 +45,15 @@ pub(super) struct GuardedLog<L> {
     pub(super) log: L,
     /// The hard state that `raft` starts with.
     start: HardState,
-    first: Cell<u64>,
-    last: Cell<u64>,
+    first: Cell<Index>,
+    last: Cell<Index>,
     fault: RefCell<Option<String>>,
-    requested_snapshot: Cell<Option<u64>>,
+    requested_snapshot: Cell<Option<Index>>,
 }
 
 impl<L: GroupLog> GuardedLog<L> {
     /// Opens the log, checking everything that `raft` would otherwise assert at startup.
-    pub(super) fn open(log: L, applied: u64, membership: u64) -> Result<Self, OpenError> {
+    pub(super) fn open(log: L, applied: Index, membership: Index) -> Result<Self, OpenError> {
         let mut start = log.initial_state()?.hard_state;
         let (first, last) = (log.first_index()?, log.last_index()?);
         if applied + 1 < first || applied > last {
@@ -100,7 +100,7 @@ impl<L: GroupLog> GuardedLog<L> {
     }
 
     /// Returns the minimum index of the snapshot to create, if one was requested.
-    pub(super) fn take_snapshot_request(&mut self) -> Option<u64> {
+    pub(super) fn take_snapshot_request(&mut self) -> Option<Index> {
         let requested = self.requested_snapshot.take();
         self.log.take_snapshot_request().or(requested)
     }
@@ -126,8 +126,8 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
 
     fn entries(
         &self,
-        low: u64,
-        high: u64,
+        low: Index,
+        high: Index,
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
@@ -157,7 +157,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         }
     }
 
-    fn term(&self, index: u64) -> raft::Result<u64> {
+    fn term(&self, index: Index) -> raft::Result<Term> {
         match self.log.term(index) {
             Ok(term) => Ok(term),
             Err(
@@ -173,7 +173,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         }
     }
 
-    fn first_index(&self) -> raft::Result<u64> {
+    fn first_index(&self) -> raft::Result<Index> {
         match self.log.first_index() {
             Ok(first) => self.first.set(first),
             Err(error) => self.record_fault(format_args!("cannot read the first index"), &error),
@@ -181,7 +181,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         Ok(self.first.get())
     }
 
-    fn last_index(&self) -> raft::Result<u64> {
+    fn last_index(&self) -> raft::Result<Index> {
         match self.log.last_index() {
             Ok(last) => self.last.set(last),
             Err(error) => self.record_fault(format_args!("cannot read the last index"), &error),
@@ -189,7 +189,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         Ok(self.last.get())
     }
 
-    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
+    fn snapshot(&self, request_index: Index, to: PeerId) -> raft::Result<Snapshot> {
         let unavailable = raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         match self.log.snapshot(request_index, to) {
             Ok(snapshot) if snapshot.is_empty() => {
@@ -216,7 +216,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
     }
 }
 
-fn is_useful(snapshot: &Snapshot, min_index: u64, first: u64, to: u64) -> bool {
+fn is_useful(snapshot: &Snapshot, min_index: Index, first: Index, to: PeerId) -> bool {
     let metadata = snapshot.get_metadata();
     let is_member = all_members(metadata.get_conf_state()).any(|peer| peer == to);
     is_member && metadata.index >= min_index && metadata.index + 1 >= first

@@ -7,7 +7,7 @@
 
 use raft::eraftpb::{Message, MessageType};
 
-use millrace_common::ports::{GroupId, Transport};
+use millrace_common::ports::{Term, RaftGroupId, Transport};
 
 /// Ticks between early responses. This is frequent enough for a leader that checks its quorum every
 /// ten ticks.
@@ -52,8 +52,8 @@ impl SlowWriteState {
     /// Immediately sends the heartbeat responses that belong to a read index request.
     pub(super) fn send_read_index_responses(
         &mut self,
-        group: GroupId,
-        durable_term: u64,
+        group: RaftGroupId,
+        durable_term: Term,
         messages: &mut Vec<Message>,
         transport: &mut impl Transport,
     ) {

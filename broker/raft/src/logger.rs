@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer, o};
 
 use millrace_common::log_limiter::LogLimiter;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// The start of raft's warning about a failed quorum check. The worker logs a summary instead.
 const STEP_DOWN_WARNING: &str = "stepped down to follower";
@@ -55,6 +55,6 @@ impl Drain for WarningDrain {
     }
 }
 
-pub(super) fn for_group(group: GroupId) -> Logger {
+pub(super) fn for_group(group: RaftGroupId) -> Logger {
     Logger::root(WarningDrain, o!("group" => group.0))
 }

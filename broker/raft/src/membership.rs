@@ -7,10 +7,17 @@ use raft::{Changer, Storage};
 
 use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::GroupLog;
+use millrace_common::ports::{Index, PeerId, GroupLog};
 
-/// Placeholder index for a confirmation entry that has not been proposed yet.
-const NOT_YET_PROPOSED: u64 = u64::MAX;
+/// The state of the empty entry with which a leader confirms the current membership.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Confirmation {
+    /// The entry has not been proposed yet.
+    Scheduled,
+    Proposed(Index),
+}
+
+impl Default for Confirmation { fn default() -> Self { Confirmation::Proposed(0) } }
 
 /// The reason a membership change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,7 +32,7 @@ pub enum MembershipChangeError {
 /// A proposed membership change. The reply carries the new membership once the change is applied
 /// and any joint configuration has been left.
 struct PendingChange {
-    index: u64,
+    index: Index,
     reply: Reply<ConfState, MembershipChangeError>,
 }
 
@@ -39,21 +46,21 @@ pub(super) struct Membership {
     pending: Option<PendingChange>,
     /// Index of the last membership change that raft's membership already includes. Only later
     /// changes are applied.
-    index: u64,
+    index: Index,
     /// Leader only: a replica that has persisted this entry has also persisted the fact that the
     /// current membership is committed.
-    confirm_index: u64,
+    confirmation: Confirmation,
 }
 
 impl Membership {
-    pub(super) fn new(index: u64) -> Self {
+    pub(super) fn new(index: Index) -> Self {
         Membership {
             index,
             ..Self::default()
         }
     }
 
-    pub(super) fn index(&self) -> u64 {
+    pub(super) fn index(&self) -> Index {
         self.index
     }
 
@@ -63,12 +70,13 @@ impl Membership {
 
     /// Leader only: returns whether a majority has persisted that the membership is committed.
     pub(super) fn is_confirmed(&self, node: &Node<impl GroupLog>) -> bool {
-        !node.raft.has_pending_conf() && node.raft.raft_log.applied >= self.confirm_index
+        let Confirmation::Proposed(index) = self.confirmation else { return false; };
+!node.raft.has_pending_conf() && node.raft.raft_log.applied >= index
     }
 
     /// Uses the empty entry that a new leader has just appended as the confirmation entry.
-    pub(super) fn become_leader(&mut self, last_index: u64) {
-        self.confirm_index = last_index;
+    pub(super) fn become_leader(&mut self, last_index: Index) {
+        self.confirmation = Confirmation::Proposed(last_index);
     }
 
     pub(super) fn fail(&mut self, failure: RaftError<MembershipChangeError>) {
@@ -78,7 +86,7 @@ impl Membership {
     }
 
     /// Passes the membership as of `index`, which raft already uses, on to the log.
-    pub(super) fn store(&mut self, node: &mut Node<impl GroupLog>, index: u64, state: &ConfState) {
+    pub(super) fn store(&mut self, node: &mut Node<impl GroupLog>, index: Index, state: &ConfState) {
         self.index = index;
         node.mut_store().log.set_conf_state(index, state);
     }
@@ -180,7 +188,7 @@ impl Membership {
         if !node.is_leader() || !node.is_voter() || is_joint(membership) {
             return Ok(());
         }
-        self.confirm_index = NOT_YET_PROPOSED;
+        self.confirmation = Confirmation::Scheduled;
         self.propose_confirmation(node)
     }
 
@@ -192,17 +200,17 @@ impl Membership {
         node: &mut Node<impl GroupLog>,
     ) -> Result<(), ReplicaFault> {
         let raft = &node.raft;
-        if self.confirm_index != NOT_YET_PROPOSED
+        if self.confirmation != Confirmation::Scheduled
             || !node.is_leader()
             || raft.lead_transferee.is_some()
         {
             return Ok(());
         }
-        self.confirm_index = raft.raft_log.last_index() + 1;
+        self.confirmation = Confirmation::Proposed(raft.raft_log.last_index() + 1);
         node.propose(Entry::default()).map(|_| ())
     }
 
-    fn take_change(&mut self, applied: u64) -> Option<PendingChange> {
+    fn take_change(&mut self, applied: Index) -> Option<PendingChange> {
         self.pending.take_if(|change| change.index <= applied)
     }
 }
@@ -231,7 +239,7 @@ fn validate_change(
     if change.changes.iter().any(|single| single.node_id == 0) {
         return invalid("peer ID must not be 0");
     }
-    let adds = |id: u64| raft.prs().get(id).is_none();
+    let adds = |id: PeerId| raft.prs().get(id).is_none();
     let starts_at_one = raft.store().first_index().is_ok_and(|first| first <= 1);
     if starts_at_one && change.changes.iter().any(|single| adds(single.node_id)) {
         return invalid(

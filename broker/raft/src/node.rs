@@ -13,7 +13,7 @@ use super::quiescence::Quiescence;
 use super::reply::RaftError;
 use super::settings::RaftSettings;
 use super::worker::GroupConfig;
-use millrace_common::ports::{GroupId, GroupLog, PeerId};
+use millrace_common::ports::{Index, RaftGroupId, GroupLog, PeerId};
 
 /// An error after which this replica can no longer be trusted and must go offline.
 pub(super) struct ReplicaFault(pub(super) Arc<str>);
@@ -26,7 +26,7 @@ impl ReplicaFault {
 
 /// A [`RawNode`] that knows its group, and that every proposal wakes from quiescence.
 pub(super) struct Node<L: GroupLog> {
-    group: GroupId,
+    group: RaftGroupId,
     raw: RawNode<GuardedLog<L>>,
     pub(super) quiescence: Quiescence,
 }
@@ -49,7 +49,7 @@ impl<L: GroupLog> Node<L> {
         })
     }
 
-    pub(super) fn group(&self) -> GroupId {
+    pub(super) fn group(&self) -> RaftGroupId {
         self.group
     }
 
@@ -144,7 +144,7 @@ impl<L: GroupLog> Node<L> {
 
     /// Proposes an entry and returns its index, or `None` if raft dropped it. Must only be called
     /// on the leader, because raft would otherwise forward the proposal.
-    pub(super) fn propose(&mut self, entry: Entry) -> Result<Option<u64>, ReplicaFault> {
+    pub(super) fn propose(&mut self, entry: Entry) -> Result<Option<Index>, ReplicaFault> {
         self.quiescence.wake();
         // Step a message directly, because `RawNode::propose` takes vectors and would need a copy.
         let mut message = Message::default();
@@ -172,7 +172,7 @@ impl<L: GroupLog> Node<L> {
         }
         let raft = &mut self.raft;
         let voters = raft.prs().conf().to_conf_state().voters;
-        let matched = |peer: &u64| raft.prs().get(*peer).map(|progress| progress.matched);
+        let matched = |peer: &PeerId| raft.prs().get(*peer).map(|progress| progress.matched);
         if let Some(successor) = voters
             .iter()
             .copied()

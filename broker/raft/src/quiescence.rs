@@ -168,7 +168,7 @@ pub(super) fn mark_heartbeats(node: &Node<impl GroupLog>, messages: &mut [Messag
 /// leader's broker stays active, because it would not notice that broker failing.
 pub(super) fn quiesce_follower(
     node: &mut Node<impl GroupLog>,
-    leader: u64,
+    leader: PeerId,
     transport: &impl Transport,
 ) {
     let raft = &node.raft;

@@ -6,11 +6,11 @@ use std::collections::VecDeque;
 use raft::Ready;
 use raft::eraftpb::{EntryType, HardState, Message, Snapshot};
 
-use super::batch::LogBatch;
+use super::batch::{BatchPosition, LogBatch};
 use super::heartbeat_responses::{SlowWriteState, hold_messages, is_heartbeat_response};
 use super::node::{Node, ReplicaFault};
 use super::quiescence::mark_heartbeats;
-use millrace_common::ports::{GroupLog, GroupWrite, Transport};
+use millrace_common::ports::{Index, Term, GroupLog, GroupWrite, Transport};
 
 /// One or more readies whose writes are all in one batch or in earlier batches.
 struct UnsyncedReady {
@@ -21,7 +21,7 @@ struct UnsyncedReady {
     messages: Vec<Message>,
     /// To be restored when the batch is durable.
     snapshot: Option<Snapshot>,
-    hard_state_term: u64,
+    hard_state_term: Term,
 }
 
 /// One replica's writes, from raft's `Ready` until they are durable, and the messages that must
@@ -34,11 +34,11 @@ pub(super) struct WritePipeline {
     hard_state: HardState,
     /// The newest hard state included in a write.
     written_hard_state: HardState,
-    durable_term: u64,
-    last_change_index: u64,
+    durable_term: Term,
+    last_change_index: Index,
     slow_write: SlowWriteState,
     /// The batch token and index of this group's latest write.
-    batch_position: Option<(u64, usize)>,
+    batch_position: Option<BatchPosition>,
 }
 
 impl WritePipeline {
@@ -63,12 +63,12 @@ impl WritePipeline {
     }
 
     /// Returns the term of the newest durable hard state.
-    pub(super) fn durable_term(&self) -> u64 {
+    pub(super) fn durable_term(&self) -> Term {
         self.durable_term
     }
 
     /// Returns an index after which no entry changes the membership.
-    pub(super) fn last_change_index(&self) -> u64 {
+    pub(super) fn last_change_index(&self) -> Index {
         self.last_change_index
     }
 

@@ -16,7 +16,7 @@ use super::reply::{RaftError, Reply};
 use super::stats::WorkerStats;
 use super::worker::{Delivery, Worker};
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{Ack, RaftGroupId, LogStore, PeerId, StateMachine, Transport};
 
 /// Maximum number of events handled before raft's readies are processed. A higher value would make
 /// batches larger and the first event wait longer.
@@ -59,13 +59,13 @@ type Call<L, S, T> = Box<dyn FnOnce(&mut Worker<L, S, T>) + Send>;
 
 enum Event<L: LogStore, S: StateMachine, T: Transport> {
     Command {
-        group: GroupId,
+        group: RaftGroupId,
         command: S::Command,
         ack: Ack,
         reply: Reply<S::Output, S::Rejection>,
     },
     Message {
-        group: GroupId,
+        group: RaftGroupId,
         // Boxed because it is much larger than the other variants.
         message: Box<Message>,
     },
@@ -74,7 +74,7 @@ enum Event<L: LogStore, S: StateMachine, T: Transport> {
         result: Result<(), String>,
     },
     Change {
-        group: GroupId,
+        group: RaftGroupId,
         change: Box<ConfChangeV2>,
         reply: Reply<ConfState, MembershipChangeError>,
     },
@@ -100,7 +100,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
     /// [`RaftError::Stopped`] if the worker has stopped.
     pub fn command(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         command: S::Command,
         ack: Ack,
         reply: Reply<S::Output, S::Rejection>,
@@ -120,7 +120,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
         }
     }
 
-    pub fn message(&self, group: GroupId, message: Message) -> Result<(), QueueFull> {
+    pub fn message(&self, group: RaftGroupId, message: Message) -> Result<(), QueueFull> {
         let bytes: usize = message
             .entries
             .iter()
@@ -162,7 +162,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
 
     pub fn change_membership(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         change: ConfChangeV2,
         reply: Reply<ConfState, MembershipChangeError>,
     ) {
@@ -176,17 +176,17 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
         }
     }
 
-    pub fn transfer_leader(&self, group: GroupId, to: PeerId) -> Result<(), QueueFull> {
+    pub fn transfer_leader(&self, group: RaftGroupId, to: PeerId) -> Result<(), QueueFull> {
         self.call(move |worker| worker.transfer_leader(group, to))
     }
 
-    pub fn report_unreachable(&self, group: GroupId, peer: PeerId) -> Result<(), QueueFull> {
+    pub fn report_unreachable(&self, group: RaftGroupId, peer: PeerId) -> Result<(), QueueFull> {
         self.call(move |worker| worker.report_unreachable(group, peer))
     }
 
     /// Reports the outcome of a snapshot. This bypasses the queue limit, because raft sends nothing
     /// to `peer` until it arrives. There is at most one report per snapshot sent.
-    pub fn report_snapshot(&self, group: GroupId, peer: PeerId, status: SnapshotStatus) {
+    pub fn report_snapshot(&self, group: RaftGroupId, peer: PeerId, status: SnapshotStatus) {
         let call = Box::new(move |worker: &mut Worker<L, S, T>| {
             worker.report_snapshot(group, peer, status);
         });
@@ -234,7 +234,7 @@ where
     pub fn spawn(
         settings: &RuntimeSettings,
         make: impl FnOnce(WorkerHandle<L, S, T>) -> Worker<L, S, T> + Send + 'static,
-        unknown: impl FnMut(GroupId, Message) + Send + 'static,
+        unknown: impl FnMut(RaftGroupId, Message) + Send + 'static,
     ) -> std::io::Result<Self> {
         let queue = Arc::new(EventQueue::new(settings.max_queued_events));
         let handle = WorkerHandle {
@@ -307,7 +307,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
     tick: Duration,
     timer: &StepTimer,
     stats: &Mutex<WorkerStats>,
-    mut unknown: impl FnMut(GroupId, Message),
+    mut unknown: impl FnMut(RaftGroupId, Message),
 ) {
     let mut next_tick = Instant::now() + tick;
     let mut has_more = worker.run_ready();

@@ -2,7 +2,7 @@
 
 use raft::Config;
 
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, PeerId};
 
 /// Raft settings. All durations are in ticks, whose length is set by the runtime (usually 100 ms).
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ impl Default for RaftSettings {
 }
 
 impl RaftSettings {
-    pub(super) fn raft_config(&self, peer: PeerId, applied: u64) -> Config {
+    pub(super) fn raft_config(&self, peer: PeerId, applied: Index) -> Config {
         Config {
             id: peer,
             applied,

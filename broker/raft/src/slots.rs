@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// A fast multiplicative hasher for sequentially allocated IDs. Clients cannot choose them, so it
 /// need not resist collision attacks.
@@ -34,7 +34,7 @@ const SLOTS_PER_CHUNK: usize = 256;
 
 /// Maps group IDs to slots. The slot of a removed group is reused.
 pub(super) struct GroupSlots<G> {
-    slot_indexes: HashMap<GroupId, usize, BuildHasherDefault<MultiplicativeHasher>>,
+    slot_indexes: HashMap<RaftGroupId, usize, BuildHasherDefault<MultiplicativeHasher>>,
     chunks: Vec<Vec<Option<G>>>,
     free: Vec<usize>,
 }
@@ -57,7 +57,7 @@ impl<G> GroupSlots<G> {
         self.len() + self.free.len()
     }
 
-    pub(super) fn slot(&self, id: GroupId) -> Option<usize> {
+    pub(super) fn slot(&self, id: RaftGroupId) -> Option<usize> {
         self.slot_indexes.get(&id).copied()
     }
 
@@ -71,16 +71,16 @@ impl<G> GroupSlots<G> {
         chunk.get_mut(slot % SLOTS_PER_CHUNK)?.as_mut()
     }
 
-    pub(super) fn get(&self, id: GroupId) -> Option<&G> {
+    pub(super) fn get(&self, id: RaftGroupId) -> Option<&G> {
         self.at(self.slot(id)?)
     }
 
-    pub(super) fn get_mut(&mut self, id: GroupId) -> Option<&mut G> {
+    pub(super) fn get_mut(&mut self, id: RaftGroupId) -> Option<&mut G> {
         self.at_mut(self.slot(id)?)
     }
 
     /// Inserts a group that is not present yet, and returns its slot.
-    pub(super) fn insert(&mut self, id: GroupId, group: G) -> usize {
+    pub(super) fn insert(&mut self, id: RaftGroupId, group: G) -> usize {
         // Without a free slot, the slots below `len` are all in use.
         let slot = self.free.pop().unwrap_or(self.len());
         if slot == self.chunks.len() * SLOTS_PER_CHUNK {
@@ -95,7 +95,7 @@ impl<G> GroupSlots<G> {
         slot
     }
 
-    pub(super) fn remove(&mut self, id: GroupId) -> Option<(usize, G)> {
+    pub(super) fn remove(&mut self, id: RaftGroupId) -> Option<(usize, G)> {
         let slot = self.slot_indexes.remove(&id)?;
         self.free.push(slot);
         let group = self.chunks[slot / SLOTS_PER_CHUNK][slot % SLOTS_PER_CHUNK].take()?;
@@ -115,13 +115,13 @@ mod tests {
     #[test]
     fn group_keeps_its_slot_until_removed() {
         let mut slots = GroupSlots::new();
-        let slot_indexes: Vec<usize> = (0..100).map(|id| slots.insert(GroupId(id), id)).collect();
-        assert_eq!(slots.remove(GroupId(7)), Some((slot_indexes[7], 7)));
-        assert_eq!(slots.remove(GroupId(7)), None);
+        let slot_indexes: Vec<usize> = (0..100).map(|id| slots.insert(RaftGroupId(id), id)).collect();
+        assert_eq!(slots.remove(RaftGroupId(7)), Some((slot_indexes[7], 7)));
+        assert_eq!(slots.remove(RaftGroupId(7)), None);
         assert_eq!(slots.at(slot_indexes[7]), None);
-        assert_eq!(slots.insert(GroupId(500), 500), slot_indexes[7]);
+        assert_eq!(slots.insert(RaftGroupId(500), 500), slot_indexes[7]);
         for id in (0..100).filter(|id| *id != 7).chain([500]) {
-            assert_eq!(slots.get(GroupId(id)), Some(&id));
+            assert_eq!(slots.get(RaftGroupId(id)), Some(&id));
         }
         assert_eq!((slots.len(), slots.iter().count()), (100, 100));
     }
@@ -129,16 +129,16 @@ mod tests {
     #[test]
     fn groups_stay_in_place_while_others_are_added() {
         let mut slots = GroupSlots::new();
-        slots.insert(GroupId(0), 0);
+        slots.insert(RaftGroupId(0), 0);
         let address = |slots: &GroupSlots<u64>| slots.at(0).map(std::ptr::from_ref);
         let before = address(&slots);
         for id in 1..1_000 {
-            assert_eq!(slots.insert(GroupId(id), id), id as usize);
+            assert_eq!(slots.insert(RaftGroupId(id), id), id as usize);
             assert_eq!(address(&slots), before);
         }
-        assert_eq!(slots.remove(GroupId(300)), Some((300, 300)));
-        assert_eq!(slots.insert(GroupId(1_000), 300), 300);
-        assert_eq!(slots.insert(GroupId(1_001), 1_000), 1_000);
+        assert_eq!(slots.remove(RaftGroupId(300)), Some((300, 300)));
+        assert_eq!(slots.insert(RaftGroupId(1_000), 300), 300);
+        assert_eq!(slots.insert(RaftGroupId(1_001), 1_000), 1_000);
         assert!(slots.iter().copied().eq(0..=1_000));
     }
 }

@@ -1,7 +1,7 @@
 //! A worker's counters, and the log lines that summarize them. A failure affects thousands of
 //! groups at once, so these events are not logged for each group.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// The minimum number of ticks between two summaries.
 const SUMMARY_INTERVAL_TICKS: u64 = 50;
@@ -33,14 +33,14 @@ impl std::iter::Sum for WorkerStats {
 pub(super) struct Summary {
     pub(super) stats: WorkerStats,
     /// The group that stepped down last, as an example for the log.
-    last_step_down: Option<GroupId>,
+    last_step_down: Option<RaftGroupId>,
     /// The counters at the previous summary.
     logged: WorkerStats,
     next_at: u64,
 }
 
 impl Summary {
-    pub(super) fn count_step_down(&mut self, group: GroupId) {
+    pub(super) fn count_step_down(&mut self, group: RaftGroupId) {
         self.stats.step_downs += 1;
         self.last_step_down = Some(group);
     }

@@ -8,7 +8,7 @@ use raft::{ProgressState, StateRole};
 use super::liveness::PeerLiveness;
 use super::membership::Membership;
 use super::node::Node;
-use millrace_common::ports::{GroupLog, PeerId};
+use millrace_common::ports::{Index, Term, GroupLog, PeerId};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftRole {
@@ -25,7 +25,7 @@ pub struct PeerProgress {
     pub peer: PeerId,
     pub is_voter: bool,
     /// The highest index known to be persisted on that replica.
-    pub matched: u64,
+    pub matched: Index,
     /// Whether the replica has responded since the last quorum check. Always true for the leader.
     pub is_active: bool,
     /// Whether the replica has reported that it is offline, although its broker may be up.
@@ -38,14 +38,14 @@ pub struct PeerProgress {
 pub struct RaftStatus {
     pub peer: PeerId,
     pub role: RaftRole,
-    pub term: u64,
+    pub term: Term,
     /// 0 when unknown.
     pub leader: PeerId,
     // applied <= commit <= last_index, applied <= persisted <= last_index
-    pub commit: u64,
-    pub applied: u64,
-    pub persisted: u64,
-    pub last_index: u64,
+    pub commit: Index,
+    pub applied: Index,
+    pub persisted: Index,
+    pub last_index: Index,
     pub membership: ConfState,
     /// Whether this replica is the leader, has no membership change in flight, and a majority has
     /// persisted that the current membership is committed. Former members are then not needed.

@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 
 use super::node::Node;
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::{Ack, GroupLog};
+use millrace_common::ports::{Index, Ack, GroupLog};
 
 struct Waiter<O, R> {
-    index: u64,
+    index: Index,
     /// How many voters must have persisted the entry.
     voters: usize,
     result: Result<O, R>,
@@ -45,7 +45,7 @@ impl<O, R> Waiters<O, R> {
         self.committed.shrink_to_fit();
     }
 
-    pub(super) fn wait(&mut self, index: u64, ack: Ack, result: Result<O, R>, reply: Reply<O, R>) {
+    pub(super) fn wait(&mut self, index: Index, ack: Ack, result: Result<O, R>, reply: Reply<O, R>) {
         let (queue, voters) = match ack {
             Ack::Proposed => return reply.send(result.map_err(RaftError::Rejected)),
             Ack::Persisted => (&mut self.persisted, 0),
@@ -76,7 +76,7 @@ impl<O, R> Waiters<O, R> {
         }
         let matched = || {
             let voters = raft.prs().conf().voters();
-            let mut matched: Vec<u64> = raft
+            let mut matched: Vec<Index> = raft
                 .prs()
                 .iter()
                 .filter(|(peer, _)| voters.contains(**peer))
@@ -89,7 +89,7 @@ impl<O, R> Waiters<O, R> {
     }
 
     /// Completes the waiters for entries that this replica has persisted, up to `index`.
-    fn on_persisted(&mut self, index: u64) {
+    fn on_persisted(&mut self, index: Index) {
         while let Some(waiter) = self.persisted.pop_front_if(|first| first.index <= index) {
             waiter.complete();
         }
@@ -103,7 +103,7 @@ impl<O, R> Waiters<O, R> {
     }
 
     /// Returns whether `on_committed` could complete any waiter.
-    fn any_up_to(&self, applied: u64) -> bool {
+    fn any_up_to(&self, applied: Index) -> bool {
         self.committed
             .front()
             .is_some_and(|first| first.index <= applied)
@@ -112,7 +112,7 @@ impl<O, R> Waiters<O, R> {
     /// Completes the waiters for entries up to `applied`, which are committed and applied.
     /// `matched` returns each voter's persisted index, highest first. It is only called if a waiter
     /// requires more than one voter, since every commit implies at least one.
-    fn on_committed(&mut self, applied: u64, matched: impl FnOnce() -> Vec<u64>) {
+    fn on_committed(&mut self, applied: Index, matched: impl FnOnce() -> Vec<Index>) {
         let mut matched = Some(matched);
         let mut gathered = Vec::new();
         let mut unsatisfied = Vec::new();

@@ -25,7 +25,7 @@ use super::slots::GroupSlots;
 use super::stats::{Summary, WorkerStats};
 use super::status::RaftStatus;
 use super::tick_schedule::{TickMode, TickSchedule};
-use millrace_common::ports::{Ack, GroupId, GroupLog, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{Index, Ack, RaftGroupId, GroupLog, LogStore, PeerId, StateMachine, Transport};
 
 /// Maximum number of passes that `run_ready` makes over the groups before it returns to accept new
 /// events. `RaftSettings::max_apply_bytes` bounds what a group applies in one pass.
@@ -51,14 +51,14 @@ const SMALL_BATCH_BYTES: usize = 256 << 10;
 /// Parameters for opening a replica. The membership is read from its log.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     /// This replica's peer ID.
     pub peer: PeerId,
     /// The index of the last entry reflected in the state machine. Later entries are applied again.
-    pub applied: u64,
+    pub applied: Index,
     /// The index last passed to `set_conf_state`, or the index of the snapshot that the log starts
     /// after.
-    pub membership_index: u64,
+    pub membership_index: Index,
     /// Seed for the election timeouts. Replicas of a group may use the same seed.
     pub seed: u64,
 }
@@ -79,8 +79,13 @@ pub enum Delivery {
 struct InFlightBatch {
     token: u64,
     bytes: usize,
-    /// The slot and incarnation of each group in the batch.
-    members: Vec<(usize, u64)>,
+    members: Vec<BatchMember>,
+}
+
+/// A group with a write in a batch. The incarnation tells it from a later group in the same slot.
+struct BatchMember {
+    slot: usize,
+    incarnation: u64,
 }
 
 /// A replica with the worker's scheduling state for it.
@@ -128,7 +133,7 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     rechecks_left: usize,
     /// The groups to include in the next [`Worker::awake_leader_statuses`], even if they have
     /// quiesced again by then.
-    notified: BTreeSet<GroupId>,
+    notified: BTreeSet<RaftGroupId>,
     summary: Summary,
     /// Slots of the groups that may have work to do, without duplicates.
     dirty: Vec<usize>,
@@ -138,7 +143,7 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     in_flight: VecDeque<InFlightBatch>,
     unsynced_bytes: usize,
     offline: Option<Arc<str>>,
-    on_fault: Box<dyn FnMut(GroupId, &str)>,
+    on_fault: Box<dyn FnMut(RaftGroupId, &str)>,
 }
 
 impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
@@ -167,7 +172,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Sets a callback that receives each replica that goes offline, with the reason. It runs
     /// before the replica's waiters are failed.
-    pub fn on_fault(mut self, callback: impl FnMut(GroupId, &str) + 'static) -> Self {
+    pub fn on_fault(mut self, callback: impl FnMut(RaftGroupId, &str) + 'static) -> Self {
         self.on_fault = Box::new(callback);
         self
     }
@@ -203,7 +208,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Closes a replica and returns its log and state machine. Its waiters fail with
     /// [`RaftError::Stopped`].
-    pub fn remove(&mut self, group: GroupId) -> Option<(L::Log, S)> {
+    pub fn remove(&mut self, group: RaftGroupId) -> Option<(L::Log, S)> {
         let (slot, group) = self.groups.remove(group)?;
         self.ticks.set_mode(slot, TickMode::Disabled);
         self.elections.remove(slot);
@@ -217,36 +222,36 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Like `remove`, but only if the replica is idle: its whole log is durable, all committed
     /// entries are applied, and no work is pending. Returns `None` for a busy or offline replica.
-    pub fn remove_idle(&mut self, group: GroupId) -> Option<(L::Log, S, RaftStatus)> {
+    pub fn remove_idle(&mut self, group: RaftGroupId) -> Option<(L::Log, S, RaftStatus)> {
         let found = &self.groups.get(group)?.replica;
         let status = found.is_idle().then(|| found.status())?;
         let (log, machine) = self.remove(group)?;
         Some((log, machine, status))
     }
 
-    pub fn contains(&self, group: GroupId) -> bool {
+    pub fn contains(&self, group: RaftGroupId) -> bool {
         self.groups.slot(group).is_some()
     }
 
-    pub fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub fn groups(&self) -> impl Iterator<Item = RaftGroupId> + '_ {
         self.groups.iter().map(|group| group.replica.node.group())
     }
 
-    pub fn machine(&self, group: GroupId) -> Option<&S> {
+    pub fn machine(&self, group: RaftGroupId) -> Option<&S> {
         Some(&self.groups.get(group)?.replica.machine)
     }
 
     /// Returns the state machine for local maintenance that is not replicated through the log.
-    pub fn machine_mut(&mut self, group: GroupId) -> Option<&mut S> {
+    pub fn machine_mut(&mut self, group: RaftGroupId) -> Option<&mut S> {
         Some(&mut self.groups.get_mut(group)?.replica.machine)
     }
 
-    pub fn status(&self, group: GroupId) -> Option<RaftStatus> {
+    pub fn status(&self, group: RaftGroupId) -> Option<RaftStatus> {
         Some(self.groups.get(group)?.replica.status())
     }
 
     #[cfg(test)]
-    pub(super) fn node(&self, group: GroupId) -> Option<&Node<L::Log>> {
+    pub(super) fn node(&self, group: RaftGroupId) -> Option<&Node<L::Log>> {
         Some(&self.groups.get(group)?.replica.node)
     }
 
@@ -279,7 +284,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     pub fn command(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         command: S::Command,
         ack: Ack,
         reply: Reply<S::Output, S::Rejection>,
@@ -303,7 +308,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.unsynced_bytes + self.open_batch.bytes >= self.settings.max_unsynced_bytes
     }
 
-    pub fn message(&mut self, group: GroupId, message: Message) -> Delivery {
+    pub fn message(&mut self, group: RaftGroupId, message: Message) -> Delivery {
         let Some(slot) = self.groups.slot(group) else {
             return Delivery::UnknownGroup(message);
         };
@@ -358,7 +363,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     /// Wakes the given groups. Unknown groups are skipped.
-    pub fn wake(&mut self, groups: impl IntoIterator<Item = GroupId>) {
+    pub fn wake(&mut self, groups: impl IntoIterator<Item = RaftGroupId>) {
         for group in groups {
             self.with_id(group, |_, _| Ok(()));
         }
@@ -372,7 +377,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Returns the status of the groups that this worker leads, if they are awake, are listed in
     /// `quiesced`, or have received an unavailability notice since the previous call.
-    pub fn awake_leader_statuses(&mut self, quiesced: &[GroupId]) -> Vec<(GroupId, RaftStatus)> {
+    pub fn awake_leader_statuses(&mut self, quiesced: &[RaftGroupId]) -> Vec<(RaftGroupId, RaftStatus)> {
         let mut others = std::mem::take(&mut self.notified);
         others.extend(quiesced);
         let others = others
@@ -389,7 +394,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Returns the status of a group that this worker leads. A quiesced group returns `None` unless
     /// `include_quiesced` is set, since apart from broker liveness nothing has changed in it.
-    pub fn leader_status(&self, group: GroupId, include_quiesced: bool) -> Option<RaftStatus> {
+    pub fn leader_status(&self, group: RaftGroupId, include_quiesced: bool) -> Option<RaftStatus> {
         let group = &self.groups.get(group)?.replica;
         (group.node.is_leader() && (include_quiesced || !group.node.quiescence.is_quiesced()))
             .then(|| group.status())
@@ -399,7 +404,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// one change may be in progress.
     pub fn change_membership(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         change: &ConfChangeV2,
         reply: Reply<ConfState, MembershipChangeError>,
     ) {
@@ -411,7 +416,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Replies once a majority has confirmed, after this call, that this replica is still the
     /// leader.
-    pub fn confirm_leadership(&mut self, group: GroupId, reply: Reply<(), S::Rejection>) {
+    pub fn confirm_leadership(&mut self, group: RaftGroupId, reply: Reply<(), S::Rejection>) {
         match self.online_slot(group) {
             Err(failure) => reply.send(Err(failure)),
             Ok(slot) => self.with_slot(slot, |group, _| group.confirm_leadership(reply)),
@@ -420,7 +425,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Lowers the `voters` of [`Ack::Committed`] for the commands that are already waiting. They
     /// still wait for their commit, and later commands are not affected.
-    pub fn lower_required_voters(&mut self, group: GroupId, voters: usize) {
+    pub fn lower_required_voters(&mut self, group: RaftGroupId, voters: usize) {
         self.with_id(group, |group, _| {
             group.lower_required_voters(voters);
             Ok(())
@@ -430,7 +435,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Starts a leadership transfer to `to`, once the election queue has room. Commands are then
     /// rejected until it completes or an election timeout passes; `status` shows the outcome.
     /// Ignored unless this replica is the leader and `to` is another voter.
-    pub fn transfer_leader(&mut self, group: GroupId, to: PeerId) {
+    pub fn transfer_leader(&mut self, group: RaftGroupId, to: PeerId) {
         self.with_id_without_waking(group, |group, _| {
             // A follower would forward the request to its leader.
             if group.node.is_leader() {
@@ -456,7 +461,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Starts an election once the election queue has room, without waiting for the timeout.
     /// Ignored if the replica follows a leader on a responsive broker, because that leader may have
     /// been elected while this request was waiting for the worker.
-    pub fn campaign(&mut self, group: GroupId) {
+    pub fn campaign(&mut self, group: RaftGroupId) {
         self.with_id_without_waking(group, |group, transport| {
             if !transport.is_responsive(group.node.group(), group.node.raft.leader_id) {
                 group.request_campaign();
@@ -468,7 +473,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Moves a group forward in the election queue and the tick schedule. [`Priority::Requested`]
     /// only applies while the group has no leader.
-    pub fn prioritize(&mut self, group: GroupId, priority: Priority) {
+    pub fn prioritize(&mut self, group: RaftGroupId, priority: Priority) {
         self.with_id_without_waking(group, |group, _| {
             if priority != Priority::Requested || group.node.raft.leader_id == raft::INVALID_ID {
                 group.election.priority = priority.min(group.election.priority);
@@ -479,16 +484,16 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Reports that the broker hosting `leader` is down. A follower of that leader forgets it and
     /// can vote for others immediately, but does not campaign before its own timeout.
-    pub fn leader_lost(&mut self, group: GroupId, leader: PeerId) {
+    pub fn leader_lost(&mut self, group: RaftGroupId, leader: PeerId) {
         self.with_id(group, |group, _| group.leader_lost(leader));
     }
 
     /// Takes a replica offline, for example because a reader found its data corrupt.
-    pub fn take_offline(&mut self, group: GroupId, reason: &str) {
+    pub fn take_offline(&mut self, group: RaftGroupId, reason: &str) {
         self.with_id(group, |_, _| Err(ReplicaFault::new(reason)));
     }
 
-    pub fn report_unreachable(&mut self, group: GroupId, peer: PeerId) {
+    pub fn report_unreachable(&mut self, group: RaftGroupId, peer: PeerId) {
         self.with_id(group, |group, _| {
             group.node.report_unreachable(peer);
             group.check_state_change()
@@ -497,7 +502,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Reports whether a snapshot was delivered to `peer`. Raft sends nothing else to `peer` until
     /// then.
-    pub fn report_snapshot(&mut self, group: GroupId, peer: PeerId, status: SnapshotStatus) {
+    pub fn report_snapshot(&mut self, group: RaftGroupId, peer: PeerId, status: SnapshotStatus) {
         self.with_id(group, |group, _| {
             group.node.report_snapshot(peer, status);
             group.check_state_change()
@@ -521,7 +526,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         match self.in_flight.pop_front() {
             Some(batch) if batch.token == token => {
                 self.unsynced_bytes -= batch.bytes;
-                for (slot, incarnation) in batch.members {
+                for BatchMember { slot, incarnation } in batch.members {
                     let current = self.groups.at(slot).map(|group| group.incarnation);
                     self.with_slot(slot, |group, transport| {
                         if current == Some(incarnation) {
@@ -636,7 +641,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             .iter()
             .filter_map(|(group, _)| {
                 let slot = self.groups.slot(*group)?;
-                Some((slot, self.groups.at(slot)?.incarnation))
+                Some(BatchMember { slot, incarnation: self.groups.at(slot)?.incarnation })
             })
             .collect();
 
@@ -650,7 +655,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     /// Returns the slot of a group that exists and is online.
-    fn online_slot<R>(&self, group: GroupId) -> Result<usize, RaftError<R>> {
+    fn online_slot<R>(&self, group: RaftGroupId) -> Result<usize, RaftError<R>> {
         let slot = self.groups.slot(group);
         match slot.and_then(|slot| Some((slot, self.groups.at(slot)?))) {
             None => Err(RaftError::UnknownGroup),
@@ -663,7 +668,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     fn with_id(
         &mut self,
-        id: GroupId,
+        id: RaftGroupId,
         event: impl FnOnce(&mut RaftGroup<L::Log, S>, &mut T) -> Result<(), ReplicaFault>,
     ) {
         self.with_id_without_waking(id, |group, transport| {
@@ -675,7 +680,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Runs an event that only concerns the election queue. A group wakes when its turn comes.
     fn with_id_without_waking(
         &mut self,
-        id: GroupId,
+        id: RaftGroupId,
         event: impl FnOnce(&mut RaftGroup<L::Log, S>, &mut T) -> Result<(), ReplicaFault>,
     ) {
         if let Some(slot) = self.groups.slot(id) {

@@ -52,7 +52,7 @@ use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_config::BrokerConfig;
 use millrace_coordinator::GroupCoordinators;
-use millrace_limits::{Ledger, Pool, ShareRule};
+use millrace_limits::{Ledger, Pool, AllowanceRule};
 use millrace_metadata::remote::RemoteChange;
 use millrace_metadata::{MetadataCommand, MetadataHandle};
 use parking_lot::Mutex;
@@ -158,7 +158,7 @@ impl RemoteStorage {
             tasks: parts.tasks,
         };
 
-        let rule = ShareRule::new(config.principal_share_percent);
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
         let download_bytes = parts.memory.share(MemoryHolder::RemoteDownloads);
         let footer_bytes = download_bytes / FOOTER_CACHE_DIVISOR;
         let footers = Arc::new(FooterCache::new((*bucket).clone(), footer_bytes));

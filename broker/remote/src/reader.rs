@@ -18,7 +18,7 @@ use crate::rate_limit::RateLimit;
 use crate::{RemoteStats, Spawner, StoreError, stats};
 use millrace_common::ids::Offset;
 use millrace_common::log_limiter::LogLimiter;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_limits::{Holder, Pool, Reservation};
 use millrace_replica::PartitionHandle;
 use millrace_tiered::{Block, search};
@@ -46,7 +46,7 @@ const FAILURE_TTL: Duration = Duration::from_secs(1);
 /// How long a failed download appears in the cluster's status.
 const FAILURE_REPORT_PERIOD: Duration = Duration::from_secs(60);
 
-/// The wait of a caller that already has its share of downloads running.
+/// The wait of a caller that already has its allowance of downloads running.
 const BUSY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The reader forgets all missed blocks when it has this many.
@@ -54,7 +54,7 @@ const MAX_MISSED_BLOCKS: usize = 10_000;
 
 /// A replica and an offset. An unclean election can give an offset a different record, but it also
 /// changes the replica's peer ID.
-type SlotKey = (GroupId, PeerId, Offset);
+type SlotKey = (RaftGroupId, PeerId, Offset);
 
 /// A download is stored under the offset that was asked for, and a block under its first offset.
 enum Slot {

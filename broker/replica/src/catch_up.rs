@@ -11,7 +11,7 @@ use crate::compaction;
 use crate::prune::prune_and_import;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_process::clock;
 use millrace_storage as storage;
 use millrace_storage::export;
@@ -56,7 +56,7 @@ pub enum ImportError {
 }
 
 pub(super) struct QueuedImport {
-    group: GroupId,
+    group: RaftGroupId,
     peer: PeerId,
     header: SnapshotHeader,
     source: ImportSource,
@@ -72,7 +72,7 @@ pub(super) struct ImportQueue {
     /// Held while an import is checked and written.
     running: Mutex<()>,
     /// The replicas that reject imports, and since when.
-    held: Mutex<BTreeMap<(GroupId, PeerId), Instant>>,
+    held: Mutex<BTreeMap<(RaftGroupId, PeerId), Instant>>,
 }
 
 impl ImportQueue {
@@ -100,7 +100,7 @@ impl ImportQueue {
     /// an unfinished import cannot continue the log. `is_candidate` runs while no import does.
     pub fn hold_for_election(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         is_candidate: impl FnOnce() -> bool,
     ) {
@@ -110,7 +110,7 @@ impl ImportQueue {
         }
     }
 
-    fn is_held(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_held(&self, group: RaftGroupId, peer: PeerId) -> bool {
         let mut held = self.held.lock();
         held.retain(|_, since| since.elapsed() < ELECTION_HOLD);
         held.contains_key(&(group, peer))
@@ -292,7 +292,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
 
 fn import_one(
     host: &LogDirHost,
-    group: GroupId,
+    group: RaftGroupId,
     header: &SnapshotHeader,
     source: ImportSource,
     import: ImportBatch,

@@ -7,7 +7,7 @@
 use crate::compaction::CompactionParams;
 use millrace_common::append_times::{AppendTimes, TimeRange};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::{Command, Positions, SetLogStart, TieredCommand, TopicConfig};
 use millrace_storage::Error;
 use millrace_storage::log_dir::LogDir;
@@ -38,7 +38,7 @@ pub(crate) fn retention(config: &TopicConfig) -> Retention {
 /// records are only there, the total retention is enforced on the objects, by `millrace-remote`.
 pub(crate) fn retention_command(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     config: &TopicConfig,
     (positions, append_times): (Positions, AppendTimes),
     now_ms: i64,
@@ -74,7 +74,7 @@ pub(crate) fn retention_command(
 /// as work, so that the round reports it.
 pub(crate) fn is_compaction_due(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     config: &TopicConfig,
     params: &CompactionParams,
 ) -> bool {
@@ -92,7 +92,7 @@ pub(crate) fn is_compaction_due(
 /// `seal_run` seals one run, and returns false if it should not be called again.
 pub(crate) fn seal_tail_if_due(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     config: &TopicConfig,
     params: &CompactionParams,
     seal_run: &mut dyn FnMut() -> bool,
@@ -131,7 +131,7 @@ pub(crate) fn seal_tail_if_due(
 /// younger or unstable records of that run do not delay the older ones.
 pub(crate) fn round_end(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     config: &TopicConfig,
     params: &CompactionParams,
 ) -> Result<Option<Offset>, Error> {

@@ -4,11 +4,12 @@
 //! `cleanup_plan` decides when. Unsealed records are never compacted, just as Kafka never compacts
 //! the active segment. They are sealed for compaction when Kafka would roll a new segment.
 
+use millrace_storage::compact::{RunEntry};
 use crate::cleanup_plan;
 use bytes::{Bytes, BytesMut};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::aborted::AbortedTransaction;
 use millrace_partition::cleaner::{
     self, AbortedRange, AbortedRanges, CleanedBatch, Cleaner, CleanerPolicy, LastProducerBatch,
@@ -76,7 +77,7 @@ pub enum Error {
 /// between steps.
 pub fn compact(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     config: &TopicConfig,
     params: &CompactionParams,
     producers: &HashMap<i64, LastProducerBatch>,
@@ -157,7 +158,7 @@ pub fn compact(
             clean_runs(log_dir, group, step, report.cleaned_to, &mut cleaner)?;
         let bytes_after = entries
             .iter()
-            .map(|(_, bytes, _)| bytes.len() as u64)
+            .map(|entry| entry.batches.len() as u64)
             .sum::<u64>();
         if is_changed || (is_last && report.cleaned_to != cleaned_to) {
             let cleaned_to = if is_last {
@@ -186,12 +187,12 @@ pub fn compact(
 /// Cleans `runs` below `end`. Returns the surviving entries and whether anything changed.
 fn clean_runs(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     runs: &[SealedRun],
     end: Offset,
     cleaner: &mut Cleaner<'_>,
-) -> Result<(Vec<(Offset, Bytes, i64)>, bool), Error> {
-    let mut entries: Vec<(Offset, Bytes, i64)> = Vec::new();
+) -> Result<(Vec<RunEntry>, bool), Error> {
+    let mut entries: Vec<RunEntry> = Vec::new();
     let mut is_changed = false;
     for run in runs {
         for (base, batch) in read_batches(log_dir, group, run)? {
@@ -231,7 +232,7 @@ fn split_into_steps(mut runs: &[SealedRun], step_bytes: u64) -> Vec<&[SealedRun]
 /// Returns the batches of a run, each with the base offset of its entry.
 pub(super) fn read_batches(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     run: &SealedRun,
 ) -> Result<Vec<(Offset, Batch)>, Error> {
     let mut found = Vec::new();
@@ -261,19 +262,19 @@ pub(super) fn read_batches(
 
 /// Adds a batch to `entries`, keeping the batches of one entry together.
 pub(super) fn push(
-    entries: &mut Vec<(Offset, Bytes, i64)>,
+    entries: &mut Vec<RunEntry>,
     base: Offset,
     batch: Bytes,
     max_timestamp_ms: i64,
 ) {
     match entries.last_mut() {
-        Some((last, bytes, timestamp)) if *last == base => {
-            let mut joined = BytesMut::with_capacity(bytes.len() + batch.len());
-            joined.extend_from_slice(bytes);
+        Some(last) if last.base == base => {
+            let mut joined = BytesMut::with_capacity(last.batches.len() + batch.len());
+            joined.extend_from_slice(&last.batches);
             joined.extend_from_slice(&batch);
-            *bytes = joined.freeze();
-            *timestamp = (*timestamp).max(max_timestamp_ms);
+            last.batches = joined.freeze();
+            last.max_timestamp_ms = last.max_timestamp_ms.max(max_timestamp_ms);
         }
-        _ => entries.push((base, batch, max_timestamp_ms)),
+        _ => entries.push(RunEntry { base, batches: batch, max_timestamp_ms }),
     }
 }

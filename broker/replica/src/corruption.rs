@@ -4,7 +4,7 @@
 
 use super::Engine;
 use super::log_dir_host::LogDirHost;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,23 +12,23 @@ use std::sync::Arc;
 /// The corrupt replicas of one directory, each with the first error found. Clones share the same
 /// set.
 #[derive(Clone, Default)]
-pub(super) struct CorruptReplicas(Arc<Mutex<BTreeMap<GroupId, Arc<str>>>>);
+pub(super) struct CorruptReplicas(Arc<Mutex<BTreeMap<RaftGroupId, Arc<str>>>>);
 
 impl CorruptReplicas {
-    pub fn insert(&self, group: GroupId, reason: &str) {
+    pub fn insert(&self, group: RaftGroupId, reason: &str) {
         let mut replicas = self.0.lock();
         replicas.entry(group).or_insert_with(|| reason.into());
     }
 
-    pub fn remove(&self, group: GroupId) {
+    pub fn remove(&self, group: RaftGroupId) {
         self.0.lock().remove(&group);
     }
 
-    pub fn contains(&self, group: GroupId) -> bool {
+    pub fn contains(&self, group: RaftGroupId) -> bool {
         self.0.lock().contains_key(&group)
     }
 
-    pub fn list(&self) -> Vec<(GroupId, Arc<str>)> {
+    pub fn list(&self) -> Vec<(RaftGroupId, Arc<str>)> {
         let replicas = self.0.lock();
         replicas
             .iter()
@@ -40,13 +40,13 @@ impl CorruptReplicas {
 impl Engine {
     /// Returns the corrupt replicas and their errors. Replicas in a failed directory are left out,
     /// because the directory may come back.
-    pub fn corrupt_replicas(&self) -> Vec<(GroupId, Arc<str>)> {
+    pub fn corrupt_replicas(&self) -> Vec<(RaftGroupId, Arc<str>)> {
         self.healthy_log_dirs()
             .flat_map(|host| host.corrupt.list())
             .collect()
     }
 
-    pub fn is_corrupt(&self, group: GroupId) -> bool {
+    pub fn is_corrupt(&self, group: RaftGroupId) -> bool {
         self.log_dirs
             .iter()
             .any(|dir| dir.host.corrupt.contains(group))

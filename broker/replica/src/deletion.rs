@@ -1,8 +1,9 @@
 //! Partition deletion.
 
+use millrace_storage::log_dir::{ReplicaOrigin};
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error, OnlineLogDir};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ const MAX_DELETE_BATCH: usize = 128;
 
 impl Engine {
     /// Deletes a partition and releases its disk space.
-    pub fn delete(&self, group: GroupId) -> Result<(), Error> {
+    pub fn delete(&self, group: RaftGroupId) -> Result<(), Error> {
         let _blocked = self.mover.block(group);
         let origin = self.label(group).unwrap_or_default().origin();
         let handle = self.handles.write().remove(&group);
@@ -58,9 +59,9 @@ impl Engine {
 
     /// Deletes running partitions, several per durable write. Returns those that were deleted. The
     /// caller must delete the rest individually.
-    pub fn delete_many(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
+    pub fn delete_many(&self, groups: &BTreeSet<RaftGroupId>) -> BTreeSet<RaftGroupId> {
         let mut deleted = BTreeSet::new();
-        let mut by_directory: BTreeMap<_, Vec<GroupId>> = BTreeMap::new();
+        let mut by_directory: BTreeMap<_, Vec<RaftGroupId>> = BTreeMap::new();
         for group in groups {
             let directory = self.partition(*group).and_then(|handle| handle.directory());
             by_directory.entry(directory).or_default().push(*group);
@@ -75,7 +76,7 @@ impl Engine {
 
     /// Deletes `groups` in one durable write. Deletes nothing unless they are all in the same
     /// directory.
-    fn delete_batch(&self, groups: &BTreeSet<GroupId>) -> BTreeSet<GroupId> {
+    fn delete_batch(&self, groups: &BTreeSet<RaftGroupId>) -> BTreeSet<RaftGroupId> {
         let _blocked: Vec<_> = groups
             .iter()
             .map(|group| self.mover.block(*group))
@@ -124,7 +125,7 @@ impl Engine {
 
     /// Removes data that a failed move left in another directory. A complete copy with another
     /// `origin` than the deleted replica is kept, and is judged by itself at the next start.
-    fn discard_move_leftovers(&self, group: GroupId, origin: (u64, u64)) -> Result<(), Error> {
+    fn discard_move_leftovers(&self, group: RaftGroupId, origin: ReplicaOrigin) -> Result<(), Error> {
         for OnlineLogDir { host, .. } in &self.log_dirs {
             let is_duplicate = host.log_dir.groups.get(group).is_ok()
                 && host.log_dir.groups.origin(group) == origin;

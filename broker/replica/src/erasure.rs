@@ -4,7 +4,7 @@
 use super::catch_up::process_imports;
 use super::log_dir_host::LogDirHost;
 use super::sealing::Sealer;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
@@ -78,7 +78,7 @@ struct MaintenanceContext<'a> {
 }
 
 impl ErasureHost for MaintenanceContext<'_> {
-    fn is_running(&self, id: GroupId) -> bool {
+    fn is_running(&self, id: RaftGroupId) -> bool {
         id != metadata::GROUP && !self.host.is_stopped(id)
     }
 
@@ -86,7 +86,7 @@ impl ErasureHost for MaintenanceContext<'_> {
         self.host.signals.take_log_start_moved()
     }
 
-    fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
+    fn checkpoints(&self, ids: Vec<RaftGroupId>) -> Vec<Checkpoint> {
         self.host.checkpoints(ids)
     }
 

@@ -2,7 +2,7 @@
 //! recovery, or a replica whose log belongs to another raft peer.
 
 use super::Engine;
-use millrace_common::ports::{GroupId, PeerId, all_members};
+use millrace_common::ports::{RaftGroupId, PeerId, all_members};
 
 impl Engine {
     /// Marks the local metadata replica as untrustworthy. See [`Engine::metadata_failed`].
@@ -16,7 +16,7 @@ impl Engine {
     /// not joined the group yet. That is the case if the replica runs under another id, or its
     /// stored membership is not empty and lacks `peer`. A newly created replica lists either all
     /// members or none.
-    pub fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool {
+    pub fn belongs_to_another_peer(&self, group: RaftGroupId, peer: PeerId) -> bool {
         if let Some(handle) = self.partition(group) {
             return handle.peer() != peer;
         }

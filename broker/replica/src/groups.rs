@@ -5,7 +5,7 @@ use super::log_dir_host::RaftWorker;
 use super::metadata_host::MetadataHost;
 use super::{Engine, Error};
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{GroupId, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{RaftGroupId, LogStore, PeerId, StateMachine, Transport};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, Priority, RaftStatus, Reply, Worker};
 use raft::SnapshotStatus;
@@ -27,7 +27,7 @@ pub enum LeadershipOp {
 impl LeadershipOp {
     fn apply<L: LogStore, S: StateMachine, T: Transport>(
         self,
-        group: GroupId,
+        group: RaftGroupId,
         worker: &mut Worker<L, S, T>,
     ) {
         match self {
@@ -41,7 +41,7 @@ impl LeadershipOp {
 
 impl Engine {
     /// Updates a partition's replica list, which is used to route its raft messages.
-    pub fn set_members(&self, group: GroupId, members: Vec<(PeerId, BrokerId)>) {
+    pub fn set_members(&self, group: RaftGroupId, members: Vec<(PeerId, BrokerId)>) {
         if let Some(handle) = self.partition(group)
             && *handle.shared.members() != *members
         {
@@ -50,7 +50,7 @@ impl Engine {
     }
 
     /// Proposes a membership change, if the local replica is the leader.
-    pub fn change_members(&self, group: GroupId, change: ConfChangeV2) {
+    pub fn change_members(&self, group: RaftGroupId, change: ConfChangeV2) {
         let reply = Reply::new(move |result: Result<ConfState, _>| {
             if let Err(error) = result {
                 tracing::debug!(%group, %error, "partition membership change failed");
@@ -67,7 +67,7 @@ impl Engine {
 
     /// Delivers a raft message to a local replica. Undeliverable messages are dropped, which raft
     /// tolerates like network loss.
-    pub fn deliver(&self, group: GroupId, message: Message) {
+    pub fn deliver(&self, group: RaftGroupId, message: Message) {
         if group == metadata::GROUP {
             if let Some((_, host)) = self.metadata_host() {
                 host.deliver(message);
@@ -78,23 +78,23 @@ impl Engine {
     }
 
     /// Transfers leadership of a group, if the local replica is the leader.
-    pub fn transfer_leadership(&self, group: GroupId, to: PeerId) {
+    pub fn transfer_leadership(&self, group: RaftGroupId, to: PeerId) {
         self.call(group, LeadershipOp::Transfer(to));
     }
 
     /// Starts an election immediately.
-    pub fn campaign(&self, group: GroupId) {
+    pub fn campaign(&self, group: RaftGroupId) {
         self.call(group, LeadershipOp::Campaign);
     }
 
     /// Notifies a group that its leader's broker is down.
-    pub fn leader_lost(&self, group: GroupId, leader: PeerId) {
+    pub fn leader_lost(&self, group: RaftGroupId, leader: PeerId) {
         self.call(group, LeadershipOp::LeaderLost(leader));
     }
 
     /// Reports whether a snapshot reached `peer`. The report is never dropped, because raft sends
     /// that peer nothing else until it arrives.
-    pub fn snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
+    pub fn snapshot_sent(&self, group: RaftGroupId, peer: PeerId, delivered: bool) {
         let status = if delivered {
             SnapshotStatus::Finish
         } else {
@@ -109,7 +109,7 @@ impl Engine {
         }
     }
 
-    fn call(&self, group: GroupId, call: LeadershipOp) {
+    fn call(&self, group: RaftGroupId, call: LeadershipOp) {
         if group == metadata::GROUP {
             if let Some((_, host)) = self.metadata_host() {
                 host.call(move |worker| call.apply(group, worker));
@@ -125,8 +125,8 @@ impl Engine {
     /// Applies operations to many partitions, with one event for each worker. A worker whose queue
     /// is full drops them, unless they report a lost leader, which a quiesced follower has no other
     /// way to notice.
-    pub fn apply_leadership_ops(&self, ops: &[(GroupId, LeadershipOp)]) {
-        let is_loss = |(_, op): &(GroupId, LeadershipOp)| matches!(op, LeadershipOp::LeaderLost(_));
+    pub fn apply_leadership_ops(&self, ops: &[(RaftGroupId, LeadershipOp)]) {
+        let is_loss = |(_, op): &(RaftGroupId, LeadershipOp)| matches!(op, LeadershipOp::LeaderLost(_));
         let hosts = self.log_dirs.iter().map(|dir| &dir.host);
         for (raft, ops) in hosts.flat_map(|host| host.split_by_worker(ops, |(group, _)| *group)) {
             let has_losses = ops.iter().any(is_loss);
@@ -143,7 +143,7 @@ impl Engine {
     }
 
     /// Wakes quiesced groups, unless their worker's queue is full.
-    pub fn wake(&self, groups: &[GroupId]) {
+    pub fn wake(&self, groups: &[RaftGroupId]) {
         let hosts = self.log_dirs.iter().map(|dir| &dir.host);
         for (raft, groups) in hosts.flat_map(|host| host.split_by_worker(groups, |group| *group)) {
             let _ = raft.call(move |worker| worker.wake(groups));
@@ -169,9 +169,9 @@ impl Engine {
     /// bypasses the queue limit, so `skip` must name the workers that have not answered the last.
     pub fn query_awake_leaders(
         &self,
-        quiesced: &Arc<[GroupId]>,
+        quiesced: &Arc<[RaftGroupId]>,
         skip: &BTreeSet<usize>,
-    ) -> Vec<(usize, oneshot::Receiver<Vec<(GroupId, RaftStatus)>>)> {
+    ) -> Vec<(usize, oneshot::Receiver<Vec<(RaftGroupId, RaftStatus)>>)> {
         let workers = self.log_dirs.iter().flat_map(|dir| dir.host.raft_handles());
         let mut responses = Vec::new();
         for (index, raft) in workers.enumerate() {
@@ -193,8 +193,8 @@ impl Engine {
     /// reports nothing.
     pub fn query_leaders(
         &self,
-        groups: &Arc<Vec<(GroupId, bool)>>,
-        report: impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static,
+        groups: &Arc<Vec<(RaftGroupId, bool)>>,
+        report: impl FnMut(RaftGroupId, RaftStatus) + Clone + Send + 'static,
     ) {
         for dir in &self.log_dirs {
             dir.host.query_leaders(groups, &report);
@@ -205,8 +205,8 @@ impl Engine {
     /// worker with a full queue reports nothing.
     pub fn query_replicas(
         &self,
-        groups: &Arc<[GroupId]>,
-        report: impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static,
+        groups: &Arc<[RaftGroupId]>,
+        report: impl FnMut(RaftGroupId, RaftStatus) + Clone + Send + 'static,
     ) {
         for dir in &self.log_dirs {
             dir.host.query_replicas(groups, &report);

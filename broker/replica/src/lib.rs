@@ -57,7 +57,7 @@ pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
 pub use stored::StoredLog;
 pub use unclean_election::{LogSummary, survivor_membership};
 
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{self as metadata, BrokerId, UncleanElection};
 use millrace_partition::{RoleChanges, TopicConfig};
 use millrace_raft::settings::RaftSettings;
@@ -124,7 +124,7 @@ impl EngineOptions {
 }
 
 /// A replica to create, with the initial voters of its group.
-pub type NewReplica = (GroupId, Vec<PeerId>);
+pub type NewReplica = (RaftGroupId, Vec<PeerId>);
 
 /// The parameters needed to start a replica.
 #[derive(Clone, Debug)]
@@ -159,7 +159,7 @@ pub enum Error {
     #[error("no log directory is online")]
     NoDirectory,
     #[error("group {group}: {reason}")]
-    Group { group: GroupId, reason: String },
+    Group { group: RaftGroupId, reason: String },
     #[error("metadata directory {path} has failed: {reason}")]
     MetadataFailed { path: String, reason: Arc<str> },
 }
@@ -176,10 +176,10 @@ impl Error {
 pub struct Engine {
     mover: Mover,
     log_dirs: Vec<OnlineLogDir>,
-    handles: RwLock<BTreeMap<GroupId, PartitionHandle>>,
+    handles: RwLock<BTreeMap<RaftGroupId, PartitionHandle>>,
     /// Replicas that exist on disk but are not running, because their membership is not known yet
     /// or could not be determined.
-    dormant: RwLock<BTreeMap<GroupId, Arc<LogDirHost>>>,
+    dormant: RwLock<BTreeMap<RaftGroupId, Arc<LogDirHost>>>,
     role_changes: Arc<RoleChanges>,
     /// Whether every directory could be opened.
     is_complete: bool,
@@ -222,7 +222,7 @@ pub struct LogDirStatus {
 /// A queued or running move of a replica to another log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaMove {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub to: String,
     /// Record bytes copied to the target so far.
     pub bytes: u64,
@@ -253,10 +253,10 @@ impl Engine {
     /// configuration returned by `config_of`.
     pub fn open(
         options: &EngineOptions,
-        config_of: &dyn Fn(GroupId) -> TopicConfig,
+        config_of: &dyn Fn(RaftGroupId) -> TopicConfig,
     ) -> Result<Engine, Error> {
         let engine = Engine::open_dormant(options)?;
-        let found: Vec<GroupId> = engine.dormant();
+        let found: Vec<RaftGroupId> = engine.dormant();
         let specs = found
             .into_iter()
             .map(|id| (id, ReplicaSpec::single_replica(config_of(id))));
@@ -339,7 +339,7 @@ impl Engine {
     }
 
     /// Creates and starts single-replica partitions.
-    pub fn create(&self, new: &[(GroupId, TopicConfig)]) -> Result<Vec<PartitionHandle>, Error> {
+    pub fn create(&self, new: &[(RaftGroupId, TopicConfig)]) -> Result<Vec<PartitionHandle>, Error> {
         let groups: Vec<_> = new
             .iter()
             .map(|(group, _)| (*group, vec![SOLE_PEER]))
@@ -415,7 +415,7 @@ impl Engine {
     }
 
     /// Returns the directory path of a running, dormant or corrupt replica.
-    pub fn directory_of(&self, group: GroupId) -> Option<String> {
+    pub fn directory_of(&self, group: RaftGroupId) -> Option<String> {
         Some(self.host_of(group)?.path.clone())
     }
 
@@ -434,22 +434,22 @@ impl Engine {
     }
 
     /// Returns the replicas that exist on disk but are not running.
-    pub fn dormant(&self) -> Vec<GroupId> {
+    pub fn dormant(&self) -> Vec<RaftGroupId> {
         let dormant = self.dormant.read();
         dormant.keys().copied().collect()
     }
 
-    pub fn is_dormant(&self, group: GroupId) -> bool {
+    pub fn is_dormant(&self, group: RaftGroupId) -> bool {
         self.dormant.read().contains_key(&group)
     }
 
     /// Starts dormant replicas.
     pub fn start(
         &self,
-        specs: Vec<(GroupId, ReplicaSpec)>,
-    ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
+        specs: Vec<(RaftGroupId, ReplicaSpec)>,
+    ) -> Vec<(RaftGroupId, Result<PartitionHandle, Error>)> {
         let mut started = Vec::new();
-        let mut by_dir: Vec<Vec<(GroupId, ReplicaSpec)>> = vec![Vec::new(); self.log_dirs.len()];
+        let mut by_dir: Vec<Vec<(RaftGroupId, ReplicaSpec)>> = vec![Vec::new(); self.log_dirs.len()];
         {
             let dormant = self.dormant.read();
             for (group, spec) in specs {
@@ -482,7 +482,7 @@ impl Engine {
     }
 
     /// Makes started replicas visible to [`Engine::partition`].
-    fn register_handles(&self, started: &[(GroupId, Result<PartitionHandle, Error>)]) {
+    fn register_handles(&self, started: &[(RaftGroupId, Result<PartitionHandle, Error>)]) {
         let mut handles = self.handles.write();
         let mut dormant = self.dormant.write();
         for (group, handle) in started {
@@ -503,7 +503,7 @@ impl Engine {
         }
     }
 
-    pub fn partition(&self, group: GroupId) -> Option<PartitionHandle> {
+    pub fn partition(&self, group: RaftGroupId) -> Option<PartitionHandle> {
         self.handles.read().get(&group).cloned()
     }
 
@@ -513,7 +513,7 @@ impl Engine {
 
     /// Starts moving a partition to `directory` in the background. If the partition is already
     /// there, cancels any move in progress.
-    pub fn move_to(&self, group: GroupId, directory: &str) -> Result<(), Error> {
+    pub fn move_to(&self, group: RaftGroupId, directory: &str) -> Result<(), Error> {
         let group_error = |reason: &str| Error::Group {
             group,
             reason: reason.to_owned(),
@@ -564,7 +564,7 @@ impl Engine {
     }
 
     /// Updates a partition's topic configuration, starting with its next append.
-    pub fn set_config(&self, group: GroupId, config: TopicConfig) {
+    pub fn set_config(&self, group: RaftGroupId, config: TopicConfig) {
         if let Some(handle) = self.partition(group) {
             handle.shared.set_config(config);
         }
@@ -645,7 +645,7 @@ impl Engine {
 fn recover_moves(
     opened: &mut Vec<Arc<LogDirHost>>,
     mut all_open: bool,
-) -> Result<Vec<BTreeSet<GroupId>>, Error> {
+) -> Result<Vec<BTreeSet<RaftGroupId>>, Error> {
     loop {
         let log_dirs: Vec<&LogDir> = opened.iter().map(|host| &*host.log_dir).collect();
         let copies = moving::DuplicatePolicy::DropOlder {

@@ -13,7 +13,7 @@ use super::unclean_election::prepare_survivor;
 use super::{EngineOptions, Error, LogDirStatus, ReplicaSpec};
 use bytes::Bytes;
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{RaftGroupId, PeerId, StateMachine as _};
 use millrace_metadata as metadata;
 use millrace_partition::signals::MaintenanceSignals;
 use millrace_partition::{Partition, PartitionFault, RoleChanges, TopicConfig};
@@ -54,17 +54,17 @@ pub(super) struct LogDirHost {
     pub log_thread: LogThread,
     pub log_dir: Arc<LogDir>,
     pub column_families: Arc<RocksColumnFamilies>,
-    partitions: RwLock<BTreeMap<GroupId, Arc<SharedPartition>>>,
+    partitions: RwLock<BTreeMap<RaftGroupId, Arc<SharedPartition>>>,
     max_entry_bytes: usize,
     role_changes: Arc<RoleChanges>,
     pub signals: Arc<MaintenanceSignals>,
     /// The partitions that may have log compaction enabled.
-    pub compacted: Mutex<BTreeSet<GroupId>>,
+    pub compacted: Mutex<BTreeSet<RaftGroupId>>,
     pub imports: ImportQueue,
     pub sealing: SealingState,
     pub corrupt: CorruptReplicas,
     /// The replicas that clients have used since the last [`super::Engine::take_traffic`].
-    pub busy: Mutex<BTreeSet<GroupId>>,
+    pub busy: Mutex<BTreeSet<RaftGroupId>>,
     this: Weak<LogDirHost>,
 }
 
@@ -140,7 +140,7 @@ impl LogDirHost {
     }
 
     /// Returns the age of the in-progress step of the worker that hosts `group`.
-    pub fn current_step_duration(&self, group: GroupId) -> Duration {
+    pub fn current_step_duration(&self, group: RaftGroupId) -> Duration {
         self.workers[self.worker_of(group)].timer().elapsed()
     }
 
@@ -271,7 +271,7 @@ impl LogDirHost {
     }
 
     /// Returns the partitions stored in this directory, except those in `excluded`.
-    pub fn stored_partitions(&self, excluded: &BTreeSet<GroupId>) -> Vec<GroupId> {
+    pub fn stored_partitions(&self, excluded: &BTreeSet<RaftGroupId>) -> Vec<RaftGroupId> {
         let mut found = self.log_dir.groups.ids();
         found.retain(|group| *group != metadata::GROUP && !excluded.contains(group));
         found
@@ -283,7 +283,7 @@ impl LogDirHost {
     }
 
     /// Creates replicas on disk without starting them.
-    pub fn create_replicas(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
+    pub fn create_replicas(&self, new: &[(RaftGroupId, Vec<PeerId>)]) -> Result<(), Error> {
         // A joining replica may replace a replica that was just deleted. Drain the log first, so
         // that the old replica's last writes are not attributed to the new replica.
         let joining = new.iter().find(|(_, voters)| voters.is_empty());
@@ -302,17 +302,17 @@ impl LogDirHost {
     /// Starts replicas stored in this directory.
     pub fn start(
         &self,
-        new: Vec<(GroupId, ReplicaSpec)>,
-    ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
+        new: Vec<(RaftGroupId, ReplicaSpec)>,
+    ) -> Vec<(RaftGroupId, Result<PartitionHandle, Error>)> {
         self.start_with(new, |group, config| self.load(group, config))
     }
 
     /// Starts replicas from the state that `load` returns.
     pub fn start_with(
         &self,
-        new: Vec<(GroupId, ReplicaSpec)>,
-        mut load: impl FnMut(GroupId, Arc<TopicConfig>) -> Result<LoadedReplica, Error>,
-    ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
+        new: Vec<(RaftGroupId, ReplicaSpec)>,
+        mut load: impl FnMut(RaftGroupId, Arc<TopicConfig>) -> Result<LoadedReplica, Error>,
+    ) -> Vec<(RaftGroupId, Result<PartitionHandle, Error>)> {
         let (sender, receiver) = channel();
         let mut views = BTreeMap::new();
         let mut failed = Vec::new();
@@ -403,7 +403,7 @@ impl LogDirHost {
         started
     }
 
-    fn load(&self, group: GroupId, config: Arc<TopicConfig>) -> Result<LoadedReplica, Error> {
+    fn load(&self, group: RaftGroupId, config: Arc<TopicConfig>) -> Result<LoadedReplica, Error> {
         let start = self
             .log_dir
             .groups
@@ -424,7 +424,7 @@ impl LogDirHost {
 
     /// Deletes replicas in one durable write. If there are several, all of them must be in this
     /// directory.
-    pub fn delete(&self, groups: &BTreeSet<GroupId>) -> Result<(), Error> {
+    pub fn delete(&self, groups: &BTreeSet<RaftGroupId>) -> Result<(), Error> {
         let mut removed = Vec::new();
         for group in groups.iter().copied() {
             let partition = self.partitions.write().remove(&group);
@@ -464,7 +464,7 @@ impl LogDirHost {
     }
 
     /// Removes a partition from its worker, if it has no work in progress.
-    pub fn release(&self, group: GroupId) -> Option<ReleasedPartition> {
+    pub fn release(&self, group: RaftGroupId) -> Option<ReleasedPartition> {
         let (sender, receiver) = channel();
         let cancelled = Arc::new(Mutex::new(false));
         let is_cancelled = cancelled.clone();
@@ -533,11 +533,11 @@ impl LogDirHost {
     }
 
     /// Unregisters a partition that has moved to another directory.
-    pub fn unregister(&self, group: GroupId) {
+    pub fn unregister(&self, group: RaftGroupId) {
         self.partitions.write().remove(&group);
     }
 
-    pub fn find(&self, group: GroupId) -> Option<Arc<SharedPartition>> {
+    pub fn find(&self, group: RaftGroupId) -> Option<Arc<SharedPartition>> {
         self.partitions.read().get(&group).cloned()
     }
 
@@ -552,10 +552,10 @@ impl LogDirHost {
     /// Asynchronously calls `visitor` with each group's state machine, on its worker's thread.
     pub fn visit(
         &self,
-        groups: Vec<GroupId>,
-        visitor: impl FnMut(GroupId, &mut PartitionVisit<'_>) + Clone + Send + 'static,
+        groups: Vec<RaftGroupId>,
+        visitor: impl FnMut(RaftGroupId, &mut PartitionVisit<'_>) + Clone + Send + 'static,
     ) {
-        let mut by_worker: Vec<Vec<GroupId>> = vec![Vec::new(); self.workers.len()];
+        let mut by_worker: Vec<Vec<RaftGroupId>> = vec![Vec::new(); self.workers.len()];
         for group in groups {
             by_worker[self.worker_of(group)].push(group);
         }
@@ -599,7 +599,7 @@ impl LogDirHost {
     pub fn split_by_worker<I: Copy>(
         &self,
         items: &[I],
-        group_of: fn(&I) -> GroupId,
+        group_of: fn(&I) -> RaftGroupId,
     ) -> Vec<(RaftHandle, Vec<I>)> {
         let mut split = Vec::from_iter(self.raft_handles().map(|raft| (raft, Vec::new())));
         for item in items {
@@ -612,8 +612,8 @@ impl LogDirHost {
     /// See [`super::Engine::query_leaders`].
     pub fn query_leaders(
         &self,
-        groups: &Arc<Vec<(GroupId, bool)>>,
-        report: &(impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static),
+        groups: &Arc<Vec<(RaftGroupId, bool)>>,
+        report: &(impl FnMut(RaftGroupId, RaftStatus) + Clone + Send + 'static),
     ) {
         for runtime in &self.workers {
             let groups = groups.clone();
@@ -631,8 +631,8 @@ impl LogDirHost {
     /// See [`super::Engine::query_replicas`].
     pub fn query_replicas(
         &self,
-        groups: &Arc<[GroupId]>,
-        report: &(impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static),
+        groups: &Arc<[RaftGroupId]>,
+        report: &(impl FnMut(RaftGroupId, RaftStatus) + Clone + Send + 'static),
     ) {
         for runtime in &self.workers {
             let groups = groups.clone();
@@ -648,7 +648,7 @@ impl LogDirHost {
     }
 
     /// Calls [`SharedPartition::check_corruption`] on the partition of `group`.
-    pub fn check_corruption(&self, group: GroupId, error: &storage::Error) {
+    pub fn check_corruption(&self, group: RaftGroupId, error: &storage::Error) {
         if let Some(shared) = self.find(group) {
             shared.check_corruption(error);
         }
@@ -665,26 +665,26 @@ impl LogDirHost {
         }
     }
 
-    fn worker_of(&self, group: GroupId) -> usize {
+    fn worker_of(&self, group: RaftGroupId) -> usize {
         (group.0 % self.workers.len() as u64) as usize
     }
 
-    fn location(&self, group: GroupId) -> ReplicaLocation {
+    fn location(&self, group: RaftGroupId) -> ReplicaLocation {
         ReplicaLocation::new(&self.this, self.log_dir.clone(), self.raft(group))
     }
 
-    fn raft(&self, group: GroupId) -> RaftHandle {
+    fn raft(&self, group: RaftGroupId) -> RaftHandle {
         self.workers[self.worker_of(group)].handle()
     }
 
     /// Runs `call` on the group's worker. It is neither dropped nor blocked by a full queue, since
     /// a worker that hangs on a disk read must not block the caller.
-    pub fn call(&self, group: GroupId, call: impl FnOnce(&mut RaftWorker) + Send + 'static) {
+    pub fn call(&self, group: RaftGroupId, call: impl FnOnce(&mut RaftWorker) + Send + 'static) {
         self.raft(group).force_call(call);
     }
 }
 
-fn group_config(group: GroupId, peer: PeerId, applied: u64) -> GroupConfig {
+fn group_config(group: RaftGroupId, peer: PeerId, applied: u64) -> GroupConfig {
     GroupConfig {
         group,
         peer,

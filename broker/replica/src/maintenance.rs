@@ -14,7 +14,7 @@ use super::shared::SharedPartition;
 use crate::cleanup_plan;
 use crate::compaction;
 use millrace_common::append_times::AppendTimes;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::signals::MAX_RECENT_ABORTED;
 use millrace_partition::{Positions, Role};
 use millrace_process::clock::now_ms;
@@ -95,7 +95,7 @@ pub(super) enum MaintenanceRequest {
     /// Seals all committed records.
     SealAll(Sender<()>),
     /// Tries to seal one run of a group.
-    Seal(GroupId, Sender<()>),
+    Seal(RaftGroupId, Sender<()>),
     /// One round of retention.
     Retention(Sender<()>),
     /// One round of log compaction.
@@ -316,7 +316,7 @@ fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
         timeout = wait_for_log_starts(&applied, timeout);
     }
     let local_start = |shared: &SharedPartition| shared.view.positions().local_start;
-    let expired: Vec<GroupId> = partitions
+    let expired: Vec<RaftGroupId> = partitions
         .iter()
         .filter(|p| {
             host.log_dir
@@ -332,7 +332,7 @@ fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
 
 /// Drops expired records in steps, until none remain or the remaining partitions stay busy. The
 /// next round handles those.
-fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>) {
+fn expire_all(host: &LogDirHost, mut ids: Vec<RaftGroupId>) {
     let mut busy_steps = 0;
     while !ids.is_empty() && busy_steps < MAX_BUSY_EXPIRE_STEPS {
         // Take new checkpoints for each step, because sealing runs in between.

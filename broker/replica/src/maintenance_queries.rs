@@ -4,7 +4,7 @@
 use super::log_dir_host::{LogDirHost, PartitionVisit};
 use super::shared::SharedPartition;
 use millrace_common::append_times::AppendTimes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
 use millrace_partition::Positions;
 use millrace_partition::cleaner::LastProducerBatch;
@@ -21,8 +21,8 @@ impl LogDirHost {
     /// whose worker is overloaded are left out.
     pub(super) fn query<T: Send + 'static>(
         &self,
-        ids: &[GroupId],
-        query: impl Fn(GroupId, &mut PartitionVisit<'_>) -> T + Clone + Send + 'static,
+        ids: &[RaftGroupId],
+        query: impl Fn(RaftGroupId, &mut PartitionVisit<'_>) -> T + Clone + Send + 'static,
     ) -> Vec<T> {
         let mut results = Vec::new();
         for ids in ids.chunks(MAX_GROUPS_PER_VISIT) {
@@ -39,7 +39,7 @@ impl LogDirHost {
 
     /// Returns a checkpoint of each group's state machine. Groups whose worker is overloaded are
     /// left out.
-    pub(super) fn checkpoints(&self, mut ids: Vec<GroupId>) -> Vec<Checkpoint> {
+    pub(super) fn checkpoints(&self, mut ids: Vec<RaftGroupId>) -> Vec<Checkpoint> {
         let mut checkpoints = Vec::new();
         ids.retain(|group| {
             let Some(checkpoint) = self.checkpoint_if_stopped(*group) else {
@@ -61,7 +61,7 @@ impl LogDirHost {
     pub(super) fn cleanup_states(
         &self,
         partitions: &[Arc<SharedPartition>],
-    ) -> HashMap<GroupId, (Positions, AppendTimes)> {
+    ) -> HashMap<RaftGroupId, (Positions, AppendTimes)> {
         let ids = Vec::from_iter(partitions.iter().map(|shared| shared.group));
         let states = self.query(&ids, |group, visit| {
             let positions = visit.machine.view().positions();
@@ -74,7 +74,7 @@ impl LogDirHost {
     /// if the replica is offline or its worker is overloaded.
     pub(super) fn last_producer_batches(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
     ) -> Option<HashMap<i64, LastProducerBatch>> {
         let batches = self.query(&[group], |_, visit| visit.machine.last_producer_batches());
         batches.into_iter().next().map(HashMap::from_iter)
@@ -105,7 +105,7 @@ fn is_compacted(shared: &SharedPartition) -> bool {
     shared.config.read().cleanup_policy.is_compact()
 }
 
-fn checkpoint(group: GroupId, visit: &mut PartitionVisit<'_>) -> Option<Checkpoint> {
+fn checkpoint(group: RaftGroupId, visit: &mut PartitionVisit<'_>) -> Option<Checkpoint> {
     let state_machine = visit
         .machine_snapshot()
         .inspect_err(|error| tracing::error!(%group, %error, "cannot take a checkpoint"))

@@ -16,7 +16,7 @@ use super::log_dir_host::{LogDirHost, ReleasedPartition, random_salt};
 use super::maintenance::MaintenanceRequest;
 use super::shared::SharedPartition;
 use super::throttle::IoThrottle;
-use millrace_common::ports::{GroupId, StateMachine as _};
+use millrace_common::ports::{RaftGroupId, StateMachine as _};
 use millrace_storage as storage;
 use millrace_storage::moving::{self, CopyStep, TakeOverError};
 use millrace_storage::retention;
@@ -54,10 +54,10 @@ pub(super) struct MoveEndpoint {
 /// The queued and running moves. Each partition is queued at most once, which bounds the size.
 #[derive(Default)]
 struct MoveQueue {
-    waiting: VecDeque<(GroupId, usize)>,
-    active: Option<(GroupId, usize)>,
+    waiting: VecDeque<(RaftGroupId, usize)>,
+    active: Option<(RaftGroupId, usize)>,
     /// Partitions that must not be moved right now, for example because they are being deleted.
-    blocked: BTreeSet<GroupId>,
+    blocked: BTreeSet<RaftGroupId>,
     stopping: bool,
 }
 
@@ -78,7 +78,7 @@ pub(super) struct Mover {
 /// Prevents a partition from being moved until the guard is dropped.
 pub(super) struct MoveBlockGuard<'a> {
     state: &'a MoverState,
-    group: GroupId,
+    group: RaftGroupId,
 }
 
 /// The reason a move did not complete.
@@ -113,7 +113,7 @@ impl Mover {
     }
 
     /// Queues a move to the directory with index `to`, replacing any earlier move of the partition.
-    pub fn enqueue(&self, group: GroupId, to: usize) {
+    pub fn enqueue(&self, group: RaftGroupId, to: usize) {
         let state = &self.state;
         let mut queue = state.queue.lock();
         let is_known = queue.active == Some((group, to)) || queue.waiting.contains(&(group, to));
@@ -127,7 +127,7 @@ impl Mover {
     }
 
     /// Cancels any move of the partition and blocks new moves while the returned guard exists.
-    pub fn block(&self, group: GroupId) -> MoveBlockGuard<'_> {
+    pub fn block(&self, group: RaftGroupId) -> MoveBlockGuard<'_> {
         let state = &*self.state;
         let mut queue = state.queue.lock();
         queue.blocked.insert(group);
@@ -141,7 +141,7 @@ impl Mover {
 
     /// Returns each moving partition with the index of its target directory, starting with the
     /// running move.
-    pub fn list(&self) -> Vec<(GroupId, usize)> {
+    pub fn list(&self) -> Vec<(RaftGroupId, usize)> {
         let queue = self.state.queue.lock();
         queue.active.iter().chain(&queue.waiting).copied().collect()
     }
@@ -172,7 +172,7 @@ impl Drop for MoveBlockGuard<'_> {
 }
 
 impl MoverState {
-    fn cancel_active(&self, queue: &MoveQueue, group: GroupId) {
+    fn cancel_active(&self, queue: &MoveQueue, group: RaftGroupId) {
         if queue.active.is_some_and(|(active, _)| active == group) {
             self.cancel.store(true, Ordering::Relaxed);
         }
@@ -187,7 +187,7 @@ impl MoverState {
         }
     }
 
-    fn next(&self) -> Option<(GroupId, usize)> {
+    fn next(&self) -> Option<(RaftGroupId, usize)> {
         let mut queue = self.queue.lock();
         loop {
             if queue.stopping {
@@ -203,7 +203,7 @@ impl MoverState {
     }
 
     /// Runs one move from start to finish.
-    fn run_move(&self, group: GroupId, to: usize) {
+    fn run_move(&self, group: RaftGroupId, to: usize) {
         let found = self
             .endpoints
             .iter()
@@ -346,7 +346,7 @@ impl MoverState {
     }
 
     /// Has the directory's maintenance thread seal the group's oldest records.
-    fn seal(&self, endpoint: &MoveEndpoint, group: GroupId) -> Result<(), MoveError> {
+    fn seal(&self, endpoint: &MoveEndpoint, group: RaftGroupId) -> Result<(), MoveError> {
         let (done, wait) = channel();
         let _ = endpoint
             .maintenance
@@ -477,7 +477,7 @@ fn switch(
     }
 }
 
-fn release(source: &LogDirHost, group: GroupId) -> Option<ReleasedPartition> {
+fn release(source: &LogDirHost, group: RaftGroupId) -> Option<ReleasedPartition> {
     let until = Instant::now() + PAUSE_TIMEOUT;
     loop {
         let released = source.release(group);

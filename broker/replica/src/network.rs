@@ -1,7 +1,7 @@
 //! The engine's interface to the network, which carries raft messages to other brokers.
 
 use super::EngineOptions;
-use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_common::ports::{RaftGroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use raft::eraftpb::Message;
 use std::fmt;
@@ -11,8 +11,8 @@ use std::sync::Arc;
 /// broker.
 pub trait RaftTransport: Transport + Send {
     /// Sets the replicas of `group` and their brokers.
-    fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]);
-    fn remove_route(&mut self, group: GroupId);
+    fn set_route(&mut self, group: RaftGroupId, members: &[(PeerId, BrokerId)]);
+    fn remove_route(&mut self, group: RaftGroupId);
 }
 
 pub trait Network: Send + Sync {
@@ -35,17 +35,17 @@ impl WorkerTransport {
         WorkerTransport(options.network.0.for_metadata())
     }
 
-    pub fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
+    pub fn set_route(&mut self, group: RaftGroupId, members: &[(PeerId, BrokerId)]) {
         self.0.set_route(group, members);
     }
 
-    pub fn remove_route(&mut self, group: GroupId) {
+    pub fn remove_route(&mut self, group: RaftGroupId) {
         self.0.remove_route(group);
     }
 }
 
 impl Transport for WorkerTransport {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         self.0.send(group, messages);
     }
 
@@ -53,16 +53,12 @@ impl Transport for WorkerTransport {
         self.0.flush();
     }
 
-    fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_up(&self, group: RaftGroupId, peer: PeerId) -> bool {
         self.0.is_up(group, peer)
     }
 
-    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_responsive(&self, group: RaftGroupId, peer: PeerId) -> bool {
         self.0.is_responsive(group, peer)
-    }
-
-    fn is_stalled(&self, group: GroupId, peer: PeerId) -> bool {
-        self.0.is_stalled(group, peer)
     }
 }
 
@@ -90,7 +86,7 @@ impl Network for NoNetwork {
 }
 
 impl Transport for NoNetwork {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         debug_assert!(
             messages.is_empty(),
             "group {group} has a single voter but sent messages: {messages:?}"
@@ -99,7 +95,7 @@ impl Transport for NoNetwork {
 }
 
 impl RaftTransport for NoNetwork {
-    fn set_route(&mut self, _group: GroupId, _members: &[(PeerId, BrokerId)]) {}
+    fn set_route(&mut self, _group: RaftGroupId, _members: &[(PeerId, BrokerId)]) {}
 
-    fn remove_route(&mut self, _group: GroupId) {}
+    fn remove_route(&mut self, _group: RaftGroupId) {}
 }

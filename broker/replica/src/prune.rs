@@ -6,7 +6,7 @@
 
 use crate::compaction::{Error, push, read_batches};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::cleaner::intersect;
 use millrace_storage as storage;
 use millrace_storage::compact;
@@ -23,7 +23,7 @@ use std::collections::HashMap;
 /// a compacted batch can cover any amount of uncompacted records.
 pub fn prune_and_import(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     source: ImportSource,
     from: Offset,
     import: ImportBatch,

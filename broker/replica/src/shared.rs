@@ -5,7 +5,7 @@ use super::Error;
 use super::backpressure::Backpressure;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::{Ack, GroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{Ack, RaftGroupId, PeerId, StateMachine as _};
 use millrace_metadata::BrokerId;
 use millrace_partition::{
     Command, Output, Partition, PartitionRejection, PartitionView, TopicConfig,
@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 
 pub(super) struct SharedPartition {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub view: PartitionView,
     pub config: RwLock<Arc<TopicConfig>>,
     pub max_entry_bytes: usize,
@@ -69,7 +69,7 @@ impl ReplicaLocation {
 
 impl SharedPartition {
     pub fn new(
-        group: GroupId,
+        group: RaftGroupId,
         view: PartitionView,
         config: Arc<TopicConfig>,
         max_entry_bytes: usize,

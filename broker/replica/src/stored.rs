@@ -3,7 +3,7 @@
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupId, GroupLog as _, all_members};
+use millrace_common::ports::{RaftGroupId, GroupLog as _, all_members};
 use millrace_storage::log_dir::ReplicaLabel;
 use millrace_storage::{import, retention};
 use raft::Storage as _;
@@ -28,7 +28,7 @@ pub struct StoredLog {
 
 impl Engine {
     /// Returns the directory of a running, dormant or corrupt replica.
-    pub(super) fn host_of(&self, group: GroupId) -> Option<Arc<LogDirHost>> {
+    pub(super) fn host_of(&self, group: RaftGroupId) -> Option<Arc<LogDirHost>> {
         let running = self.partition(group).and_then(|h| h.shared.host().ok());
         let dormant = || self.dormant.read().get(&group).cloned();
         let mut hosts = self.healthy_log_dirs();
@@ -37,7 +37,7 @@ impl Engine {
     }
 
     /// Returns a replica's label. Never waits for a disk.
-    pub fn label(&self, group: GroupId) -> Option<Arc<ReplicaLabel>> {
+    pub fn label(&self, group: RaftGroupId) -> Option<Arc<ReplicaLabel>> {
         match self.partition(group) {
             Some(handle) => handle
                 .shared
@@ -47,7 +47,7 @@ impl Engine {
     }
 
     /// Durably labels replicas that are all in one directory, and cancels their directory moves.
-    pub fn set_labels(&self, labels: Vec<(GroupId, ReplicaLabel)>) -> Result<(), Error> {
+    pub fn set_labels(&self, labels: Vec<(RaftGroupId, ReplicaLabel)>) -> Result<(), Error> {
         let _blocked: Vec<_> = labels
             .iter()
             .map(|(group, _)| *group)
@@ -63,7 +63,7 @@ impl Engine {
     }
 
     /// Describes a replica's log, unless it is corrupt. May block on the directory's locks.
-    pub fn stored_log(&self, group: GroupId) -> Option<StoredLog> {
+    pub fn stored_log(&self, group: RaftGroupId) -> Option<StoredLog> {
         let host = self.host_of(group).filter(|_| !self.is_corrupt(group))?;
         let start = host.log_dir.groups.start_state(group).ok()?;
         let log = &start.log;
@@ -83,7 +83,7 @@ impl Engine {
 
     /// Raises the term of a dormant replica to at least `term`, as a message from that term would.
     /// This is not durable, so it must precede each start.
-    pub fn raise_term(&self, group: GroupId, term: u64) {
+    pub fn raise_term(&self, group: RaftGroupId, term: u64) {
         let host = self.dormant.read().get(&group).cloned();
         let Some(mut start) = host.and_then(|host| host.log_dir.groups.start_state(group).ok())
         else {

@@ -4,7 +4,7 @@
 //! leaves zero. Collecting the traffic therefore visits no idle replica.
 
 use super::{Engine, PartitionHandle};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -32,8 +32,8 @@ impl PartitionHandle {
 impl Engine {
     /// Returns the bytes produced and the bytes fetched since the previous call, for each replica
     /// that has had traffic.
-    pub fn take_traffic(&self) -> BTreeMap<GroupId, (u64, u64)> {
-        let mut traffic = BTreeMap::<GroupId, (u64, u64)>::new();
+    pub fn take_traffic(&self) -> BTreeMap<RaftGroupId, (u64, u64)> {
+        let mut traffic = BTreeMap::<RaftGroupId, (u64, u64)>::new();
         for dir in &self.log_dirs {
             let busy = std::mem::take(&mut *dir.host.busy.lock());
             for handle in busy.into_iter().filter_map(|group| self.partition(group)) {
@@ -47,7 +47,7 @@ impl Engine {
     }
 
     /// Removes a deleted replica from the busy sets, which nothing empties on a single node.
-    pub(super) fn forget_traffic(&self, group: GroupId) {
+    pub(super) fn forget_traffic(&self, group: RaftGroupId) {
         for dir in &self.log_dirs {
             dir.host.busy.lock().remove(&group);
         }
@@ -65,19 +65,19 @@ mod tests {
         let dir = tempfile::tempdir().expect("dir");
         let engine =
             Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default()).expect("open");
-        let groups = [1, 2, 3].map(|id| (GroupId(id), TopicConfig::default()));
+        let groups = [1, 2, 3].map(|id| (RaftGroupId(id), TopicConfig::default()));
         let handles = engine.create(&groups).expect("create");
         for _ in 0..2 {
             handles[0].count_produced(5);
             handles[0].count_produced(2);
             handles[1].count_fetched(3);
             handles[2].count_fetched(0);
-            let expected = [(GroupId(1), (7, 0)), (GroupId(2), (0, 3))];
+            let expected = [(RaftGroupId(1), (7, 0)), (RaftGroupId(2), (0, 3))];
             assert_eq!(engine.take_traffic(), expected.into());
             assert_eq!(engine.take_traffic(), [].into());
         }
         handles[0].count_produced(1);
-        engine.delete(GroupId(1)).expect("delete");
+        engine.delete(RaftGroupId(1)).expect("delete");
         assert!(engine.log_dirs[0].host.busy.lock().is_empty());
     }
 }

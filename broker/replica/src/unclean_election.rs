@@ -6,7 +6,7 @@
 
 use super::{Engine, Error, ReplicaSpec};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, GroupLog as _, PeerId, all_members};
+use millrace_common::ports::{Term, Index, RaftGroupId, GroupLog as _, PeerId, all_members};
 use millrace_metadata::UncleanElection;
 use millrace_storage::GroupLog;
 use millrace_storage::import;
@@ -18,9 +18,9 @@ use raft::eraftpb::{ConfState, HardState};
 #[derive(Clone, Debug)]
 pub struct LogSummary {
     pub peer: PeerId,
-    pub term: u64,
-    pub last_term: u64,
-    pub last_index: u64,
+    pub term: Term,
+    pub last_term: Term,
+    pub last_index: Index,
     /// The offset up to which this replica knows the records to be committed.
     pub committed: Offset,
     pub log_end: Offset,
@@ -32,7 +32,7 @@ pub struct LogSummary {
 impl Engine {
     /// Describes the log of a running replica for an unclean election, and keeps the replica from
     /// starting a snapshot transfer meanwhile. May block on the directory's locks.
-    pub fn log_summary(&self, group: GroupId) -> Option<LogSummary> {
+    pub fn log_summary(&self, group: RaftGroupId) -> Option<LogSummary> {
         let handle = self.partition(group)?;
         let host = handle.shared.host().ok()?;
         let is_candidate = || matches!(import::is_unfinished(&host.log_dir, group), Ok(false));
@@ -57,7 +57,7 @@ impl Engine {
     }
 
     /// Returns true if the local replica belongs to the raft group from before `election`.
-    pub fn predates(&self, group: GroupId, election: UncleanElection) -> bool {
+    pub fn predates(&self, group: RaftGroupId, election: UncleanElection) -> bool {
         if let Some(handle) = self.partition(group) {
             return handle.peer() < election.peer;
         }
@@ -69,7 +69,7 @@ impl Engine {
 
     /// Restarts a running replica under the peer ID that an unclean election gave it. Fails while
     /// the replica has work in progress, and must then be retried.
-    pub fn restart_as_survivor(&self, group: GroupId, spec: ReplicaSpec) -> Result<(), Error> {
+    pub fn restart_as_survivor(&self, group: RaftGroupId, spec: ReplicaSpec) -> Result<(), Error> {
         let busy = || Error::Group {
             group,
             reason: "the replica is busy".to_owned(),
@@ -106,7 +106,7 @@ pub(super) fn prepare_survivor(
     log_dir: &LogDir,
     log: &mut GroupLog,
     election: UncleanElection,
-) -> Result<u64, String> {
+) -> Result<Index, String> {
     let group = log.id();
     let mut last_old_index = log.first_index() - 1;
     for index in log.first_index()..=log.last_index() {

@@ -2,7 +2,7 @@
 
 use super::log_dir_host::LogDirHost;
 use super::throttle::IoThrottle;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
 use millrace_partition::Partition;
 use millrace_storage as storage;
@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
 impl LogDirHost {
-    pub(super) fn is_stopped(&self, group: GroupId) -> bool {
+    pub(super) fn is_stopped(&self, group: RaftGroupId) -> bool {
         group != metadata::GROUP && (self.corrupt.contains(group) || self.find(group).is_none())
     }
 
     /// Returns the newest trustworthy checkpoint of a replica that is offline or was never started.
-    pub(super) fn checkpoint_if_stopped(&self, group: GroupId) -> Option<Checkpoint> {
+    pub(super) fn checkpoint_if_stopped(&self, group: RaftGroupId) -> Option<Checkpoint> {
         if !self.is_stopped(group) || self.log_thread.has_failed() {
             return None;
         }
@@ -38,7 +38,7 @@ impl LogDirHost {
     /// Returns the number of replicas that no longer pin the oldest segment.
     pub(super) fn unpin(
         &self,
-        stuck: &[GroupId],
+        stuck: &[RaftGroupId],
         urgent: &AtomicBool,
     ) -> Result<u64, storage::Error> {
         let tails = stuck
@@ -64,7 +64,7 @@ impl LogDirHost {
     /// stopped. Returns the number of replicas that no longer pin any segment.
     pub(super) fn quarantine_unreadable(
         &self,
-        corrupt: Vec<(GroupId, storage::Error)>,
+        corrupt: Vec<(RaftGroupId, storage::Error)>,
     ) -> Result<u64, storage::Error> {
         let mut quarantined = 0;
         for (group, error) in BTreeMap::from_iter(corrupt) {

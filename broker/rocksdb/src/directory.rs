@@ -7,7 +7,7 @@
 use crate::{ReadOnlyColumnFamilies, SstFileInfo};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage::column_families::{self, ColumnFamily};
 use millrace_storage::log::inspect::open_reader;
 pub use millrace_storage::log::inspect::{Corruption, OpenError, SegmentFile, SegmentFindings};
@@ -21,16 +21,16 @@ use std::path::{Path, PathBuf};
 pub struct ReadOnlyLogDir {
     path: PathBuf,
     column_families: ReadOnlyColumnFamilies,
-    pub groups: BTreeMap<GroupId, GroupRow>,
+    pub groups: BTreeMap<RaftGroupId, GroupRow>,
     /// The sealed runs of each group, oldest first.
-    pub runs: BTreeMap<GroupId, Vec<SealedRun>>,
+    pub runs: BTreeMap<RaftGroupId, Vec<SealedRun>>,
     /// A description of each metadata row that could not be decoded.
     pub corrupt_rows: Vec<String>,
     replay_start: u64,
 }
 
 /// Receives a sealed entry's group, base offset and record batches. Returns false to stop the scan.
-pub type EntryVisitor<'a> = &'a mut dyn FnMut(GroupId, Offset, Bytes) -> bool;
+pub type EntryVisitor<'a> = &'a mut dyn FnMut(RaftGroupId, Offset, Bytes) -> bool;
 
 impl ReadOnlyLogDir {
     /// Returns true if `path` has the layout of a log directory.
@@ -71,9 +71,9 @@ impl ReadOnlyLogDir {
         self.column_families
             .scan(rows, &from, &to, &mut |key, value| {
                 match (keys::parse_run(key), SealedRun::decode(value)) {
-                    (Some((id, ..)), Ok(run)) => runs.entry(id).or_default().push(run),
-                    (Some((id, _, base)), Err(error)) => {
-                        corrupt.push(format!("run row of group {id} at offset {base}: {error}"));
+                    (Some(key), Ok(run)) => runs.entry(key.group).or_default().push(run),
+                    (Some(keys::RecordKey { group, base, .. }), Err(error)) => {
+                        corrupt.push(format!("run row of group {group} at offset {base}: {error}"));
                     }
                     (None, _) => corrupt.push(format!("malformed run row key {key:02x?}")),
                 }
@@ -117,7 +117,7 @@ impl ReadOnlyLogDir {
     /// Visits the entries of a run until `visit` returns false.
     pub fn scan_run(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         run: &SealedRun,
         visit: EntryVisitor<'_>,
     ) -> Result<(), Error> {
@@ -177,7 +177,7 @@ impl ReadOnlyLogDir {
             from,
             to,
             &mut |key, value| match keys::parse_record(key) {
-                Some((group, _, base)) => visit(group, base, Bytes::copy_from_slice(value)),
+                Some(key) => visit(key.group, key.base, Bytes::copy_from_slice(value)),
                 None => true,
             },
         )

@@ -6,7 +6,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::cursor::{Cursor, DecodeError};
 use super::mac::{FrameMac, MAC_BYTES};
 use super::{BrokerId, MAX_BROKERS};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 
 /// The length and the kind.
 pub(super) const HEADER_BYTES: usize = 5;
@@ -105,7 +105,7 @@ pub(super) struct OutgoingFrame {
     /// The number of raft messages in the frame.
     pub(super) messages: u64,
     /// The group and recipient of each snapshot message in the frame.
-    pub(super) snapshots: Vec<(GroupId, PeerId)>,
+    pub(super) snapshots: Vec<(RaftGroupId, PeerId)>,
 }
 
 impl OutgoingFrame {
@@ -123,7 +123,7 @@ impl OutgoingFrame {
     pub(super) fn raft(
         body: FrameBody,
         messages: u64,
-        snapshots: Vec<(GroupId, PeerId)>,
+        snapshots: Vec<(RaftGroupId, PeerId)>,
     ) -> OutgoingFrame {
         OutgoingFrame {
             messages,

@@ -50,8 +50,8 @@
 //! **Evolving the protocol:** a hello consists of tagged fields. Unknown fields are skipped, as are
 //! any bytes after the nonces, so a release can add to either without a new version. A new frame
 //! kind may only be sent to peers that declare it, by a hello field or by a new version. A new
-//! layout needs a new version. Each release supports its own version and that of the previous
-//! release, which allows rolling upgrades.
+//! layout needs a new version. Until the first release, only the latest version is supported.
+//! Afterward, a release must also support the version of its predecessor, for rolling upgrades.
 //!
 //! # Guarantees
 //!
@@ -80,7 +80,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_tls::Certificates;
 
 mod accept;
@@ -132,7 +132,7 @@ pub type BrokerId = i32;
 const MAX_BROKERS: usize = 4096;
 
 /// The protocol versions that this release supports.
-const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 2, max: 2 };
+const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 3, max: 3 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {
@@ -209,13 +209,13 @@ pub trait PeerHandler: Send + Sync + 'static {
     fn on_keepalive(&self, from: BrokerId, body: Bytes);
     /// Delivers raft messages. The sending broker is authenticated, but the handler must check that
     /// it hosts the replicas named in the messages.
-    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(GroupId, Message)>);
+    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(RaftGroupId, Message)>);
     fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes);
     fn on_request(&self, from: BrokerId, kind: u16, body: Bytes, responder: RpcResponder);
     /// Called when raft messages for a broker were dropped, at most once per second.
     fn on_unreachable(&self, to: BrokerId);
     /// Reports whether a `MsgSnapshot` was handed to the network.
-    fn on_snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool);
+    fn on_snapshot_sent(&self, group: RaftGroupId, peer: PeerId, delivered: bool);
 }
 
 /// The connections to all other brokers. Cheap to clone.

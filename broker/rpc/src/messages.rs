@@ -22,7 +22,7 @@ use raft::eraftpb::{
 use super::MAX_BROKERS;
 use super::cursor::{Cursor, DecodeError, malformed, share_or_copy};
 use super::frame::FrameBody;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// Maximum number of messages in a frame. A decoded message takes about twenty times the size of
 /// the smallest encoded one.
@@ -40,7 +40,7 @@ const KNOWN_FLAGS: u8 = REJECT | SNAPSHOT | METADATA | CONF_STATE | AUTO_LEAVE;
 
 const SYNC_LOG: u8 = 1 << 7;
 
-pub(super) fn put(body: &mut FrameBody, group: GroupId, message: &Message) {
+pub(super) fn put(body: &mut FrameBody, group: RaftGroupId, message: &Message) {
     let snapshot = message.snapshot.as_ref();
     let metadata = snapshot.and_then(|snapshot| snapshot.metadata.as_ref());
     let conf_state = metadata.and_then(|metadata| metadata.conf_state.as_ref());
@@ -122,7 +122,7 @@ fn put_members(out: &mut BytesMut, members: &[u64]) {
 }
 
 /// Encodes messages into a standalone buffer instead of a frame.
-pub fn encode(messages: &[(GroupId, Message)]) -> Bytes {
+pub fn encode(messages: &[(RaftGroupId, Message)]) -> Bytes {
     let mut body = FrameBody::default();
     for (group, message) in messages {
         put(&mut body, *group, message);
@@ -130,7 +130,7 @@ pub fn encode(messages: &[(GroupId, Message)]) -> Bytes {
     body.into_parts().concat().into()
 }
 
-pub fn decode(frame: &Bytes) -> Result<Vec<(GroupId, Message)>, DecodeError> {
+pub fn decode(frame: &Bytes) -> Result<Vec<(RaftGroupId, Message)>, DecodeError> {
     let mut cursor = Cursor::new(frame);
     let mut messages = Vec::new();
     while cursor.remaining() > 0 {
@@ -142,9 +142,9 @@ pub fn decode(frame: &Bytes) -> Result<Vec<(GroupId, Message)>, DecodeError> {
     Ok(messages)
 }
 
-fn message(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<(GroupId, Message), DecodeError> {
+fn message(frame: &Bytes, cursor: &mut Cursor<'_>) -> Result<(RaftGroupId, Message), DecodeError> {
     const HEADER: &str = "raft message header";
-    let group = GroupId(cursor.varint(HEADER)?);
+    let group = RaftGroupId(cursor.varint(HEADER)?);
     let mut message = Message::default();
     message.msg_type = message_type(cursor.u8(HEADER)?)?;
     let flags = cursor.u8(HEADER)?;

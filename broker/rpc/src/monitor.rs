@@ -2,7 +2,6 @@
 //! need while they are idle.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::time::MissedTickBehavior;
@@ -47,12 +46,8 @@ pub(super) fn perform(context: &PeerContext, actions: Vec<(BrokerId, Action)>, p
             peer.queue(lane).push_keepalive(frame);
         };
         match action {
-            Action::Ping if peer.answers_pings.load(Ordering::Relaxed) => {
-                keepalive(Lane::Urgent, FrameKind::Ping, payload);
-            }
-            Action::Ping | Action::Keepalive => {
-                keepalive(Lane::Urgent, FrameKind::Keepalive, payload);
-            }
+            Action::Ping => keepalive(Lane::Urgent, FrameKind::Ping, payload),
+            Action::Keepalive => keepalive(Lane::Urgent, FrameKind::Keepalive, payload),
             Action::BulkKeepalive => keepalive(Lane::Bulk, FrameKind::Keepalive, &Bytes::new()),
             Action::Report(report) => {
                 // Other neighbors send the same report, so a dropped one is not repeated.

@@ -81,8 +81,6 @@ pub(super) struct Peer {
     pub(super) timeout_due: Notify,
     /// Closes the outbound urgent connection, because the bulk lane cannot connect.
     pub(super) bulk_failed: Notify,
-    /// From the hello of the latest outbound urgent connection.
-    pub(super) answers_pings: AtomicBool,
     /// Whether every address refused the last attempt to open the urgent connection.
     pub(super) refuses_connections: AtomicBool,
     inbound: Mutex<[Option<InboundConnection>; 2]>,
@@ -113,7 +111,6 @@ impl Peer {
             redial: Default::default(),
             timeout_due: Notify::new(),
             bulk_failed: Notify::new(),
-            answers_pings: AtomicBool::new(false),
             refuses_connections: AtomicBool::new(false),
             inbound: Mutex::default(),
             reported_up: Mutex::default(),
@@ -185,7 +182,7 @@ impl Peer {
     }
 
     fn link_state(&self) -> LinkState {
-        if self.is_up() && self.answers_pings.load(Ordering::Relaxed) {
+        if self.is_up() {
             LinkState::MayIdle
         } else if self.urgent().is_some() || self.queue(Lane::Urgent).instance().is_some() {
             LinkState::AlwaysMonitored

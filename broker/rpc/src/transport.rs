@@ -10,7 +10,7 @@ use super::context::PeerContext;
 use super::frame::{FrameBody, OVERHEAD_BYTES, OutgoingFrame};
 use super::messages;
 use super::{BrokerId, Lane};
-use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_common::ports::{RaftGroupId, PeerId, Transport};
 
 /// A batch is sent without waiting for a flush when it would exceed this size.
 const MAX_BATCH_BYTES: usize = 256 << 10;
@@ -21,7 +21,7 @@ pub struct PeerTransport {
     context: Arc<PeerContext>,
     lane: Lane,
     /// Each route is sorted by peer, because that of the metadata group lists every node.
-    routes: HashMap<GroupId, Vec<(PeerId, BrokerId)>>,
+    routes: HashMap<RaftGroupId, Vec<(PeerId, BrokerId)>>,
     batches: BTreeMap<BrokerId, MessageBatch>,
 }
 
@@ -29,7 +29,7 @@ pub struct PeerTransport {
 struct MessageBatch {
     body: FrameBody,
     messages: u64,
-    snapshots: Vec<(GroupId, PeerId)>,
+    snapshots: Vec<(RaftGroupId, PeerId)>,
 }
 
 impl PeerTransport {
@@ -45,7 +45,7 @@ impl PeerTransport {
     /// Sets the brokers that host a group's replicas, replacing any previous route.
     pub fn set_route(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         replicas: impl Iterator<Item = (PeerId, BrokerId)>,
     ) {
         let mut replicas = Vec::from_iter(replicas);
@@ -53,17 +53,17 @@ impl PeerTransport {
         self.routes.insert(group, replicas);
     }
 
-    pub fn remove_route(&mut self, group: GroupId) {
+    pub fn remove_route(&mut self, group: RaftGroupId) {
         self.routes.remove(&group);
     }
 
-    pub fn broker_of(&self, group: GroupId, peer: PeerId) -> Option<BrokerId> {
+    pub fn broker_of(&self, group: RaftGroupId, peer: PeerId) -> Option<BrokerId> {
         let replicas = self.routes.get(&group)?;
         let (found, broker) = replicas.get(replicas.partition_point(|(id, _)| *id < peer))?;
         (*found == peer).then_some(*broker)
     }
 
-    fn add_to_batch(&mut self, broker: BrokerId, group: GroupId, message: &Message) {
+    fn add_to_batch(&mut self, broker: BrokerId, group: RaftGroupId, message: &Message) {
         let batch = self.batches.entry(broker).or_default();
         // Start a new frame if the message might not fit into the current one.
         let max_bytes = self.context.settings.max_frame_bytes.min(MAX_BATCH_BYTES);
@@ -115,7 +115,7 @@ impl PeerTransport {
 }
 
 impl Transport for PeerTransport {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
             match self.broker_of(group, message.to) {
                 Some(broker) => self.add_to_batch(broker, group, &message),

@@ -1,7 +1,7 @@
 //! Describes changes for the audit log, without secrets.
 //!
 //! A committed change is described from its record, which says what really changed. A command is
-//! described if it fails, or if the cluster's feature level keeps the requester out of the record.
+//! described if it fails.
 
 use crate::CLUSTER_NAME;
 use millrace_metadata::acls::{Acl, ResourceType};
@@ -35,7 +35,7 @@ impl AuditedChange {
         AuditedChange::new(ResourceType::Cluster, CLUSTER_NAME, description)
     }
 
-    pub fn acl(verb: &str, acl: &Acl) -> AuditedChange {
+    fn acl(verb: &str, acl: &Acl) -> AuditedChange {
         AuditedChange::new(acl.resource_type, &acl.name, format!("{verb} ACL: {acl}"))
     }
 
@@ -228,8 +228,8 @@ impl ChangeList<'_> {
     fn credentials(&mut self, changed: &ScramChanged) {
         for (verb, records) in [("set", &changed.upserted), ("delete", &changed.deleted)] {
             for record in records {
-                let mechanism = ScramMechanism::from_code(record.mechanism as i8);
-                let mechanism = mechanism.map_or("SCRAM", |mechanism| mechanism.name());
+                let mechanism = ScramMechanism::from_code(record.mechanism as i8)
+                    .map_or("SCRAM", |mechanism| mechanism.name());
                 let description = format!("{verb} the {mechanism} credential");
                 self.push(ResourceType::User, &record.user, description);
             }

@@ -4,7 +4,7 @@
 //!
 //! **Invariant:** a broker never starts on directories with an unfinished recovery.
 
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, Term, PeerId};
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_storage::log::ACCEPT_LOSS_FILE;
 use serde::{Deserialize, Serialize};
@@ -66,9 +66,9 @@ pub enum RecoveryAction {
     /// The replica becomes the sole voter in this term, and its whole log counts as committed.
     ForceSoleVoter {
         peer: PeerId,
-        term: u64,
-        last_term: u64,
-        last_index: u64,
+        term: Term,
+        last_term: Term,
+        last_index: Index,
         /// The offset up to which records were known to be committed. `end` is the log end offset.
         committed_offset: i64,
         end: i64,

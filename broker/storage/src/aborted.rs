@@ -11,12 +11,12 @@ use crate::log_dir::LogDir;
 use crate::rows::{SealedRun, decode_aborted, encode_aborted};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 const ENTRIES_PER_ROW: usize = 128;
 
 /// Returns the rows for those of `aborted` whose markers are in `run`.
-pub(crate) fn rows(id: GroupId, run: &SealedRun, aborted: &[AbortedTransaction]) -> Vec<RowChange> {
+pub(crate) fn rows(id: RaftGroupId, run: &SealedRun, aborted: &[AbortedTransaction]) -> Vec<RowChange> {
     let index_of = |offset| aborted.partition_point(|entry| entry.last_offset < offset);
     let in_run = &aborted[index_of(run.base_offset)..index_of(run.next_offset)];
     let row = |entries: &[AbortedTransaction]| {
@@ -32,7 +32,7 @@ pub(crate) fn rows(id: GroupId, run: &SealedRun, aborted: &[AbortedTransaction])
 /// call, because entries move from the state machine to the stored index.
 pub fn in_range(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     from: Offset,
     to: Offset,
     recent: Vec<AbortedTransaction>,
@@ -59,7 +59,7 @@ pub fn in_range(
 /// Visits the stored entries with markers in `from..to`, until `visit` returns false.
 pub(crate) fn scan(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     from: Offset,
     to: Offset,
     visit: &mut dyn FnMut(AbortedTransaction) -> bool,
@@ -91,7 +91,7 @@ pub(crate) fn scan(
 /// Returns the changes that delete the entries of `runs`.
 pub(crate) fn removals(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     runs: &[SealedRun],
 ) -> Result<Vec<RowChange>, Error> {
     let mut changes = Vec::new();

@@ -5,6 +5,7 @@
 //! that are not yet persisted stay in memory regardless of the budget. Raft's limit on uncommitted
 //! bytes bounds those.
 
+use millrace_common::ports::{Index};
 use super::group_log::{GroupLog, WeakGroupLog};
 use parking_lot::Mutex;
 use raft::eraftpb::Entry;
@@ -27,7 +28,7 @@ struct Queue {
 /// Entries of one group that were persisted together.
 struct CachedEntries {
     log: WeakGroupLog,
-    last_index: u64,
+    last_index: Index,
     bytes: usize,
 }
 

@@ -11,11 +11,16 @@ use super::log_dir::{GroupStorage, LogDir, PackedRows};
 use super::rows::{GroupRow, Placement, SealedRun};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::sync::Arc;
 
-/// An entry's base offset, batches and largest timestamp.
-pub(super) type RunEntry = (Offset, Bytes, i64);
+/// The records of one raft entry in a sealed run.
+#[derive(Clone, Debug)]
+pub struct RunEntry {
+    pub base: Offset,
+    pub batches: Bytes,
+    pub max_timestamp_ms: i64,
+}
 
 /// A change to one group's runs. See [`replace_runs`].
 pub(super) struct RunReplacement {
@@ -34,9 +39,9 @@ pub(super) struct RunReplacement {
 /// of the runs, or the group was deleted or is being moved.
 pub fn replace_runs(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     old: &[SealedRun],
-    entries: Vec<(Offset, Bytes, i64)>,
+    entries: Vec<RunEntry>,
     cleaned_to: Offset,
     purged_to: Option<Offset>,
 ) -> Result<bool, Error> {
@@ -58,7 +63,7 @@ pub fn replace_runs(
 pub(super) fn replace_runs_of_groups(
     log_dir: &LogDir,
     mut replacements: Vec<RunReplacement>,
-) -> Result<Vec<GroupId>, Error> {
+) -> Result<Vec<RaftGroupId>, Error> {
     let _updates = log_dir.runs.lock_updates();
     let _placement = log_dir.runs.lock_placement();
     drop(log_dir.rows.lock()?);
@@ -104,11 +109,11 @@ fn write_generation(
         let next = chunks
             .peek()
             .and_then(|chunk| chunk.first())
-            .map_or(last.next_offset, |(base, ..)| *base);
-        let bytes = chunk.iter().map(|(_, data, _)| data.len() as u64).sum();
+            .map_or(last.next_offset, |entry| entry.base);
+        let bytes = chunk.iter().map(|entry| entry.batches.len() as u64).sum();
         let max_timestamp_ms = chunk
             .iter()
-            .map(|(.., timestamp)| *timestamp)
+            .map(|entry| entry.max_timestamp_ms)
             .max()
             .unwrap_or(-1);
 
@@ -123,7 +128,7 @@ fn write_generation(
         };
         let rows = chunk
             .into_iter()
-            .map(|(base, data, _)| (keys::record(id, generation, base), data));
+            .map(|entry| (keys::record(id, generation, entry.base), entry.batches));
         log_dir
             .runs
             .ingest_or_pack((id, placement), rows, packed_rows, &mut |_| ())?;
@@ -151,7 +156,7 @@ fn switch_generations(
     log_dir: &LogDir,
     replacements: &[RunReplacement],
     added: Vec<Vec<SealedRun>>,
-) -> Result<Vec<GroupId>, Error> {
+) -> Result<Vec<RaftGroupId>, Error> {
     // Only the holder of this lock may lock the sealed state of several groups.
     let mut rows = log_dir.rows.lock()?;
 
@@ -214,13 +219,13 @@ fn switch_generations(
 }
 
 fn split_into_runs(
-    entries: Vec<(Offset, Bytes, i64)>,
+    entries: Vec<RunEntry>,
     run_bytes: u64,
-) -> Vec<Vec<(Offset, Bytes, i64)>> {
-    let mut chunks: Vec<Vec<(Offset, Bytes, i64)>> = Vec::new();
+) -> Vec<Vec<RunEntry>> {
+    let mut chunks: Vec<Vec<RunEntry>> = Vec::new();
     let mut size = u64::MAX;
     for entry in entries {
-        let bytes = entry.1.len() as u64;
+        let bytes = entry.batches.len() as u64;
         if size.saturating_add(bytes) > run_bytes {
             chunks.push(Vec::new());
             size = 0;

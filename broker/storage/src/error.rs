@@ -2,7 +2,7 @@
 
 use super::{column_families, log, rows};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// A failure of a whole log directory or of one group in it. [`Error::is_log_dir_fault`] tells the
 /// two apart, which determines what goes offline.
@@ -15,7 +15,7 @@ pub enum Error {
     /// A group's metadata rows are inconsistent, with each other or with the log. The replica
     /// cannot be trusted.
     #[error("group {group}: {reason}")]
-    Group { group: GroupId, reason: String },
+    Group { group: RaftGroupId, reason: String },
     #[error("metadata row with key {key:02x?}: {error}")]
     Row { key: Vec<u8>, error: rows::RowError },
     #[error(
@@ -23,15 +23,15 @@ pub enum Error {
     )]
     Version { found: u8, supported: u8 },
     #[error("group {0} does not exist in this log directory")]
-    UnknownGroup(GroupId),
+    UnknownGroup(RaftGroupId),
     #[error("group {0} already exists in this log directory")]
-    GroupExists(GroupId),
+    GroupExists(RaftGroupId),
     #[error("group {0} is being moved to another log directory")]
-    Moving(GroupId),
+    Moving(RaftGroupId),
     /// A snapshot transfer has skipped records that are in the bucket or deleted. The replica
     /// learns that when it installs the snapshot, or catches up from the log.
     #[error("group {group} is catching up, and has no complete log below offset {end}")]
-    Hole { group: GroupId, end: Offset },
+    Hole { group: RaftGroupId, end: Offset },
 }
 
 impl Error {

@@ -12,7 +12,7 @@ use super::log_dir::{GroupStorage, LogDir, RunStore};
 use super::rows::SealedRun;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::BatchHeader;
 
 /// Bounds the retries when entries are sealed, or their run is replaced, between lookup and read.
@@ -39,7 +39,7 @@ struct ExportRequest {
 /// also fills in [`ImportBatch::aborted`], part of which is in the state machine.
 pub fn entries(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     from: Offset,
     upto: Offset,
     max_bytes: u64,

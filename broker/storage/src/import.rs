@@ -16,7 +16,7 @@ use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::BatchHeader;
 
 /// Consecutive committed entries from another replica, where they may or may not be sealed.
@@ -35,7 +35,7 @@ pub struct ImportBatch {
 /// installed, or `None` if no records are missing.
 pub fn start_offset(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     header: &SnapshotHeader,
 ) -> Result<Option<Offset>, Error> {
     let group = log_dir.groups.get(group)?;
@@ -47,11 +47,11 @@ pub fn start_offset(
 /// Returns true if imported runs extend past the entries that the group's own log knows to be
 /// committed, because a snapshot transfer was interrupted. Only a leader that has those records
 /// may then continue the log.
-pub fn is_unfinished(log_dir: &LogDir, group: GroupId) -> Result<bool, Error> {
+pub fn is_unfinished(log_dir: &LogDir, group: RaftGroupId) -> Result<bool, Error> {
     let group = log_dir.groups.get(group)?;
     let sealed = group.sealed.lock();
     let sealed_to = sealed.sealed_end_offset();
-    let applied = sealed.row.applied;
+    let applied = sealed.row.applied.index();
     drop(sealed);
     let committed = group.log.hard_state().commit.max(applied);
     Ok(sealed_to > group.log.next_offset_at(committed))
@@ -62,7 +62,7 @@ pub fn is_unfinished(log_dir: &LogDir, group: GroupId) -> Result<bool, Error> {
 /// markers below `purged_to`.
 pub fn import_run(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     import: ImportBatch,
     purged_to: Option<Offset>,
 ) -> Result<bool, Error> {

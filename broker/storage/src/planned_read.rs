@@ -11,13 +11,13 @@ use super::log_dir::LogDir;
 use super::read::ReadRange;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::VecDeque;
 
 /// Consecutive whole entries of a group's log. They may be sealed before they are read.
 pub struct PlannedRead {
     reader: LogReader,
-    group: GroupId,
+    group: RaftGroupId,
     entries: VecDeque<(Offset, EntryRef)>,
     end_offset: Offset,
     remaining_bytes: u64,
@@ -26,7 +26,7 @@ pub struct PlannedRead {
 /// Plans a read of whole entries that start at `range.from` and fit in `range.max_bytes`. Never
 /// waits for the disk. Returns `None` if there are no such entries, or if they are small,
 /// sealed or probably not in memory. `read::records` handles those cases.
-pub fn plan(log_dir: &LogDir, id: GroupId, range: ReadRange) -> Result<Option<PlannedRead>, Error> {
+pub fn plan(log_dir: &LogDir, id: RaftGroupId, range: ReadRange) -> Result<Option<PlannedRead>, Error> {
     let log = &log_dir.groups.get(id)?.log;
     let Some(found) = log.pieces(range.from, range.upto, range.max_bytes) else {
         return Ok(None);

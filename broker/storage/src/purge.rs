@@ -15,7 +15,7 @@ use crate::log_dir::LogDir;
 use crate::rows::SealedRun;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use std::collections::BTreeMap;
 
 /// The extent of one replica's purges. It changes with every purge.
@@ -38,8 +38,16 @@ pub(crate) struct PurgeState {
     mark: PurgeMark,
     /// Below the offset, the runs hold no record that the source lacks.
     pruned: Option<(ImportSource, Offset)>,
-    /// The next offset of each follower that is being sent records, and when its hold expires.
-    holds: BTreeMap<PeerId, (Offset, i64)>,
+    /// The hold of each follower that is being sent records.
+    holds: BTreeMap<PeerId, PurgeHold>,
+}
+
+/// A temporary limit on purging, for a follower that is being sent records.
+#[derive(Debug)]
+struct PurgeHold {
+    /// The next offset that the follower needs.
+    from: Offset,
+    until_ms: i64,
 }
 
 impl PurgeState {
@@ -70,7 +78,7 @@ impl PurgeState {
 
 fn with_purges<T>(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     access: impl FnOnce(&mut PurgeState) -> T,
 ) -> Result<T, Error> {
     let group = log_dir.groups.get(id)?;
@@ -78,7 +86,7 @@ fn with_purges<T>(
     Ok(access(&mut sealed.purges))
 }
 
-pub fn mark(log_dir: &LogDir, id: GroupId) -> Result<PurgeMark, Error> {
+pub fn mark(log_dir: &LogDir, id: RaftGroupId) -> Result<PurgeMark, Error> {
     with_purges(log_dir, id, |purges| purges.mark)
 }
 
@@ -86,7 +94,7 @@ pub fn mark(log_dir: &LogDir, id: GroupId) -> Result<PurgeMark, Error> {
 /// `import::start_offset` while existing runs remain to be pruned.
 pub fn transfer_start_offset(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     header: &SnapshotHeader,
     source: ImportSource,
 ) -> Result<Option<Offset>, Error> {
@@ -104,7 +112,7 @@ pub fn transfer_start_offset(
 /// Records that the runs below `offset` need no further pruning against `source`.
 pub fn set_pruned(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     source: ImportSource,
     offset: Offset,
 ) -> Result<(), Error> {
@@ -115,21 +123,21 @@ pub fn set_pruned(
 /// has reached offset `from`. Replaces the follower's earlier hold.
 pub fn hold(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     follower: PeerId,
     from: Offset,
     until_ms: i64,
 ) -> Result<(), Error> {
     with_purges(log_dir, id, |purges| {
-        purges.holds.insert(follower, (from, until_ms));
+        purges.holds.insert(follower, PurgeHold { from, until_ms });
     })
 }
 
 /// Returns the offset from which log compaction should purge nothing, if there is a hold.
-pub fn limit(log_dir: &LogDir, id: GroupId, now_ms: i64) -> Result<Option<Offset>, Error> {
+pub fn limit(log_dir: &LogDir, id: RaftGroupId, now_ms: i64) -> Result<Option<Offset>, Error> {
     with_purges(log_dir, id, |purges| {
-        purges.holds.retain(|_, (_, until_ms)| *until_ms > now_ms);
-        let from = purges.holds.values().map(|(from, _)| *from).min()?;
+        purges.holds.retain(|_, hold| hold.until_ms > now_ms);
+        let from = purges.holds.values().map(|hold| hold.from).min()?;
         // A transfer that is still below the mark starts over whenever the mark changes.
         Some(if from < purges.mark.purged_to {
             Offset(0)

@@ -10,7 +10,7 @@ use super::rows::SealedRun;
 use super::seal::MAX_SEAL_BATCH_BYTES;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::{
     BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, RecordsError, headers, split,
 };
@@ -38,7 +38,7 @@ pub struct ReadRange {
 
 /// Reads batches into one buffer, starting with the batch that contains `range.from` or the
 /// first one after it. Returns an empty buffer at the end of the range.
-pub fn records(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Bytes, Error> {
+pub fn records(log_dir: &LogDir, group: RaftGroupId, range: ReadRange) -> Result<Bytes, Error> {
     let group = log_dir.groups.get(group)?;
     for _ in 0..MAX_ATTEMPTS {
         if range.from >= range.upto {
@@ -61,7 +61,7 @@ pub fn records(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Byt
 
 /// Like [`records`], but never touches the disk. Returns `None` unless the result is small
 /// and entirely cached.
-pub fn cached(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Option<Bytes>, Error> {
+pub fn cached(log_dir: &LogDir, group: RaftGroupId, range: ReadRange) -> Result<Option<Bytes>, Error> {
     let group = log_dir.groups.get(group)?;
     let entries = group.log.pieces(range.from, range.upto, range.max_bytes);
     let Some(entries) = entries.map(|found| found.entries) else {
@@ -78,7 +78,7 @@ pub fn cached(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Opti
 
 /// Fails if there is a hole at or after `from`. The index of aborted transactions lacks the markers
 /// in it, and is thus incomplete even for the records before it.
-pub fn check_no_hole(log_dir: &LogDir, id: GroupId, from: Offset) -> Result<(), Error> {
+pub fn check_no_hole(log_dir: &LogDir, id: RaftGroupId, from: Offset) -> Result<(), Error> {
     let group = log_dir.groups.get(id)?;
     let sealed = group.sealed.lock();
     let mut covered_to = from;
@@ -93,7 +93,7 @@ pub fn check_no_hole(log_dir: &LogDir, id: GroupId, from: Offset) -> Result<(), 
 }
 
 /// Returns whether the record at `offset` has left the raft log. Never waits for the disk.
-pub fn is_sealed(log_dir: &LogDir, group: GroupId, offset: Offset) -> bool {
+pub fn is_sealed(log_dir: &LogDir, group: RaftGroupId, offset: Offset) -> bool {
     log_dir
         .groups
         .get(group)
@@ -104,7 +104,7 @@ pub fn is_sealed(log_dir: &LogDir, group: GroupId, offset: Offset) -> bool {
 /// the same entry.
 pub fn by_timestamp(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     timestamp_ms: i64,
     range: ReadRange,
 ) -> Result<Bytes, Error> {
@@ -154,7 +154,7 @@ pub fn by_timestamp(
 /// `timestamp_ms`. Returns the base offset of its entry.
 fn find_timestamp_in_run(
     runs: &RunStore,
-    group: GroupId,
+    group: RaftGroupId,
     run: &SealedRun,
     timestamp_ms: i64,
     from: Offset,
@@ -175,7 +175,7 @@ fn find_timestamp_in_run(
 /// the records below `from`. Usually reads at most one run or entry.
 pub fn max_timestamp(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     from: Offset,
     upto: Offset,
 ) -> Result<Option<i64>, Error> {
@@ -205,7 +205,7 @@ pub fn max_timestamp(
 /// Reads the records in `from..upto`, and returns their largest timestamp.
 fn read_max_timestamp(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     from: Offset,
     upto: Offset,
 ) -> Result<Option<i64>, Error> {
@@ -234,7 +234,7 @@ fn read_max_timestamp(
 /// that starts in the runs is assumed to cover one run of the largest size.
 pub fn bytes_between(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     from: Offset,
     upto: Offset,
     enough: u64,
@@ -299,7 +299,7 @@ fn read_sealed(
 /// would skip records.
 fn read_run(
     runs: &RunStore,
-    id: GroupId,
+    id: RaftGroupId,
     run: &SealedRun,
     from: Offset,
     collector: &mut BatchCollector,

@@ -11,7 +11,7 @@ use super::seal::{self, Checkpoint, RowUpdate, SealReport};
 use super::{aborted, spans};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// `retention.ms` and `retention.bytes`. `None` means unlimited (-1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct Retention {
 /// after it still reaches the limit, and by age when its newest record is too old.
 pub fn start_offset(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     retention: Retention,
     now_ms: i64,
     log_start: Offset,
@@ -119,12 +119,12 @@ pub fn expire_groups(
 }
 
 /// Returns the size of a group's records, sealed and unsealed.
-pub fn group_bytes(log_dir: &LogDir, group: GroupId) -> Result<u64, Error> {
+pub fn group_bytes(log_dir: &LogDir, group: RaftGroupId) -> Result<u64, Error> {
     group_bytes_from(log_dir, group, Offset(0))
 }
 
 /// Like [`group_bytes`], without the runs and entries that are entirely below `from`.
-pub fn group_bytes_from(log_dir: &LogDir, group: GroupId, from: Offset) -> Result<u64, Error> {
+pub fn group_bytes_from(log_dir: &LogDir, group: RaftGroupId, from: Offset) -> Result<u64, Error> {
     let append_times = AppendTimes::default();
     let spans = spans::between(log_dir, group, from, Offset(i64::MAX), &append_times)?;
     let sealed: u64 = spans.sealed().map(|span| span.bytes).sum();
@@ -135,7 +135,7 @@ pub fn group_bytes_from(log_dir: &LogDir, group: GroupId, from: Offset) -> Resul
 /// Estimates the size of the records in `offsets`, without reading them.
 pub fn estimate_bytes(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     offsets: std::ops::Range<Offset>,
 ) -> Result<u64, Error> {
     let append_times = AppendTimes::default();

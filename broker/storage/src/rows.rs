@@ -3,6 +3,7 @@
 //! The column families and the log become durable at different times, so a group row records the
 //! log positions from which replay continues. Every row ends with a CRC32C of its preceding bytes.
 
+use millrace_common::ports::{Index, Term};
 use super::column_families::PACKED_FAMILIES;
 use super::log::{Position, RecordLocation};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -27,8 +28,8 @@ pub struct GroupRow {
     pub hard_state_from: Position,
     /// The index of the entry before the first one in the log. Invariant: `truncated_index <=
     /// applied <= hard_state.commit`.
-    pub truncated_index: u64,
-    pub truncated_term: u64,
+    pub truncated_index: Index,
+    pub truncated_term: Term,
     /// The offset after the entry at `truncated_index`.
     pub next_offset: Offset,
     /// Replay ignores the group's entries before this position. They are sealed, or older than a
@@ -41,8 +42,17 @@ pub struct GroupRow {
     /// The offset up to which the log is compacted. Records below it have unique keys.
     pub cleaned_to: Offset,
     /// The index as of which `state_machine`, the serialized state machine, was taken.
-    pub applied: u64,
+    pub applied: Applied,
     pub state_machine: Bytes,
+}
+
+/// The progress of the state machine that is stored in a [`GroupRow`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Applied {
+    /// The entries up to and including this index are applied.
+    Through(Index),
+    /// The group's log was discarded as corrupt.
+    Quarantined,
 }
 
 /// A sealed run: a range of a partition's committed entries that has left its raft log.
@@ -92,13 +102,25 @@ pub enum RowError {
     Malformed,
 }
 
-impl GroupRow {
-    /// The value of `applied` for a group whose log was discarded as corrupt. No log reaches this
-    /// index, so no release starts the group, and no checkpoint replaces the row.
-    pub const QUARANTINED: u64 = u64::MAX;
+impl Applied {
+/// The stored form of [`Applied::Quarantined`]. No log reaches this index, so no release starts
+/// the group, and no checkpoint replaces the row.
+const QUARANTINED_INDEX: Index = Index::MAX;
 
+/// The inverse of [`Applied::index`].
+pub fn from_index(index: Index) -> Applied {
+match index { Applied::QUARANTINED_INDEX => Applied::Quarantined, index => Applied::Through(index), }
+}
+
+/// Returns the index that the row stores. For a quarantined group, it is beyond every log.
+pub fn index(self) -> Index {
+match self { Applied::Through(index) => index, Applied::Quarantined => Applied::QUARANTINED_INDEX, }
+}
+}
+
+impl GroupRow {
     pub fn is_quarantined(&self) -> bool {
-        self.applied == GroupRow::QUARANTINED
+        self.applied == Applied::Quarantined
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -118,7 +140,7 @@ impl GroupRow {
         put_position(&mut out, self.entries_from);
         out.put_u32(self.generation);
         out.put_i64(self.cleaned_to.0);
-        out.put_u64(self.applied);
+        out.put_u64(self.applied.index());
         put_bytes(&mut out, &conf_state);
         put_bytes(&mut out, &self.state_machine);
         append_checksum(out)
@@ -138,7 +160,7 @@ impl GroupRow {
         let entries_from = get_position(row)?;
         let generation = get_u32(row)?;
         let cleaned_to = Offset(get_u64(row)? as i64);
-        let applied = get_u64(row)?;
+        let applied = Applied::from_index(get_u64(row)?);
         let conf_state =
             ConfState::parse_from_bytes(get_bytes(row)?).map_err(|_| RowError::Malformed)?;
         let state_machine = Bytes::copy_from_slice(get_bytes(row)?);
@@ -354,7 +376,7 @@ mod tests {
                 },
                 generation,
                 cleaned_to: Offset(n[5] as i64),
-                applied: n[3],
+                applied: Applied::from_index(n[3]),
                 state_machine: state_machine.into(),
             })
     }

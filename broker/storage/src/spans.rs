@@ -12,7 +12,7 @@ use super::log_dir::LogDir;
 use super::rows::SealedRun;
 use millrace_common::append_times::{AppendTimes, TimeRange};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::headers;
 
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ pub struct Span {
 /// The spans of one partition in `from..upto`, oldest first.
 pub struct LogSpans<'a> {
     log_dir: &'a LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     from: Offset,
     upto: Offset,
     append_times: &'a AppendTimes,
@@ -37,7 +37,7 @@ pub struct LogSpans<'a> {
 
 pub fn between<'a>(
     log_dir: &'a LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     from: Offset,
     upto: Offset,
     append_times: &'a AppendTimes,
@@ -57,9 +57,10 @@ pub fn between<'a>(
         runs,
         unsealed: Vec::new(),
     };
-    for (next, bytes, max_timestamp_ms) in entries {
+    for entry in entries {
+let next = entry.next_offset;
         if next > base && next <= upto {
-            let span = spans.span(base, next, bytes, max_timestamp_ms);
+            let span = spans.span(base, next, entry.bytes, entry.max_timestamp_ms);
             spans.unsealed.push(span);
             base = next;
         }

@@ -481,7 +481,7 @@ groups:
           runbook: docs/runbooks.md#millracepoolnearlyfull
 
       # By default, a tenant can hold at most 44% of a pool.
-      - alert: MillracePrincipalNearItsShare
+      - alert: MillracePrincipalNearItsAllowance
         expr: >-
           millrace_pool_held{pool!~"fetch_session.*|telemetry_.*", principal=~"User:.*", principal!="User:ANONYMOUS"}
           / ignoring (principal) group_left millrace_pool_capacity > 0.35
@@ -492,7 +492,7 @@ groups:
           description: >-
             {{ $labels.principal }} holds {{ $value | humanizePercentage }} of {{ $labels.pool }} on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
-          runbook: docs/runbooks.md#millraceprincipalnearitsshare
+          runbook: docs/runbooks.md#millraceprincipalnearitsallowance
 
   - name: millrace-operator
     rules:

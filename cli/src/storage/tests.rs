@@ -55,10 +55,11 @@ impl Node {
         } else {
             "info"
         };
-        let words = [command, "-c", &config]
+        let args: Vec<String> = [command, "-c", &config]
             .into_iter()
-            .chain(line.split_whitespace());
-        let args: Vec<String> = words.map(str::to_owned).collect();
+            .chain(line.split_whitespace())
+            .map(str::to_owned)
+            .collect();
         let mut out: Vec<u8> = Vec::new();
         let result = args::parse(&args).and_then(|command| execute(command, &mut out));
         let output = String::from_utf8(out).expect("text");
@@ -117,7 +118,7 @@ fn directories_are_formatted_once() {
               DIR/a
               DIR/b
 
-            Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.format.version=1, millrace.metadata.replica=DRAWN, node.id=1, version=1}
+            Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.format.version=2, millrace.metadata.replica=DRAWN, node.id=1, version=1}
 
         "#]],
     );
@@ -187,10 +188,8 @@ fn each_format_generates_a_new_metadata_replica_id() {
     let node = Node::new("node.id=1\n");
     let line = format!("-t {ID}");
     node.run(&line).expect("formatted");
-    let (a, b) = (
-        node.meta("a").metadata_replica,
-        node.meta("b").metadata_replica,
-    );
+    let a = node.meta("a").metadata_replica;
+    let b = node.meta("b").metadata_replica;
     assert!(a > 1 && b > 1 && a != b);
     std::fs::remove_dir_all(node.dir.path().join("a")).expect("remove the directory");
     node.run(&(line + " -g")).expect("formatted again");
@@ -256,7 +255,7 @@ fn initial_controllers_set_the_metadata_directory_id() {
           DIR/a
           DIR/b
 
-        Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.format.version=1, millrace.initial.controllers=1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ, millrace.metadata.replica=DRAWN, node.id=1, version=1}
+        Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.format.version=2, millrace.initial.controllers=1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ, millrace.metadata.replica=DRAWN, node.id=1, version=1}
 
     "#]]);
     // A controller that is not in the list joins the initial voters later.
@@ -382,9 +381,11 @@ fn quorum_options_are_mutually_exclusive() {
 fn scram_users_are_stored_once_in_the_metadata_directory() {
     let node = Node::new("node.id=1\n");
     let users = |directory: &str| {
-        let users = millrace_sasl::scram::bootstrap::read(&node.dir.path().join(directory));
-        let users = users.expect("a readable file").into_iter();
-        users.map(|user| user.name).collect::<Vec<_>>()
+        millrace_sasl::scram::bootstrap::read(&node.dir.path().join(directory))
+            .expect("a readable file")
+            .into_iter()
+            .map(|user| user.name)
+            .collect::<Vec<_>>()
     };
     let add = |name: &str| format!("SCRAM-SHA-512=[name={name},password=grist]");
     assert!(node.run(&format!("-t {ID} -S {}", add(""))).is_err());

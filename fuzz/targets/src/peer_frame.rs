@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use millrace_cluster::leadership::{Announcement, AnnouncementBatch, LeaderAndIsr};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_rpc::hello::{DialTarget, Hello};
 use millrace_rpc::{Lane, PeerAddress, messages};
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
@@ -80,7 +80,6 @@ pub fn seeds() -> Vec<Vec<u8>> {
         broker: 3,
         instance: 1 << 100,
         broker_info: Bytes::from_static(b"here"),
-        answers_pings: true,
         target: Some(DialTarget {
             target_broker: 4,
             lane: Lane::Bulk,
@@ -101,11 +100,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         after: 5,
         upto: 7,
         announcements: [9, 400]
-            .map(|group| Announcement::current(GroupId(group), leader.clone()))
+            .map(|group| Announcement::current(RaftGroupId(group), leader.clone()))
             .into(),
     };
     vec![
-        messages::encode(&[(GroupId(9), append), (GroupId(10), snapshot_message)]).to_vec(),
+        messages::encode(&[(RaftGroupId(9), append), (RaftGroupId(10), snapshot_message)]).to_vec(),
         hello.encode(),
         announcements.into_binary().to_vec(),
     ]

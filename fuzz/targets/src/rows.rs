@@ -5,7 +5,7 @@ use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_storage::log::{Position, RecordLocation};
-use millrace_storage::rows::{GroupRow, IndexLocation, Placement, SealedRun};
+use millrace_storage::rows::{Applied, GroupRow, IndexLocation, Placement, SealedRun};
 use raft::eraftpb::{ConfState, HardState};
 
 /// The row format version, which is the first byte of each row.
@@ -36,7 +36,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         conf_state: ConfState::default(),
         generation: 1,
         cleaned_to: Offset(500),
-        applied: 9,
+        applied: Applied::Through(9),
         state_machine: Bytes::from_static(b"machine"),
     };
     let run = SealedRun {

@@ -17,7 +17,6 @@ use millrace_tiered::search::{self, ObjectRetention};
 use millrace_tiered::{Block, EpochRecord, Footer, FooterSource, FormatError};
 use millrace_tiered::{Manifest, ManifestEntry, ObjectName, ObjectWriter, sweep};
 use millrace_wire::batch::headers;
-use millrace_wire::features::MillraceVersion;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::Entry;
 use std::pin::pin;
@@ -65,16 +64,19 @@ impl FooterSource for FakeBucket<'_> {
     async fn footer(&self, entry: &ManifestEntry) -> Result<Arc<Footer>, ()> {
         let reads = self.reads.fetch_add(1, Ordering::Relaxed);
         assert!(reads < MAX_FOOTER_READS, "a search does not end");
-        let mut footers = self.footers.iter();
-        let found = footers.find(|footer| footer.entry().object == entry.object);
-        found.cloned().ok_or(())
+        self.footers
+            .iter()
+            .find(|footer| footer.entry().object == entry.object)
+            .cloned()
+            .ok_or(())
     }
 }
 
 /// Returns true if every section is a valid footer, manifest or block.
 pub fn run(input: &[u8]) -> bool {
     let sections = split_sections(input);
-    let (mut choices, sections) = (Choices::new(sections[0], 0), &sections[1..]);
+    let mut choices = Choices::new(sections[0], 0);
+    let sections = &sections[1..];
     let query = Query {
         offset: Offset(choices.number(1, 8)),
         timestamp_ms: choices.number(20, 8),
@@ -176,8 +178,10 @@ fn seed_block(start: Offset) -> Vec<u8> {
 fn split_sections(mut input: &[u8]) -> Vec<&[u8]> {
     let mut sections = Vec::new();
     while sections.len() + 1 < MAX_SECTIONS {
-        let mut windows = input.windows(SEPARATOR.len());
-        let Some(at) = windows.position(|window| window == SEPARATOR) else {
+        let Some(at) = input
+            .windows(SEPARATOR.len())
+            .position(|window| window == SEPARATOR)
+        else {
             break;
         };
         sections.push(&input[..at]);
@@ -245,7 +249,8 @@ fn check_as_block(records: &[u8], query: Query) -> bool {
 
 /// Checks that a read returns whole batches, makes progress and stays within the block.
 fn check_reads(block: &Block, query: Query) {
-    let (first, last) = (block.offsets.start, block.offsets.end + -1);
+    let first = block.offsets.start;
+    let last = block.offsets.end + -1;
     for from in [first, query.offset.clamp(first, last), last] {
         let (records, next) = block.read(from, query.max_bytes);
         let sizes = Vec::from_iter(headers(&records).map(|batch| batch.size_bytes));
@@ -260,7 +265,8 @@ fn check_reads(block: &Block, query: Query) {
 }
 
 fn check_searches(bucket: &FakeBucket<'_>, manifest: &Manifest, query: Query) {
-    let (from, end) = (query.offset, manifest.end_offset());
+    let from = query.offset;
+    let end = manifest.end_offset();
     if let Some(entry) = ready(search::first_live(bucket, manifest, from)) {
         assert!(entry.next_offset > from.0);
     }
@@ -307,10 +313,7 @@ fn check_sweep(bucket: &FakeBucket<'_>, manifest: &Manifest, term: u64) {
 /// The leader may reject a restore, but every replica must be able to apply an entry that the
 /// leader has proposed, and to load the snapshot that follows it.
 fn check_restore(footer: &Footer, log_start: Offset) {
-    let config = Arc::new(TopicConfig {
-        millrace_version: MillraceVersion::LATEST.level(),
-        ..TopicConfig::default()
-    });
+    let config = Arc::new(TopicConfig::default());
     let manifest = footer.manifest();
     let term = manifest.term.max(BOOTSTRAP_TERM).saturating_add(1);
     let mut partition = Partition::new(config.clone(), MAX_ENTRY_BYTES);

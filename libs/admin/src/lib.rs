@@ -9,6 +9,7 @@
 //! - [`source`] reads records, and [`outage`] explains why none arrive.
 //! - [`acls`], [`users`] and [`transactions`] manage what their names say.
 //! - [`rest`] calls a schema registry or Kafka Connect, for [`registry`] and [`connectors`].
+//! - [`http`] builds the HTTP clients of [`rest`] and of the services.
 //! - [`secrets`] hides credentials, and [`text`] reads files and recognizes printable bytes.
 //!
 //! **Invariant:** an unknown value is never reported as zero or as healthy.
@@ -18,6 +19,7 @@ pub mod connectors;
 pub mod diagnosis;
 pub mod drain;
 pub mod health;
+pub mod http;
 pub mod lag;
 pub mod offsets;
 pub mod outage;

@@ -6,6 +6,7 @@
 //! **Invariant:** an error says that a schema is missing or bad only if the response has one of the
 //! registry's own error codes. A proxy's 404, for example, counts as an outage.
 
+use crate::http::{ReadError, client_builder, read_response};
 use reqwest::{StatusCode, header};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -90,11 +91,8 @@ pub struct RestClient {
 
 impl RestClient {
     pub fn new(settings: RestSettings) -> Result<RestClient, RestError> {
-        let http = reqwest::Client::builder()
-            .tls_backend_preconfigured((*settings.tls).clone())
+        let http = client_builder(&settings.tls, settings.timeout)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(settings.timeout)
-            .redirect(reqwest::redirect::Policy::none())
             .build();
         Ok(RestClient {
             http: http.map_err(|error| RestErrorKind::Fatal.with(describe(error)))?,
@@ -126,13 +124,15 @@ impl RestClient {
     ) -> Result<T, RestError> {
         let mut attempts_left = self.settings.urls.len();
         loop {
-            let result = self.send(method.clone(), path, query, body).await;
-            let result = result.and_then(|body| {
-                let json = if body.is_empty() { b"null" } else { &body[..] };
-                serde_json::from_slice(json).map_err(|error| {
-                    RestErrorKind::Retriable.with(format!("unexpected response: {error}"))
-                })
-            });
+            let result = self
+                .send(method.clone(), path, query, body)
+                .await
+                .and_then(|body| {
+                    let json = if body.is_empty() { b"null" } else { &body[..] };
+                    serde_json::from_slice(json).map_err(|error| {
+                        RestErrorKind::Retriable.with(format!("unexpected response: {error}"))
+                    })
+                });
             let Err(error) = result else {
                 return result;
             };
@@ -146,7 +146,8 @@ impl RestClient {
                     continue;
                 }
             }
-            let (service, path) = (self.settings.service, path.join("/"));
+            let service = self.settings.service;
+            let path = path.join("/");
             return Err(error.kind.with(format!("{service}: /{path}: {error}")));
         }
     }
@@ -172,8 +173,10 @@ impl RestClient {
         for (name, value) in query {
             url.query_pairs_mut().append_pair(name, value);
         }
-        let request = self.http.request(method, url);
-        let mut request = request.header(header::CONTENT_TYPE, "application/json");
+        let mut request = self
+            .http
+            .request(method, url)
+            .header(header::CONTENT_TYPE, "application/json");
         if let Some(body) = body {
             request = request.body(body.to_string());
         }
@@ -190,20 +193,19 @@ impl RestClient {
             };
             kind.with(describe(error))
         };
-        let mut response = request.send().await.map_err(unreachable)?;
-        let (mut body, limit) = (Vec::new(), self.settings.max_response_bytes);
-        while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
-            body.extend_from_slice(&chunk);
-            if body.len() > limit {
-                return Err(
-                    RestErrorKind::Fatal.with(format!("the response exceeds {limit} bytes"))
-                );
-            }
-        }
-        if response.status().is_success() {
+
+        let response = request.send().await.map_err(unreachable)?;
+        let status = response.status();
+        let body = read_response(response, self.settings.max_response_bytes)
+            .await
+            .map_err(|error| match error {
+                ReadError::Transport(error) => unreachable(error),
+                ReadError::TooLarge(_) => RestErrorKind::Fatal.with(error.to_string()),
+            })?;
+        if status.is_success() {
             Ok(body)
         } else {
-            Err(classify(response.status(), &body))
+            Err(classify(status, &body))
         }
     }
 }

@@ -6,14 +6,14 @@
 //! users may come through one proxy. Connections without a login are evicted first, unless they are
 //! so few that a new one would have no time to log in.
 
-use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
+use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// One of this many parts of the capacity is a holder's smallest share. It is also the room for the
-/// connections without a login, and for those of an administrator.
+/// One of this many parts of the capacity is a holder's smallest allowance. It is also the room for
+/// the connections without a login, and for those of an administrator.
 const ROOM_DIVISOR: usize = 8;
 
 /// A handle to the table of a server's open connections.
@@ -22,7 +22,7 @@ pub struct OpenConnections(Arc<Mutex<Table>>);
 
 struct Table {
     capacity: usize,
-    rule: Option<ShareRule>,
+    rule: Option<AllowanceRule>,
     entries: HashMap<u64, Entry>,
     holdings: Holdings,
     /// A logical clock, which also supplies the keys of `entries`.
@@ -45,8 +45,9 @@ pub struct ConnectionLease {
 }
 
 impl OpenConnections {
-    /// With a `rule`, a tenant above its share evicts its own connections before the table is full.
-    pub fn new(capacity: usize, rule: Option<ShareRule>) -> OpenConnections {
+    /// With a `rule`, a tenant above its allowance evicts its own connections before the table is
+    /// full.
+    pub fn new(capacity: usize, rule: Option<AllowanceRule>) -> OpenConnections {
         OpenConnections(Arc::new(Mutex::new(Table {
             capacity,
             rule,
@@ -112,7 +113,8 @@ impl Table {
         let room = self.capacity / ROOM_DIVISOR;
         let held = self.holdings.held_by(holder.name());
         if let Some(rule) = self.rule.filter(|_| !holder.is_administrator()) {
-            // The share is fixed, or a flood without a login could shrink it and cause evictions.
+            // The allowance is fixed, or a flood without a login could shrink it and cause
+            // evictions.
             if held >= rule.tenant_limit(self.capacity, 0).max(room) {
                 return self
                     .held_by(holder.name())
@@ -194,7 +196,7 @@ mod tests {
 
     #[test]
     fn flood_without_a_login_evicts_no_principal() {
-        let table = OpenConnections::new(64, Some(ShareRule::DEFAULT));
+        let table = OpenConnections::new(64, Some(AllowanceRule::DEFAULT));
         let user = open(&table, &Holder::tenant("user"), 20);
         let addresses = (0..200).flat_map(|number| ["proxy".to_owned(), number.to_string()]);
         let flood =
@@ -204,7 +206,7 @@ mod tests {
 
     #[test]
     fn only_an_administrator_can_fill_the_table() {
-        let table = OpenConnections::new(64, Some(ShareRule::DEFAULT));
+        let table = OpenConnections::new(64, Some(AllowanceRule::DEFAULT));
         let tenant = open(&table, &Holder::tenant("user"), 100);
         assert_eq!((count_open(&tenant), count_open(&tenant[72..])), (28, 28));
         table.close_all("user", None);
@@ -218,7 +220,7 @@ mod tests {
 
     #[test]
     fn many_small_tenants_do_not_evict_an_administrator() {
-        let table = OpenConnections::new(64, Some(ShareRule::DEFAULT));
+        let table = OpenConnections::new(64, Some(AllowanceRule::DEFAULT));
         let admin = open(&table, &Holder::administrator("admin"), 8);
         let _tenants = Vec::from_iter(
             (0..200).map(|number| open(&table, &Holder::tenant(number.to_string()), 1)),

@@ -14,7 +14,7 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Returns a principal that may use only its share of each pool.
+    /// Returns a principal that may use only its allowance of each pool.
     pub fn tenant(name: impl Into<Arc<str>>) -> Holder {
         Holder {
             name: name.into(),
@@ -51,9 +51,10 @@ impl Holder {
         self.is_administrator
     }
 
-    /// Returns true if stored state of `owner` must fit in this holder's share before the holder
-    /// takes it over. Otherwise two tenants could fill a pool by passing state to each other.
-    /// State without an owner has the empty name, and is free so that its users keep working.
+    /// Returns true if stored state of `owner` must fit in this holder's allowance before the
+    /// holder takes it over. Otherwise two tenants could fill a pool by passing state to each
+    /// other. State without an owner has the empty name, and is free so that its users keep
+    /// working.
     pub fn pays_to_take_from(&self, owner: &str) -> bool {
         !self.is_administrator && !owner.is_empty() && *owner != *self.name
     }

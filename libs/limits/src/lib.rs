@@ -3,13 +3,13 @@
 mod holder;
 mod keyed_locks;
 mod pattern;
-mod shares;
+mod allowances;
 mod work;
 
 pub use holder::Holder;
 pub use keyed_locks::KeyedLocks;
 pub use pattern::{Pattern, PatternError, Syntax};
-pub use shares::{
-    Holdings, Ledger, MEDIUM_CLASS_BYTES, MemoryBudget, Pool, Reservation, ShareExceeded, ShareRule,
+pub use allowances::{
+    Holdings, Ledger, MEDIUM_CLASS_BYTES, MemoryBudget, Pool, Reservation, AllowanceExceeded, AllowanceRule,
 };
 pub use work::{BudgetExhausted, WorkBudget, WorkPool, WorkStats};

@@ -8,24 +8,17 @@ pub struct Feature {
     pub max: i16,
 }
 
-/// The levels of `millrace.version`. Each feature that adds a metadata record or a partition
-/// command adds a level, and writes it only once the cluster has finalized that level. The meaning
-/// of an existing level never changes.
+/// The levels of `millrace.version`. After the first release, a new metadata record or partition
+/// command needs a new level, and is written only once the cluster has finalized that level. The
+/// meaning of a released level never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MillraceVersion {
     /// The records and commands that every release can read.
     Base = 1,
-    /// Metadata and coordinator records name the principal that caused them, for the audit log and
-    /// for the limits of each principal.
-    Principals = 2,
-    /// Partitions and the metadata record which records are in tiered storage.
-    TieredStorage = 3,
-    /// Log directories may hold sealed runs whose records are still in the shared log.
-    IndexedRuns = 4,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::IndexedRuns;
+    pub const LATEST: MillraceVersion = MillraceVersion::Base;
 
     pub const fn level(self) -> i16 {
         self as i16
@@ -77,7 +70,9 @@ pub fn find(name: &str) -> Option<Feature> {
 /// Parses `name=level`.
 pub fn parse_level(text: &str) -> Result<(String, i16), &'static str> {
     let (name, level) = text.split_once('=').ok_or("expected name=level")?;
-    let level = level.trim().parse();
-    let level = level.map_err(|_| "the level is not a valid number")?;
+    let level = level
+        .trim()
+        .parse()
+        .map_err(|_| "the level is not a valid number")?;
     Ok((name.trim().to_owned(), level))
 }

@@ -20,7 +20,7 @@ pub const FILE: &str = "meta.properties";
 
 const VERSION: &str = "1";
 const FORMAT: &str = "millrace.format.version";
-const FORMAT_VERSION: &str = "1";
+const FORMAT_VERSION: &str = "2";
 const REPLICA: &str = "millrace.metadata.replica";
 const CONTROLLERS: &str = "millrace.initial.controllers";
 const FEATURES: &str = "millrace.initial.features";
@@ -128,8 +128,9 @@ impl MetaProperties {
                 [] => NO_CONTROLLERS.to_owned(),
                 voters => dynamic_voter::list_to_text(voters),
             });
-        let levels = self.initial_features.iter();
-        let levels: Vec<String> = levels
+        let levels: Vec<String> = self
+            .initial_features
+            .iter()
             .map(|(name, level)| format!("{name}={level}"))
             .collect();
         let features = (!levels.is_empty()).then(|| levels.join(","));
@@ -246,8 +247,12 @@ mod tests {
             fs::write(root.path().join(FILE), text).expect("written");
             MetaProperties::read(root.path()).map_err(|error| error.to_string())
         };
-        read("millrace.format.version=1\nof.a.later.release=1").expect("accepted");
-        for (line, found) in [("", "missing"), ("millrace.format.version=2", "2")] {
+        read("millrace.format.version=2\nof.a.later.release=1").expect("accepted");
+        for (line, found) in [
+            ("", "missing"),
+            ("millrace.format.version=1", "1"),
+            ("millrace.format.version=3", "3"),
+        ] {
             let error = read(line).expect_err("rejected");
             assert!(error.contains(&format!("{FORMAT} is {found},")), "{error}");
         }

@@ -1,5 +1,5 @@
 //! The tagged field (KIP-482) in which a coordinator record names its owner: the principal whose
-//! share of the coordinator's memory holds that state. Kafka's tools skip the field.
+//! allowance of the coordinator's memory holds that state. Kafka's tools skip the field.
 //!
 //! State without an owner has the empty name, and its record has no such field.
 

@@ -56,7 +56,7 @@ async fn panic_fails_only_its_own_operation() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn frame_and_decoded_response_must_fit_in_the_namespaces_share() -> anyhow::Result<()> {
+async fn frame_and_decoded_response_must_fit_in_the_namespaces_allowance() -> anyhow::Result<()> {
     let mut response = ApiVersionsResponse::default();
     response.api_keys = vec![Default::default(); 500_000];
     let version = *ApiKey::ApiVersions.versions().end();
@@ -74,7 +74,7 @@ async fn frame_and_decoded_response_must_fit_in_the_namespaces_share() -> anyhow
         let call = clients.call(&cluster, async |client| brokers(&client).await);
         let (_stream, result) = tokio::join!(broker, call);
         let error = result.expect_err("a refusal");
-        assert!(error.to_string().contains("exceed its share"), "{error}");
+        assert!(error.to_string().contains("exceed its allowance"), "{error}");
         assert!(clients.clients.lock().is_empty());
     }
     Ok(())

@@ -44,21 +44,9 @@ where
 {
     for requested in brokers.chunks(MAX_BROKERS_PER_REQUEST) {
         let impact = fetch_impact(requested.to_vec()).await?;
-        for broker in requested {
-            let is_safe = match &impact.restartable_alone {
-                Some(alone) => alone.contains(broker),
-                // The previous release needs a request for each broker that it has not approved.
-                None => {
-                    impact.restartable.contains(broker)
-                        || fetch_impact(vec![*broker])
-                            .await?
-                            .restartable
-                            .contains(broker)
-                }
-            };
-            if !is_safe {
-                return Ok(false);
-            }
+        let is_safe = |broker| impact.restartable_alone.contains(broker);
+        if !requested.iter().all(is_safe) {
+            return Ok(false);
         }
     }
     Ok(true)
@@ -69,14 +57,11 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    /// Returns the blocker of a three-broker cluster of the previous release, in which only `safe`
-    /// can restart, and only one at a time.
+    /// Returns the blocker of a three-broker cluster in which only `safe` can restart.
     async fn blocker_with(states: &PodStates, safe: &[i32]) -> Option<&'static str> {
-        let fetch_impact = async |mut restartable: Vec<i32>| {
-            restartable.retain(|broker| safe.contains(broker));
-            restartable.truncate(1);
+        let fetch_impact = async |_| {
             Ok(RestartImpact {
-                restartable,
+                restartable_alone: safe.to_vec(),
                 ..RestartImpact::default()
             })
         };
@@ -92,7 +77,7 @@ mod tests {
                 brokers.retain(|broker| Some(*broker) != blocked);
                 Ok(RestartImpact {
                     restartable: brokers.iter().copied().take(1).collect(),
-                    restartable_alone: Some(brokers),
+                    restartable_alone: brokers,
                     ..RestartImpact::default()
                 })
             };

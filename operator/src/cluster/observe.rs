@@ -11,7 +11,7 @@ use crate::observed::{ClusterSnapshot, TriggerQueue};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use millrace_limits::{Holder, Pool, ShareRule};
+use millrace_limits::{Holder, Pool, AllowanceRule};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -42,7 +42,7 @@ impl ClusterReconciler {
     /// Triggers a reconcile when a healthy cluster has a problem, or a new report on its bucket.
     /// Unlike a periodic reconcile, this sends no request to the API server. It never returns.
     pub async fn poll_health(&self, triggers: &TriggerQueue) {
-        let slots = Pool::new(MAX_CONCURRENT_POLLS, ShareRule::DEFAULT);
+        let slots = Pool::new(MAX_CONCURRENT_POLLS, AllowanceRule::DEFAULT);
         let mut polls = FuturesUnordered::new();
         let mut pending = BTreeSet::new();
         let mut next_round = Instant::now() + HEALTH_POLL_INTERVAL;

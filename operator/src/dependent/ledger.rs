@@ -41,7 +41,7 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
-use millrace_limits::{Holder, Pool, ShareRule};
+use millrace_limits::{Holder, Pool, AllowanceRule};
 use parking_lot::Mutex;
 use serde::de::Error as _;
 use serde_json::json;
@@ -52,16 +52,16 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 const DATA_KEY: &str = "claims.json";
-/// The size limit of a Secret, of which each namespace has a share.
+/// The size limit of a Secret, of which each namespace has an allowance.
 const CAPACITY_BYTES: usize = 1 << 20;
 /// The quotes and separators of an entry.
 const ENTRY_OVERHEAD_BYTES: usize = 6;
 /// Each write replaces the whole Secret in etcd. Changes wait for as long as the previous write
 /// takes at this rate, and are then written together.
 const WRITE_BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
-/// The broker metadata for the ACLs of other namespaces' users, of which each namespace has a
-/// share. It is half of the smallest default of `millrace.metadata.max.bytes`. The brokers apply no
-/// share, because the operator is a super user.
+/// The broker metadata for the ACLs of other namespaces' users, of which each namespace has an
+/// allowance. It is half of the smallest default of `millrace.metadata.max.bytes`. The brokers
+/// apply no allowance, because the operator is a super user.
 const ACL_CAPACITY_BYTES: usize = 16 << 20;
 /// The Secrets that are read at once. Their memory is charged only when they have arrived.
 const LOAD_SLOTS: usize = 4;
@@ -146,7 +146,7 @@ fn key_prefix<K: Recorded>(cluster: &KafkaCluster) -> Option<String> {
     }
 }
 
-fn exceeds_share(entries: &Entries, namespace: &str) -> bool {
+fn exceeds_allowance(entries: &Entries, namespace: &str) -> bool {
     let bytes = |is_own: bool| -> usize {
         entries
             .iter()
@@ -154,7 +154,7 @@ fn exceeds_share(entries: &Entries, namespace: &str) -> bool {
             .map(|(key, owner)| key.len() + owner.len() + ENTRY_OVERHEAD_BYTES)
             .sum()
     };
-    bytes(true) > ShareRule::DEFAULT.tenant_limit(CAPACITY_BYTES, bytes(false))
+    bytes(true) > AllowanceRule::DEFAULT.tenant_limit(CAPACITY_BYTES, bytes(false))
 }
 
 /// Returns the size to which the ACLs of the entry with `key` may grow.
@@ -167,8 +167,8 @@ fn acl_limit(entries: &Entries, prefix: &str, namespace: &str, key: &str) -> usi
             .map(|(_, value)| split_value(value).1)
             .sum()
     };
-    let share = ShareRule::DEFAULT.tenant_limit(ACL_CAPACITY_BYTES, bytes(false));
-    share.saturating_sub(bytes(true))
+    let allowance = AllowanceRule::DEFAULT.tenant_limit(ACL_CAPACITY_BYTES, bytes(false));
+    allowance.saturating_sub(bytes(true))
 }
 
 #[derive(Default)]
@@ -241,7 +241,7 @@ impl<K: Recorded> OwnershipLedger<K> {
             started_at: whole_seconds(Timestamp::now()),
             cached,
             memory: runtime.ledger_memory.clone(),
-            load_slots: Pool::new(LOAD_SLOTS, ShareRule::DEFAULT),
+            load_slots: Pool::new(LOAD_SLOTS, AllowanceRule::DEFAULT),
         }
     }
 
@@ -317,7 +317,7 @@ impl<K: Recorded> OwnershipLedger<K> {
     }
 
     /// Records that the ACLs of the object's user grow from `existing_bytes` to `wanted_bytes`.
-    /// Returns false, and records the existing size, if that exceeds the namespace's share.
+    /// Returns false, and records the existing size, if that exceeds the namespace's allowance.
     pub async fn reserve_acls(
         &self,
         cluster: &KafkaCluster,
@@ -423,8 +423,8 @@ impl<K: Recorded> OwnershipLedger<K> {
         ChargedEntries::new(&self.memory, cluster, entries)
     }
 
-    /// Returns whether the namespace's entries fit in its share. Unused entries stay while there is
-    /// room, because their objects or their cluster may be restored.
+    /// Returns whether the namespace's entries fit in its allowance. Unused entries stay while
+    /// there is room, because their objects or their cluster may be restored.
     fn make_room(
         &self,
         cluster: &KafkaCluster,
@@ -432,7 +432,7 @@ impl<K: Recorded> OwnershipLedger<K> {
         namespace: &str,
         new_key: &str,
     ) -> bool {
-        if !exceeds_share(entries, namespace) {
+        if !exceeds_allowance(entries, namespace) {
             return true;
         }
         let prefix = key_prefix::<K>(cluster).unwrap_or_default();
@@ -443,7 +443,7 @@ impl<K: Recorded> OwnershipLedger<K> {
                 || in_statuses.contains_key(key)
                 || (K::KEEPS_ABANDONED && key.starts_with(&prefix))
         });
-        !exceeds_share(entries, namespace)
+        !exceeds_allowance(entries, namespace)
     }
 
     /// Waits until the staged change to `key` is stored. The first reconcile to wake up stores the
@@ -596,8 +596,8 @@ mod tests {
             let own = (0..count).map(|id| (format!("{id:022}"), "shop".to_owned()));
             Entries::from_iter(own.chain([("a".into(), "bank".into())]))
         };
-        assert!(!exceeds_share(&entries(14_000), "shop"));
-        assert!(exceeds_share(&entries(15_000), "shop"));
-        assert!(!exceeds_share(&entries(15_000), "bank"));
+        assert!(!exceeds_allowance(&entries(14_000), "shop"));
+        assert!(exceeds_allowance(&entries(15_000), "shop"));
+        assert!(!exceeds_allowance(&entries(15_000), "bank"));
     }
 }

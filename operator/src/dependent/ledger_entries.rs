@@ -5,12 +5,12 @@
 
 use crate::api::KafkaCluster;
 use crate::object_key::ObjectKey;
-use millrace_limits::{Holder, Pool, Reservation, ShareRule};
+use millrace_limits::{Holder, Pool, Reservation, AllowanceRule};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// A namespace's share holds three versions of a full ledger, as many as a change needs.
+/// A namespace's allowance holds three versions of a full ledger, as many as a change needs.
 const POOL_BYTES: usize = 32 << 20;
 /// The memory of an entry without its text: two allocations, and a slot in a tree node.
 const ENTRY_MEMORY_BYTES: usize = 128;
@@ -19,7 +19,7 @@ const ENTRY_MEMORY_BYTES: usize = 128;
 pub type Entries = BTreeMap<String, String>;
 
 pub fn new_memory_pool() -> Pool {
-    Pool::new(POOL_BYTES, ShareRule::DEFAULT)
+    Pool::new(POOL_BYTES, AllowanceRule::DEFAULT)
 }
 
 /// One version of a ledger's entries.
@@ -65,7 +65,7 @@ pub fn reserve(
         .map_err(|_| {
             let message = format!(
                 "the claims Secrets of the KafkaClusters in namespace {namespace} exceed its \
-                 share of the operator's memory"
+                 allowance of the operator's memory"
             );
             kube::Error::Service(message.into())
         })

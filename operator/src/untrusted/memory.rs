@@ -4,11 +4,11 @@
 //! An account only grows, and is released as a whole. Each reconcile has one for its HTTP
 //! responses, and each Kafka client has one too.
 //!
-//! A charge above the namespace's share fails at once, and the reconcile is retried. Waiting could
-//! deadlock, because a reconcile holds its earlier responses.
+//! A charge above the namespace's allowance fails at once, and the reconcile is retried. Waiting
+//! could deadlock, because a reconcile holds its earlier responses.
 
 use millrace_client::connection::MemoryMeter;
-use millrace_limits::{Holder, Pool, Reservation, ShareRule};
+use millrace_limits::{Holder, Pool, Reservation, AllowanceRule};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ tokio::task_local! {
 }
 
 pub fn new_memory_pool() -> Pool {
-    Pool::new(POOL_BYTES, ShareRule::DEFAULT)
+    Pool::new(POOL_BYTES, AllowanceRule::DEFAULT)
 }
 
 /// The memory that one reconcile or one Kafka client has been charged.
@@ -81,7 +81,7 @@ impl MemoryMeter for Account {
         charged.map_err(|_| {
             self.was_refused.store(true, Ordering::Relaxed);
             format!(
-                "the responses of the pods in namespace {} exceed its share of the operator's \
+                "the responses of the pods in namespace {} exceed its allowance of the operator's \
                  memory",
                 self.namespace
             )
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn accounts_of_one_namespace_have_one_share() {
+    async fn accounts_of_one_namespace_have_one_allowance() {
         let pool = new_memory_pool();
         let first = Account::new(&pool, "shop");
         assert!(first.charge(20 << 20).is_ok());

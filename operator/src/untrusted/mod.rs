@@ -1,8 +1,8 @@
 //! Limits on the input that tenants control. A tenant is a namespace. It chooses the images of its
 //! pods, and so their responses, and it can write any field of its objects.
 //!
-//! - `memory.rs` charges the responses of pods to a memory pool, in which each namespace has a
-//!   share.
+//! - `memory.rs` charges the responses of pods to a memory pool, in which each namespace has an
+//!   allowance.
 //! - `json.rs` estimates the memory that JSON needs once it is parsed.
 //! - `api_responses.rs` keeps one crafted object from breaking a list or a watch.
 //! - This file cuts the text and the lists that are copied to a status or a cache.

@@ -303,7 +303,7 @@ impl UserReconciler {
         if !fits {
             let message = format!(
                 "the new rules are not applied, because the ACLs of this namespace's users would \
-                 exceed its share of KafkaCluster {key}; remove rules first, and then add \
+                 exceed its allowance of KafkaCluster {key}; remove rules first, and then add \
                  fewer, for example with patternType: prefix"
             );
             return Ok(Some(Outcome::rejected("TooManyAcls", message)));

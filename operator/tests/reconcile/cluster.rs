@@ -171,7 +171,7 @@ async fn deleted_shared_secret_is_replaced_even_if_the_user_had_created_it() {
     let harness = Harness::with_broker();
     harness.create_object(SECRET, json!({ "data": { "secret": "bGVha2Vk" } }));
     // Without this answer, the operator would keep reconciling until it gets one.
-    let impact = json!({ "restartable": [0], "metadataLeader": 0 });
+    let impact = json!({ "restartable": [0], "restartableAlone": [0], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(impact));
     harness.create_ready_cluster(json!({ "replicas": 1 })).await;
     harness.run_for_secs(10).await;

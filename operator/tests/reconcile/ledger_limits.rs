@@ -79,7 +79,7 @@ async fn user_that_cannot_be_revoked_does_not_protect_the_next() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn acls_of_a_namespace_have_a_share_even_if_their_objects_are_gone() {
+async fn acls_of_a_namespace_have_an_allowance_even_if_their_objects_are_gone() {
     const SECOND: &str = "shop:kafkausers/billing2";
     let mut harness = with_ready_user(TENANT_USER).await;
     harness.patch_spec(TENANT_USER, with_long_rules(0..400));
@@ -98,9 +98,9 @@ async fn acls_of_a_namespace_have_a_share_even_if_their_objects_are_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ledgers_of_a_namespace_have_a_share_that_deleted_clusters_release() {
+async fn ledgers_of_a_namespace_have_an_allowance_that_deleted_clusters_release() {
     let mut harness = Harness::without_broker();
-    harness.allow_warning("share of the operator's memory");
+    harness.allow_warning("allowance of the operator's memory");
     let owners = Value::from_iter((0..60_000).map(|id| (format!("{id:x}"), ""))).to_string();
     let create = |namespace: &str, name: &str| {
         let ledger = format!("{namespace}:secrets/{name}-kafkatopics-claims");

@@ -7,7 +7,8 @@ const POD: &str = "pods/events-broker-1";
 
 async fn with_ready_cluster() -> Harness {
     let harness = Harness::with_broker();
-    let approval = json!({ "restartable": [0, 1, 2], "metadataLeader": 0 });
+    let approval =
+        json!({ "restartable": [0, 1, 2], "restartableAlone": [0, 1, 2], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(approval));
     harness.create_ready_cluster(json!({})).await;
     harness.run_for_secs(1).await;

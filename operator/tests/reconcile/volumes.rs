@@ -184,9 +184,10 @@ async fn retain_takes_effect_on_a_paused_cluster() {
 #[tokio::test(start_paused = true)]
 async fn pod_whose_claim_was_deleted_is_neither_evicted_nor_restarted() {
     let harness = Harness::without_broker();
-    harness
-        .admin
-        .set("/restart-impact", Ok(json!({ "restartable": [0, 1, 2] })));
+    harness.admin.set(
+        "/restart-impact",
+        Ok(json!({ "restartable": [0, 1, 2], "restartableAlone": [0, 1, 2] })),
+    );
     harness.create_ready_cluster(json!({})).await;
     harness.patch(
         SECOND_CLAIM,

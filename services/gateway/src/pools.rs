@@ -19,8 +19,8 @@
 //! Neither can deadlock: a stream needs no reservation for a few results, and fetched records are
 //! consumed or dropped meanwhile.
 //!
-//! Shares protect principals from each other, but many clients can be one principal, and without
-//! authentication all of them are. Some pools are separate to protect those clients:
+//! Allowances protect principals from each other, but many clients can be one principal, and
+//! without authentication all of them are. Some pools are separate to protect those clients:
 //!
 //! - A client can hold `subscriptions` and `stream_results` indefinitely, so no other kind of
 //!   request may depend on them.
@@ -76,8 +76,8 @@ pub struct Pools {
 impl Pools {
     /// The sizes in bytes are parts of the sum in `docs/design/memory.md`.
     pub fn new(config: &Config) -> Pools {
-        let pool = |capacity| Pool::new(capacity, config.share_rule);
-        let connection_rule = config.requires_login.then_some(config.share_rule);
+        let pool = |capacity| Pool::new(capacity, config.allowance_rule);
+        let connection_rule = config.requires_login.then_some(config.allowance_rule);
         Pools {
             connections: OpenConnections::new(MAX_CONNECTIONS, connection_rule),
             sessions: OpenConnections::new(MAX_SESSIONS, connection_rule),
@@ -85,15 +85,17 @@ impl Pools {
             scans: pool(config.max_scans),
             consumer_instances: pool(config.max_instances),
             subscriptions: pool(16 * MIB),
-            // A tenant's share fits the largest body with the most JSON values.
+            // A tenant's allowance fits the largest body with the most JSON values.
             request_bodies: pool((64 * MIB).max(4 * config.max_request_bytes)),
             queued_bodies: pool(16 * MIB),
-            // A tenant's share fits all pending results of a stream whose client reads them last.
+            // A tenant's allowance fits all pending results of a stream whose client reads them
+            // last.
             stream_results: pool(56 * MIB),
-            // A tenant's share fits the largest rendered record, or the largest batch's overhead.
+            // A tenant's allowance fits the largest rendered record, or the largest batch's
+            // overhead.
             converted_data: pool(56 * MIB),
             fetched_records: pool(64 * MIB),
-            // A tenant's share fits a full page of records.
+            // A tenant's allowance fits a full page of records.
             queued_responses: pool(40 * MIB),
             responses: pool(32 * MIB),
         }

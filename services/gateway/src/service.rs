@@ -36,7 +36,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         registry: config
             .store
             .take()
-            .map(|store| registry::Registry::start(store, config.share_rule)),
+            .map(|store| registry::Registry::start(store, config.allowance_rule)),
         history: Default::default(),
         metrics: Default::default(),
         work: millrace_limits::WorkPool::new(config.work_threads),

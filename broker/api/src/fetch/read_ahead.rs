@@ -9,7 +9,7 @@
 
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_limits::Reservation;
 use millrace_partition::FetchIsolation;
 use millrace_replica::PartitionHandle;
@@ -28,7 +28,7 @@ const PREFETCH_TTL: Duration = Duration::from_secs(1);
 /// A range of records to read from one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRange {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub from: Offset,
     pub mark: FetchIsolation,
     pub max_bytes: u64,

@@ -1,13 +1,13 @@
 //! The cache of a broker's fetch sessions.
 //!
 //! A session belongs to the principal that created it, and does not exist for others. It counts
-//! against that principal's shares of the slots and of the memory. Beyond them, fetches work without
-//! a session. A client whose session was evicted gets an error and starts a new one.
+//! against that principal's allowances of the slots and of the memory. Beyond them, fetches work
+//! without a session. A client whose session was evicted gets an error and starts a new one.
 
 use super::read::PartitionResult;
 use super::session::{FetchTarget, Session, next_epoch, request_targets, uses_topic_ids};
 use millrace_common::memory_plan::MemoryHolder;
-use millrace_limits::{Holder, Ledger, ShareRule};
+use millrace_limits::{Holder, Ledger, AllowanceRule};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::FetchRequest;
 use parking_lot::Mutex;
@@ -62,7 +62,7 @@ struct SessionCache {
 }
 
 impl FetchSessions {
-    pub fn new(slots: usize, memory_bytes: usize, rule: ShareRule) -> FetchSessions {
+    pub fn new(slots: usize, memory_bytes: usize, rule: AllowanceRule) -> FetchSessions {
         FetchSessions {
             inner: Mutex::new(SessionCache {
                 sessions: HashMap::new(),

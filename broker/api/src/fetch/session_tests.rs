@@ -92,7 +92,7 @@ fn open(sessions: &FetchSessions, partitions: &[(&str, i32, i64)]) -> i32 {
 
 #[test]
 fn session_caches_partitions_and_returns_only_changes() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0), ("b", 0, 0)]);
     assert_ne!(id, 0);
     let context = sessions
@@ -118,7 +118,7 @@ fn session_caches_partitions_and_returns_only_changes() {
 
 #[test]
 fn partition_with_records_moves_to_end() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let context = sessions
         .begin(&request(id, 1, &[]), &administrator())
@@ -136,7 +136,7 @@ fn partition_with_records_moves_to_end() {
 
 #[test]
 fn partitions_are_added_changed_and_forgotten() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let change = forget(request(id, 1, &[("a", 1, 7), ("c", 3, 0)]), "a", 0);
     let context = sessions
@@ -154,7 +154,7 @@ fn partitions_are_added_changed_and_forgotten() {
 
 #[test]
 fn unknown_session_and_wrong_epoch_are_rejected() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let error_for = |request| {
         sessions
             .begin(&request, &administrator())
@@ -176,7 +176,7 @@ fn unknown_session_and_wrong_epoch_are_rejected() {
 
 #[test]
 fn final_epoch_closes_session_and_fetches_sessionless() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0)]);
     let context = sessions
         .begin(&request(id, -1, &[("b", 0, 0)]), &administrator())
@@ -190,7 +190,7 @@ fn final_epoch_closes_session_and_fetches_sessionless() {
 
 #[test]
 fn full_cache_admits_only_larger_sessions() {
-    let sessions = FetchSessions::new(1, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(1, 1 << 20, AllowanceRule::DEFAULT);
     let first = open(&sessions, &[("a", 0, 0)]);
     assert_eq!(open(&sessions, &[("b", 0, 0)]), 0);
     let larger = open(&sessions, &[("b", 0, 0), ("b", 1, 0)]);
@@ -209,7 +209,7 @@ fn open_as(sessions: &FetchSessions, tenant: &str, partitions: i32) -> i32 {
 
 #[test]
 fn tenant_neither_fills_the_slots_nor_evicts_another_tenant() {
-    let sessions = FetchSessions::new(16, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(16, 1 << 20, AllowanceRule::DEFAULT);
     let id = open_as(&sessions, "alice", 1);
     for partitions in 2..40 {
         open_as(&sessions, "bob", partitions);
@@ -225,8 +225,8 @@ fn tenant_neither_fills_the_slots_nor_evicts_another_tenant() {
 }
 
 #[test]
-fn session_cannot_grow_beyond_the_share_of_its_tenant() {
-    let sessions = FetchSessions::new(16, 16 * CACHED_PARTITION_BYTES, ShareRule::DEFAULT);
+fn session_cannot_grow_beyond_the_allowance_of_its_tenant() {
+    let sessions = FetchSessions::new(16, 16 * CACHED_PARTITION_BYTES, AllowanceRule::DEFAULT);
     assert_eq!(open_as(&sessions, "bob", 8), 0);
     let id = open_as(&sessions, "bob", 7);
     assert_ne!(id, 0);
@@ -237,7 +237,7 @@ fn session_cannot_grow_beyond_the_share_of_its_tenant() {
 
 #[test]
 fn errors_are_always_sent_and_positions_resent_afterwards() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0)]);
     let failed = || {
         let mut part = part("a", 0, 0, "");
@@ -268,7 +268,7 @@ fn epoch_wraps_to_1() {
 
 #[test]
 fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
-    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
+    let sessions = FetchSessions::new(10, 1 << 20, AllowanceRule::DEFAULT);
     let partitions = &[("a", 0, 0), ("a", 1, 0)];
     let context = sessions.begin(&request(0, 0, partitions), &administrator());
     assert_eq!(sessions.end_throttled(context.expect("a new session")), 0);
@@ -286,7 +286,7 @@ fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
 #[test]
 fn oversized_list_of_forgotten_partitions_ends_the_session() {
     for (name_bytes, count) in [(MAX_TOPIC_NAME_BYTES + 1, 1), (1, 11)] {
-        let sessions = FetchSessions::new(1, 10 * CACHED_PARTITION_BYTES, ShareRule::DEFAULT);
+        let sessions = FetchSessions::new(1, 10 * CACHED_PARTITION_BYTES, AllowanceRule::DEFAULT);
         let created = sessions.begin(&request(0, 0, &[("a", 0, 0)]), &administrator());
         let id = created.expect("the session should fit").session_id;
         let mut update = forget(request(id, 1, &[]), &"x".repeat(name_bytes), 0);

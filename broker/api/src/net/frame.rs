@@ -165,7 +165,7 @@ fn require_progress(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use millrace_limits::ShareRule;
+    use millrace_limits::AllowanceRule;
     use std::sync::LazyLock;
     use tokio::io::AsyncWriteExt as _;
     use tokio::time::Instant;
@@ -176,7 +176,7 @@ mod tests {
     static HOLDER: LazyLock<Holder> = LazyLock::new(|| Holder::administrator("admin"));
 
     async fn read(mut bytes: &[u8]) -> Result<Bytes, ReadFrameError> {
-        let budget = MemoryBudget::new(1 << 20, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(1 << 20, AllowanceRule::DEFAULT);
         let length = read_length(&mut bytes, IDLE, LIMIT).await?;
         Ok(read_body(&mut bytes, length, 0, &budget, &HOLDER).await?.0)
     }
@@ -201,7 +201,7 @@ mod tests {
             assert_eq!(read(&frame(&body)).await.unwrap(), body);
             let sent = [&body[..], b"next"].concat();
             let mut socket = &sent[..];
-            let budget = MemoryBudget::new(8 << 20, ShareRule::DEFAULT);
+            let budget = MemoryBudget::new(8 << 20, AllowanceRule::DEFAULT);
             let whole = read_body(&mut socket, length, sent.len(), &budget, &HOLDER).await;
             assert!(budget.reserved_bytes() >= length);
             assert_eq!(whole.unwrap().0, body);
@@ -242,7 +242,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stalled_frame_times_out_and_releases_memory() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = MemoryBudget::new(1 << 20, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(1 << 20, AllowanceRule::DEFAULT);
         let sent = frame(&vec![7; 2 * FULL_RESERVATION_THRESHOLD_BYTES]);
         client
             .write_all(&sent[..FULL_RESERVATION_THRESHOLD_BYTES + 9])
@@ -262,7 +262,7 @@ mod tests {
     async fn stalled_frame_times_out_sooner_under_memory_pressure() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
         // The budget is too small for this frame and all the other requests.
-        let budget = MemoryBudget::new(512 << 10, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(512 << 10, AllowanceRule::DEFAULT);
         let sent = frame(&vec![7; 40_000]);
         client.write_all(&sent[..39_000]).await.unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
@@ -283,7 +283,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn slow_sender_is_disconnected_under_memory_pressure() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = MemoryBudget::new(512 << 10, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(512 << 10, AllowanceRule::DEFAULT);
         let sent = frame(&vec![7; 40_000]);
         let drip = async {
             client.write_all(&sent[..39_000]).await.unwrap();
@@ -317,7 +317,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn partial_frame_reserves_at_most_twice_the_received_bytes() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = MemoryBudget::new(64 << 20, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(64 << 20, AllowanceRule::DEFAULT);
         let mut sent = (100_i32 << 20).to_be_bytes().to_vec();
         sent.resize(4 + 10_000, 0);
         client.write_all(&sent).await.unwrap();

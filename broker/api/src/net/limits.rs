@@ -4,12 +4,12 @@
 //! have their own limit and do not count against `max.connections`, so strangers cannot use up the
 //! slots of real clients. At that limit, the address with the most of them loses its oldest.
 //!
-//! An established connection counts against its principal's share of the broker's limit and of its
-//! listener's limit.
+//! An established connection counts against its principal's allowance of the broker's limit and of
+//! its listener's limit.
 
 use super::throttle::ConnectionThrottle;
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
+use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
 use millrace_security::ListenerSecurity;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -136,7 +136,7 @@ pub(super) struct ConnectionSlot {
 }
 
 impl ConnectionLimits {
-    /// Returns the number of established connections from which tenants get their shares.
+    /// Returns the number of established connections from which tenants get their allowances.
     fn shared_capacity(&self, config: &BrokerConfig) -> usize {
         self.max_open.min(match config.max_connections {
             i32::MAX => self.max_by_memory,
@@ -151,7 +151,7 @@ impl ConnectionLimits {
     }
 
     pub(crate) fn pools(&self, config: &BrokerConfig) -> [(&'static str, Ledger); 2] {
-        let rule = ShareRule::new(config.principal_share_percent);
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
         let counts = self.open.0.lock();
         let established = counts.by_principal.clone();
         let established = Ledger::with_holdings(self.shared_capacity(config), rule, established);
@@ -201,7 +201,7 @@ impl ConnectionSlot {
             .insert(self.id, closing);
     }
 
-    /// Counts the connection as established, unless that exceeds a limit or the holder's share.
+    /// Counts the connection as established, unless that exceeds a limit or the holder's allowance.
     pub fn establish(
         &self,
         config: &BrokerConfig,
@@ -223,14 +223,14 @@ impl ConnectionSlot {
             ));
         }
 
-        let rule = ShareRule::new(config.principal_share_percent);
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
         let capacity = self.limits.shared_capacity(config);
         if !holder.is_administrator()
             && let Err(exceeded) = counts.by_principal.check(rule, capacity, holder, 1)
         {
             return Err(format!(
-                "{holder} already has {} connections, which is its share of {capacity} \
-                 (max.connections, millrace.principal.share.percent)",
+                "{holder} already has {} connections, which is its allowance of {capacity} \
+                 (max.connections, millrace.principal.allowance.percent)",
                 exceeded.held
             ));
         }
@@ -241,7 +241,7 @@ impl ConnectionSlot {
         {
             return Err(format!(
                 "listener {} already has {} connections, and {holder} may have {} \
-                 (max.connections, millrace.principal.share.percent)",
+                 (max.connections, millrace.principal.allowance.percent)",
                 listener.name,
                 open.total(),
                 exceeded.limit

@@ -187,7 +187,7 @@ async fn write(
 mod tests {
     use super::*;
     use bytes::BytesMut;
-    use millrace_limits::{Holder, MemoryBudget, ShareRule};
+    use millrace_limits::{Holder, MemoryBudget, AllowanceRule};
     use std::sync::Arc;
     use tokio::sync::RwLock;
 
@@ -250,7 +250,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unread_response_times_out_sooner_under_memory_pressure() {
-        let budget = MemoryBudget::new(0, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(0, AllowanceRule::DEFAULT);
         let holder = Holder::tenant("a");
         let reservation = budget.reserve(&holder, 1).await;
         assert!(matches!(

@@ -228,7 +228,7 @@ struct AppendParams {
     acks: i16,
     now_ms: i64,
     timeout: Duration,
-    /// When to stop waiting for the holder's share of the raft commands.
+    /// When to stop waiting for the holder's allowance of the raft commands.
     slot_deadline: Instant,
 }
 

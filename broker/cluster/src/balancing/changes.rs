@@ -2,7 +2,7 @@
 //! the controller has been told.
 
 use crate::leadership::LeaderCache;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The number of idle partitions that each report measures, in rotation. Retention, log compaction
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 const IDLE_PARTITIONS_PER_REPORT: usize = 1_000;
 
 /// A partition, its size, and the bytes written to it and read from it per second.
-pub(super) type ReportedLoad = (GroupId, u64, u64, u64);
+pub(super) type ReportedLoad = (RaftGroupId, u64, u64, u64);
 
 /// The leader's term and the size of a partition. The term reveals that another broker may have led
 /// and reported the partition in between.
@@ -19,9 +19,9 @@ pub(super) type TermAndSize = (u64, u64);
 /// The state that the reports so far have conveyed. With a new one, a report lists everything.
 #[derive(Debug, Default)]
 pub(super) struct LoadChanges {
-    reported: HashMap<GroupId, TermAndSize>,
+    reported: HashMap<RaftGroupId, TermAndSize>,
     /// The partitions with traffic in the last report, whose appends may have completed after it.
-    were_busy: Vec<GroupId>,
+    were_busy: Vec<RaftGroupId>,
     /// Positions in [`LeaderCache::own_changes`]: of the last report, and of the rotation.
     reported_position: u64,
     rotation_position: u64,
@@ -33,8 +33,8 @@ impl LoadChanges {
     pub fn next_report(
         &mut self,
         leaders: &LeaderCache,
-        rates: &BTreeMap<GroupId, (u64, u64)>,
-        mut measure: impl FnMut(GroupId) -> Option<TermAndSize>,
+        rates: &BTreeMap<RaftGroupId, (u64, u64)>,
+        mut measure: impl FnMut(RaftGroupId) -> Option<TermAndSize>,
     ) -> Vec<ReportedLoad> {
         let mut candidates = self.new_and_rotated(leaders);
         candidates.extend(self.were_busy.drain(..).chain(rates.keys().copied()));
@@ -56,7 +56,7 @@ impl LoadChanges {
     }
 
     /// Returns the leaderships that have changed since the last report, and the next in rotation.
-    fn new_and_rotated(&mut self, leaders: &LeaderCache) -> BTreeSet<GroupId> {
+    fn new_and_rotated(&mut self, leaders: &LeaderCache) -> BTreeSet<RaftGroupId> {
         let (changed, end) = leaders.own_changes(self.reported_position, usize::MAX);
         let (rotated, next) =
             leaders.own_changes(self.rotation_position, IDLE_PARTITIONS_PER_REPORT);
@@ -88,19 +88,19 @@ mod tests {
     struct TestBroker {
         leaders: LeaderCache,
         changes: LoadChanges,
-        partitions: HashMap<GroupId, TermAndSize>,
+        partitions: HashMap<RaftGroupId, TermAndSize>,
         measurements: usize,
     }
 
     impl TestBroker {
         fn new() -> TestBroker {
             let mut broker = TestBroker::default();
-            (1..=PARTITIONS).for_each(|group| broker.lead(GroupId(group), 1));
+            (1..=PARTITIONS).for_each(|group| broker.lead(RaftGroupId(group), 1));
             assert_eq!(broker.report(&[]).len(), PARTITIONS as usize);
             broker
         }
 
-        fn lead(&mut self, group: GroupId, term: u64) {
+        fn lead(&mut self, group: RaftGroupId, term: u64) {
             let leader = LeaderAndIsr {
                 term,
                 broker: 1,
@@ -110,7 +110,7 @@ mod tests {
             self.partitions.insert(group, (term, 100));
         }
 
-        fn report(&mut self, rates: &[(GroupId, (u64, u64))]) -> Vec<ReportedLoad> {
+        fn report(&mut self, rates: &[(RaftGroupId, (u64, u64))]) -> Vec<ReportedLoad> {
             self.measurements = 0;
             let rates = rates.iter().copied().collect();
             self.changes.next_report(&self.leaders, &rates, |group| {
@@ -132,8 +132,8 @@ mod tests {
     #[test]
     fn traffic_and_the_size_that_it_leaves_are_reported_at_once() {
         let mut broker = TestBroker::new();
-        let busy = GroupId(7);
-        let followed = GroupId(PARTITIONS + 1);
+        let busy = RaftGroupId(7);
+        let followed = RaftGroupId(PARTITIONS + 1);
         assert_eq!(
             broker.report(&[(busy, (5, 6)), (followed, (0, 9))]),
             [(busy, 100, 5, 6)]
@@ -146,15 +146,15 @@ mod tests {
     #[test]
     fn regained_leadership_is_reported_at_once() {
         let mut broker = TestBroker::new();
-        broker.lead(GroupId(7), 3);
-        assert_eq!(broker.report(&[]), [(GroupId(7), 100, 0, 0)]);
+        broker.lead(RaftGroupId(7), 3);
+        assert_eq!(broker.report(&[]), [(RaftGroupId(7), 100, 0, 0)]);
     }
 
     #[test]
     fn size_that_changes_without_traffic_is_reported_within_one_rotation() {
         let mut broker = TestBroker::new();
-        broker.partitions.insert(GroupId(7), (1, 0));
+        broker.partitions.insert(RaftGroupId(7), (1, 0));
         let reports = (0..REPORTS_PER_ROTATION).flat_map(|_| broker.report(&[]));
-        assert_eq!(Vec::from_iter(reports), [(GroupId(7), 0, 0, 0)]);
+        assert_eq!(Vec::from_iter(reports), [(RaftGroupId(7), 0, 0, 0)]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::load::LoadReport;
 use millrace_balancer::{PartitionLoad, ReassignmentWait};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -16,12 +16,12 @@ const MIN_DRIFT_RATE: u64 = 64 << 10;
 pub(super) struct ClusterLoad {
     /// Has only the brokers that responded to the last request.
     pub available_bytes: BTreeMap<BrokerId, u64>,
-    pub partitions: HashMap<GroupId, PartitionLoad>,
-    pub waits: HashMap<GroupId, ReassignmentWait>,
+    pub partitions: HashMap<RaftGroupId, PartitionLoad>,
+    pub waits: HashMap<RaftGroupId, ReassignmentWait>,
     /// The ID of the last report that was received from each broker.
     pub report_ids: BTreeMap<BrokerId, u64>,
     /// The partitions whose average rates are above zero.
-    busy: HashSet<GroupId>,
+    busy: HashSet<RaftGroupId>,
     /// The sums of all changes to sizes and to rates since `reset_drift`.
     drift_bytes: u64,
     drift_rate: u64,
@@ -35,7 +35,7 @@ impl ClusterLoad {
         &mut self,
         reports: BTreeMap<BrokerId, LoadReport>,
         weight: f64,
-        leader_of: impl Fn(GroupId) -> Option<BrokerId>,
+        leader_of: impl Fn(RaftGroupId) -> Option<BrokerId>,
     ) {
         let mut unlisted = std::mem::take(&mut self.busy);
 
@@ -78,7 +78,7 @@ impl ClusterLoad {
         }
     }
 
-    fn record(&mut self, group: GroupId, measured: PartitionLoad, weight: f64) {
+    fn record(&mut self, group: RaftGroupId, measured: PartitionLoad, weight: f64) {
         let average =
             |before: u64, now: u64| (before as f64 * (1.0 - weight) + now as f64 * weight) as u64;
         let before = self.partitions.remove(&group).unwrap_or_default();
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn rates_are_averaged_and_a_silent_leader_keeps_its_load() {
-        let [busy, quiet, silent, emptied] = [1, 2, 3, 4].map(GroupId);
+        let [busy, quiet, silent, emptied] = [1, 2, 3, 4].map(RaftGroupId);
         let leader_of = |group| Some(if group == silent { 2 } else { 1 });
         let mut load = ClusterLoad::default();
         let first = [
@@ -172,7 +172,7 @@ mod tests {
     fn partition_is_not_visited_once_its_rates_have_decayed() {
         let mut load = ClusterLoad::default();
         load.update(
-            reports(&[(GroupId(1), 10, 4, 0), (GroupId(2), 10, 0, 0)]),
+            reports(&[(RaftGroupId(1), 10, 4, 0), (RaftGroupId(2), 10, 0, 0)]),
             1.0,
             |_| None,
         );
@@ -191,7 +191,7 @@ mod tests {
         for (bytes, rate) in [(MIN_DRIFT_BYTES / 2, 0), (0, MIN_DRIFT_RATE / 2)] {
             let mut load = ClusterLoad::default();
             for (group, has_drifted) in [(1, false), (2, true)] {
-                load.update(reports(&[(GroupId(group), bytes, 0, rate)]), 1.0, |_| None);
+                load.update(reports(&[(RaftGroupId(group), bytes, 0, rate)]), 1.0, |_| None);
                 assert_eq!(load.has_drifted(), has_drifted);
             }
             load.reset_drift();
@@ -203,7 +203,7 @@ mod tests {
     fn deleted_partitions_are_removed() {
         let mut load = ClusterLoad::default();
         load.update(
-            reports(&[1, 2, 3].map(|group| (GroupId(group), 1, 1, 1))),
+            reports(&[1, 2, 3].map(|group| (RaftGroupId(group), 1, 1, 1))),
             1.0,
             |_| None,
         );

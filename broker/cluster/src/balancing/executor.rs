@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use millrace_balancer::{
     self as planner, BrokerStatus, Goal, Mobility, Move, PartitionStatus, Plan, PlannerInput,
 };
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::{
     BrokerId, BrokerState, MetadataCommand, MetadataHandle, MetadataImage, MetadataLimits,
@@ -72,7 +72,7 @@ struct Term {
     /// Every partition had its preferred leader at some time since the last plan.
     has_preferred_leaders: bool,
     /// The partitions whose preferred leader is still to be requested, one batch in each round.
-    leaders_to_restore: Vec<GroupId>,
+    leaders_to_restore: Vec<RaftGroupId>,
     /// The last plan had moves, so the next one is due as soon as they are done.
     is_converging: bool,
     queue: Vec<Move>,
@@ -597,7 +597,7 @@ async fn with_load<T: Default + Send + 'static>(
     result
 }
 
-fn mobility(leadership: &Leadership, image: &MetadataImage, group: GroupId) -> Mobility {
+fn mobility(leadership: &Leadership, image: &MetadataImage, group: RaftGroupId) -> Mobility {
     match leadership.live_leader(group).zip(image.partition_of(group)) {
         None => Mobility::Offline,
         Some((leader, partition))

@@ -12,7 +12,7 @@ use crate::leadership::{LeaderCache, Leadership};
 use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
 use millrace_balancer::ReassignmentWait;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
@@ -38,7 +38,7 @@ pub(crate) struct LoadReport {
     pub(super) available_bytes: u64,
     pub(super) partitions: Vec<ReportedLoad>,
     /// The waiting reassignments of the partitions that the broker leads.
-    pub(super) waits: Vec<(GroupId, ReassignmentWait)>,
+    pub(super) waits: Vec<(RaftGroupId, ReassignmentWait)>,
 }
 
 /// The state that a broker keeps from one report to the next.
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn report_lists_idle_partitions_only_for_a_controller_that_lacks_the_previous_one() {
         let dir = tempfile::tempdir().expect("dir");
-        let group = GroupId(1);
+        let group = RaftGroupId(1);
         let engine =
             Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default()).expect("open");
         let handles = engine

@@ -207,7 +207,7 @@ impl Balancer {
         response.await.unwrap_or(Err(BalancerError::NoController))
     }
 
-    pub(crate) async fn report_load(&self, request: Option<LoadRequest>) -> Option<LoadReport> {
+    pub(crate) async fn report_load(&self, request: LoadRequest) -> Option<LoadReport> {
         self.started.get()?.1.report(request).await
     }
 }

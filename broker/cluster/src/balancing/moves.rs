@@ -1,7 +1,7 @@
 //! Follows the moves that this controller has started, and remembers how they ended.
 
 use millrace_balancer::{Mobility, Move};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -12,15 +12,15 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct StartedMoves {
     /// With their target replicas.
-    running: HashMap<GroupId, Vec<BrokerId>>,
+    running: HashMap<RaftGroupId, Vec<BrokerId>>,
     /// Completed moves whose preferred leader has yet to take over.
-    awaiting_leader: HashMap<GroupId, Instant>,
+    awaiting_leader: HashMap<RaftGroupId, Instant>,
     /// Recently moved partitions, and the goals for which they may be moved again.
-    cooling_down: HashMap<GroupId, (Instant, Mobility)>,
+    cooling_down: HashMap<RaftGroupId, (Instant, Mobility)>,
 }
 
 impl StartedMoves {
-    pub fn insert(&mut self, group: GroupId, started: Move) {
+    pub fn insert(&mut self, group: RaftGroupId, started: Move) {
         self.running.insert(group, started.to);
     }
 
@@ -58,7 +58,7 @@ impl StartedMoves {
     }
 
     /// Returns the limits on the partitions whose moves ended less than `cooldown` ago.
-    pub fn limits(&mut self, now: Instant, cooldown: Duration) -> HashMap<GroupId, Mobility> {
+    pub fn limits(&mut self, now: Instant, cooldown: Duration) -> HashMap<RaftGroupId, Mobility> {
         self.cooling_down
             .retain(|_, (since, _)| now - *since < cooldown);
         self.cooling_down

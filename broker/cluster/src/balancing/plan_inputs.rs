@@ -2,7 +2,7 @@
 //! them to find out that a plan which had nothing to do would come out the same.
 
 use millrace_balancer::{BrokerStatus, Mobility, ReassignmentWait};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,8 +15,8 @@ pub(super) struct PlanInputs {
     /// The versions of the metadata image, which includes the settings, and of the leader cache.
     pub versions: (u64, u64),
     pub brokers: BTreeMap<BrokerId, BrokerStatus>,
-    pub cooldowns: HashMap<GroupId, Mobility>,
-    pub waits: HashMap<GroupId, ReassignmentWait>,
+    pub cooldowns: HashMap<RaftGroupId, Mobility>,
+    pub waits: HashMap<RaftGroupId, ReassignmentWait>,
 }
 
 impl PlanInputs {
@@ -74,13 +74,13 @@ mod tests {
             |inputs| inputs.is_balancing = true,
             |inputs| inputs.versions.0 += 1,
             |inputs| inputs.versions.1 += 1,
-            |inputs| inputs.cooldowns = [(GroupId(1), Mobility::ExceptForLoad)].into(),
+            |inputs| inputs.cooldowns = [(RaftGroupId(1), Mobility::ExceptForLoad)].into(),
             |inputs| {
                 let wait = ReassignmentWait {
                     broker: 1,
                     reason: WaitReason::Down,
                 };
-                inputs.waits.insert(GroupId(1), wait);
+                inputs.waits.insert(RaftGroupId(1), wait);
             },
         ];
         for (index, change) in changes.into_iter().enumerate() {

@@ -7,7 +7,7 @@ use crate::log_ranges::led_log_ranges;
 use crate::quorum::history::HistoryClaim;
 use crate::snapshot::SnapshotTransfer;
 use bytes::Bytes;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{Index, RaftGroupId, PeerId};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::RaftError;
 use millrace_rpc::{PeerAddress, PeerHandler, RpcResponder};
@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// Notification kinds (one-way messages).
-pub(crate) const ANNOUNCE_LEADERS: u16 = 1;
 pub(crate) const TRANSFER_LEADERSHIP: u16 = 2;
 pub(crate) const REPLICA_FENCED: u16 = 3;
 pub(crate) const STALE_DISK: u16 = 4;
@@ -53,13 +52,9 @@ pub(crate) struct BrokerInfo {
     /// A random id chosen when the broker's process started.
     pub incarnation: u64,
     /// The last log index of the metadata replica when the process started, once it is loaded.
-    pub startup_last_index: Option<u64>,
+    pub startup_last_index: Option<Index>,
     /// `None` if the broker belongs to no history yet.
     pub history: Option<HistoryClaim>,
-    /// Whether the broker understands `LEADER_CHANGES`, and restart impact reports that combine
-    /// partitions. The previous release does not.
-    #[serde(default)]
-    pub reads_compact_messages: bool,
 }
 
 pub(crate) struct Dispatcher {
@@ -90,7 +85,6 @@ impl PeerHandler for Dispatcher {
             incarnation: self.cluster.quorum.incarnation,
             startup_last_index: self.cluster.quorum.startup_last_index.get().copied(),
             history: self.cluster.quorum.history_claim(),
-            reads_compact_messages: true,
             has_joined_cluster: {
                 let metadata = self.cluster.context.metadata.get();
                 metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
@@ -166,7 +160,7 @@ impl PeerHandler for Dispatcher {
         }
     }
 
-    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(GroupId, Message)>) {
+    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(RaftGroupId, Message)>) {
         let Some(engine) = self.cluster.context.engine() else {
             return;
         };
@@ -183,10 +177,6 @@ impl PeerHandler for Dispatcher {
 
     fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes) {
         match kind {
-            ANNOUNCE_LEADERS => {
-                let leadership = &self.cluster.leadership;
-                leadership.on_announcement_notification(from, &body);
-            }
             TRANSFER_LEADERSHIP => {
                 if let Some(transfer) = decode::<TransferRequest>(from, &body) {
                     self.cluster.leadership.transfer(&transfer);
@@ -198,7 +188,7 @@ impl PeerHandler for Dispatcher {
                 }
             }
             STALE_DISK => {
-                if let Some((replica, recorded_index)) = decode::<(PeerId, u64)>(from, &body) {
+                if let Some((replica, recorded_index)) = decode::<(PeerId, Index)>(from, &body) {
                     self.cluster
                         .quorum
                         .on_stale_disk_notice(from, replica, recorded_index);
@@ -254,12 +244,12 @@ impl PeerHandler for Dispatcher {
                     responder.send(cluster.metadata_snapshots.handle_chunk(from, body));
                 }
                 CHECK_REBUILD => {
-                    if let Some(replicas) = decode::<Vec<(GroupId, PeerId)>>(from, &body) {
+                    if let Some(replicas) = decode::<Vec<(RaftGroupId, PeerId)>>(from, &body) {
                         responder.send(encode(&cluster.isr.approve_rebuilds(&replicas).await));
                     }
                 }
                 RESTART_IMPACT => {
-                    if let Some(report) = cluster.impact.encoded_report(from).await {
+                    if let Some(report) = cluster.impact.encoded_report().await {
                         responder.send(report);
                     }
                 }
@@ -267,7 +257,7 @@ impl PeerHandler for Dispatcher {
                     responder.send(encode(&cluster.leadership.on_leader_changes(from, &body)));
                 }
                 SURVEY_REPLICA => {
-                    if let Some((group, peer)) = decode::<(GroupId, PeerId)>(from, &body) {
+                    if let Some((group, peer)) = decode::<(RaftGroupId, PeerId)>(from, &body) {
                         responder.send(encode(
                             &cluster.leadership.survey_replica(group, peer).await,
                         ));
@@ -305,7 +295,7 @@ impl PeerHandler for Dispatcher {
         tracing::debug!(broker = to, "broker is unreachable; dropping its messages");
     }
 
-    fn on_snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
+    fn on_snapshot_sent(&self, group: RaftGroupId, peer: PeerId, delivered: bool) {
         if let Some(engine) = self.cluster.context.engine() {
             engine.snapshot_sent(group, peer, delivered);
         }

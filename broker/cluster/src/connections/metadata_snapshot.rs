@@ -148,11 +148,18 @@ fn chunks(transfer_id: u64, encoded: &[u8]) -> impl Iterator<Item = Bytes> {
         })
 }
 
+/// Identifies the snapshot transfer that a chunk belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Transfer {
+    from: BrokerId,
+    id: u64,
+    total_bytes: u64,
+}
+
 /// The one snapshot that is being received. The first chunk of another transfer replaces it.
 #[derive(Default)]
 struct Reassembly {
-    /// The sender, the transfer id and the total length.
-    transfer: Option<(BrokerId, u64, u64)>,
+    transfer: Option<Transfer>,
     received: Vec<u8>,
 }
 
@@ -171,7 +178,7 @@ impl Reassembly {
         let transfer_id = chunk.get_u64();
         let total = chunk.get_u64();
         let position = chunk.get_u64();
-        let transfer = Some((from, transfer_id, total));
+        let transfer = Some(Transfer { from, id: transfer_id, total_bytes: total });
         if position == 0 && total <= MAX_SNAPSHOT_BYTES {
             let received = Vec::with_capacity(total as usize);
             *self = Reassembly { transfer, received };

@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
 use bytes::Bytes;
-use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_common::ports::{RaftGroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_replica::{Network, RaftTransport};
 use millrace_rpc::{self as rpc, Lane};
@@ -59,7 +59,7 @@ struct ClusterTransport {
 }
 
 impl Transport for ClusterTransport {
-    fn send(&mut self, group: GroupId, mut messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, mut messages: Vec<Message>) {
         if let Some(snapshot_transfer) = &self.snapshot_transfer
             && messages.iter().any(SnapshotTransfer::is_snapshot)
         {
@@ -78,28 +78,23 @@ impl Transport for ClusterTransport {
         self.transport.flush();
     }
 
-    fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_up(&self, group: RaftGroupId, peer: PeerId) -> bool {
         let broker = self.transport.broker_of(group, peer);
         self.may_quiesce && broker.is_some_and(|broker| self.leadership.context.is_up(broker))
     }
 
-    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_responsive(&self, group: RaftGroupId, peer: PeerId) -> bool {
         let broker = self.transport.broker_of(group, peer);
         broker.is_some_and(|broker| self.leadership.is_responsive(broker))
-    }
-
-    fn is_stalled(&self, group: GroupId, peer: PeerId) -> bool {
-        let broker = self.transport.broker_of(group, peer);
-        broker.is_none_or(|broker| self.leadership.is_stalled(broker))
     }
 }
 
 impl RaftTransport for ClusterTransport {
-    fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
+    fn set_route(&mut self, group: RaftGroupId, members: &[(PeerId, BrokerId)]) {
         self.transport.set_route(group, members.iter().copied());
     }
 
-    fn remove_route(&mut self, group: GroupId) {
+    fn remove_route(&mut self, group: RaftGroupId) {
         self.transport.remove_route(group);
     }
 }
@@ -116,7 +111,7 @@ impl SnapshotTransport for PeerSnapshotTransport {
         )
     }
 
-    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message) {
+    fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message) {
         let mut transport = self.0.peers().transport(Lane::Bulk);
         transport.set_route(group, std::iter::once((message.to, to)));
         transport.send(group, vec![message]);

@@ -6,7 +6,7 @@
 
 use super::report::GroupReport;
 use super::verdict::{ClusterReport, MAX_LISTED_PARTITIONS, METADATA_TOPIC};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::remote::ClusterRestore;
 use millrace_metadata::{BrokerId, GROUP, MetadataImage, Partition};
 use serde::Serialize;
@@ -291,7 +291,7 @@ impl ClusterReport {
         }
     }
 
-    pub(super) fn is_empty(&self, group: GroupId, broker: BrokerId) -> bool {
+    pub(super) fn is_empty(&self, group: RaftGroupId, broker: BrokerId) -> bool {
         let replica = self.leaderless.get(&(group, broker));
         replica.is_some_and(|replica| replica.is_empty())
     }

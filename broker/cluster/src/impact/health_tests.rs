@@ -3,7 +3,7 @@
 use super::report::{BrokerReport, LeaderlessReplica};
 use super::tests::{ORDERS, TestCluster};
 use super::{ClusterHealth, ClusterReport};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, Topic};
 
 /// Returns a partition whose replicas have the peer IDs 1, 2 and so on.
@@ -182,7 +182,7 @@ fn offline_partition_names_its_cause() {
 #[test]
 fn lists_have_the_first_partitions_and_counts_have_all() {
     let partitions = (100..350).map(|id| Partition {
-        group: GroupId(id),
+        group: RaftGroupId(id),
         ..partition(&[3])
     });
     let health = health(&TestCluster::new(&[3]), partitions);

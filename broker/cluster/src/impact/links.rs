@@ -5,7 +5,7 @@
 use super::ImpactReporter;
 use crate::connections::dispatcher::{PING, encode};
 use futures_util::future::join_all;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -21,7 +21,7 @@ impl ImpactReporter {
     pub(super) async fn unreachable_followers(
         &self,
         image: &MetadataImage,
-        led: &[GroupId],
+        led: &[RaftGroupId],
     ) -> BTreeSet<BrokerId> {
         let peers = self.context.peers();
         let responds = |broker| async move {
@@ -34,7 +34,7 @@ impl ImpactReporter {
 
 async fn find_unreachable<F: Future<Output = bool>>(
     image: &MetadataImage,
-    led: &[GroupId],
+    led: &[RaftGroupId],
     me: BrokerId,
     responds: impl Fn(BrokerId) -> F,
 ) -> BTreeSet<BrokerId> {
@@ -54,7 +54,7 @@ async fn find_unreachable<F: Future<Output = bool>>(
 
 /// Returns the brokers that host followers of `led`. If there are too many, the order of a new hash
 /// set selects different ones for each report.
-fn brokers_to_ping(image: &MetadataImage, led: &[GroupId], me: BrokerId) -> Vec<BrokerId> {
+fn brokers_to_ping(image: &MetadataImage, led: &[RaftGroupId], me: BrokerId) -> Vec<BrokerId> {
     let replicas = led
         .iter()
         .filter_map(|group| image.partition_of(*group))
@@ -74,13 +74,13 @@ mod tests {
     async fn follower_that_answers_no_ping_is_unreachable() {
         let image = image_with_groups(1..5, &[1, 2, 3]);
         let responds = |broker: BrokerId| ready(broker == 2);
-        let unreachable = find_unreachable(&image, &[GroupId(1)], 1, responds).await;
+        let unreachable = find_unreachable(&image, &[RaftGroupId(1)], 1, responds).await;
         assert_eq!(unreachable, BTreeSet::from([3]));
     }
 
     #[test]
     fn report_pings_each_follower_broker_once_up_to_a_limit() {
-        let led = [1, 2].map(GroupId);
+        let led = [1, 2].map(RaftGroupId);
         let small = image_with_groups(1..5, &[1, 2, 3]);
         assert_eq!(brokers_to_ping(&small, &led, 1).len(), 2);
         assert!(brokers_to_ping(&small, &[], 1).is_empty());

@@ -3,7 +3,7 @@
 
 use crate::leadership::Leadership;
 use crate::leadership::health::STALL_THRESHOLD;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_replica::{Engine, PartitionHandle};
@@ -12,11 +12,11 @@ use tokio::task::coop::consume_budget;
 
 #[derive(Default)]
 pub(super) struct LocalReplicas {
-    pub led: Vec<GroupId>,
+    pub led: Vec<RaftGroupId>,
     /// The replicas that know of no live leader.
-    pub leaderless: Vec<GroupId>,
+    pub leaderless: Vec<RaftGroupId>,
     /// The replicas that are missing, offline, on a hung worker, or on a stalled or full disk.
-    pub unhealthy: Vec<GroupId>,
+    pub unhealthy: Vec<RaftGroupId>,
 }
 
 impl LocalReplicas {
@@ -60,8 +60,8 @@ impl LocalReplicas {
 fn missing_replicas(
     image: &MetadataImage,
     me: BrokerId,
-    running: &HashSet<GroupId>,
-) -> Vec<GroupId> {
+    running: &HashSet<RaftGroupId>,
+) -> Vec<RaftGroupId> {
     let count = image.usage.replicas(me).saturating_sub(running.len());
     let missing = image
         .topics
@@ -93,7 +93,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("dir");
         let config = TopicConfig::default();
         let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
-        let handles = engine.create(&[(GroupId(1), config)]).expect("create");
+        let handles = engine.create(&[(RaftGroupId(1), config)]).expect("create");
         let pause = pause_worker(&handles[0]);
         wait_until("an unhealthy replica", || !is_healthy(&handles[0]));
         drop(pause);
@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn assigned_replica_that_is_not_running_is_missing() {
         let image = image_with_groups(1..5, &[1, 2]);
-        let running = HashSet::from([1, 3].map(GroupId));
-        assert_eq!(missing_replicas(&image, 1, &running), [2, 4].map(GroupId));
+        let running = HashSet::from([1, 3].map(RaftGroupId));
+        assert_eq!(missing_replicas(&image, 1, &running), [2, 4].map(RaftGroupId));
         assert_eq!(missing_replicas(&image, 3, &HashSet::new()), []);
     }
 }

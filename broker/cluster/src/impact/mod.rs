@@ -27,7 +27,7 @@ use crate::leadership::health::STALL_THRESHOLD;
 use crate::quorum::Quorum;
 use crate::statuses::{WORKER_TIMEOUT, leader_statuses, replica_statuses};
 use local::{LocalReplicas, is_healthy};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{self as metadata, GROUP, Partition};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::{Engine, PartitionHandle};
@@ -155,7 +155,7 @@ impl ImpactReporter {
 
     /// Returns the groups whose lost local replica has not been replaced by a voter yet. A replica
     /// that has applied its own promotion also has all entries before it.
-    async fn unfinished_rebuilds(&self, engine: &Engine) -> Vec<GroupId> {
+    async fn unfinished_rebuilds(&self, engine: &Engine) -> Vec<RaftGroupId> {
         let groups = Vec::from_iter(self.context.rebuilding.lock().keys().copied());
         let statuses = replica_statuses(engine, groups).await;
         let mut rebuilding = self.context.rebuilding.lock();
@@ -175,7 +175,7 @@ impl ImpactReporter {
         &self,
         engine: &Engine,
         metadata: &metadata::MetadataHandle,
-        mut pending: Vec<GroupId>,
+        mut pending: Vec<RaftGroupId>,
     ) -> Vec<GroupReport> {
         let mut first_commits = HashMap::new();
         let mut reports = HashMap::new();
@@ -254,7 +254,7 @@ impl ImpactReporter {
 }
 
 /// Measures `replicas`, except those whose disk could block a thread indefinitely.
-async fn sizes(replicas: Vec<PartitionHandle>) -> Option<Vec<(GroupId, u64)>> {
+async fn sizes(replicas: Vec<PartitionHandle>) -> Option<Vec<(RaftGroupId, u64)>> {
     if replicas.is_empty() {
         return None;
     }

@@ -1,7 +1,7 @@
 //! The report on itself and the groups it leads that a broker sends for a restart impact or health
 //! check.
 
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
@@ -22,24 +22,24 @@ pub struct BrokerReport {
     pub(super) led: Vec<GroupReport>,
     /// Further led groups, combined by their state. See [`BrokerReport::combine`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) led_alike: Vec<(GroupReport, Vec<GroupId>)>,
+    pub(super) led_alike: Vec<(GroupReport, Vec<RaftGroupId>)>,
     /// The groups whose local replica is missing, offline, on a hung worker, or on a stalled or
     /// full disk.
-    pub(super) unhealthy: Vec<GroupId>,
+    pub(super) unhealthy: Vec<RaftGroupId>,
     /// The groups whose local replica was lost, and has not been replaced by a voter yet.
-    pub(super) rebuilding: Vec<GroupId>,
-    pub(super) leaderless: Vec<(GroupId, LeaderlessReplica)>,
+    pub(super) rebuilding: Vec<RaftGroupId>,
+    pub(super) leaderless: Vec<(RaftGroupId, LeaderlessReplica)>,
     /// The sizes in bytes of the local replicas that may be the source or the target of a rebuild.
-    pub(super) sizes: Vec<(GroupId, u64)>,
+    pub(super) sizes: Vec<(RaftGroupId, u64)>,
 }
 
 impl BrokerReport {
     /// Lists the state of groups only once if they have the same. In a small cluster with many
     /// partitions, this leaves little more than their IDs.
     pub(super) fn combine(&mut self) {
-        let mut alike = HashMap::<GroupReport, Vec<GroupId>>::new();
+        let mut alike = HashMap::<GroupReport, Vec<RaftGroupId>>::new();
         for mut led in std::mem::take(&mut self.led) {
-            let group = std::mem::replace(&mut led.group, GroupId(0));
+            let group = std::mem::replace(&mut led.group, RaftGroupId(0));
             alike.entry(led).or_default().push(group);
         }
         self.led_alike.extend(alike);
@@ -82,7 +82,7 @@ impl LeaderlessReplica {
 /// The state of a group as seen by its leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct GroupReport {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub term: u64,
     /// The brokers whose replicas are voters.
     pub voters: Vec<BrokerId>,
@@ -113,7 +113,7 @@ impl GroupReport {
     /// `committed`. Returns `None` during a joint membership change, a brief state that needs a
     /// majority of both voter sets.
     pub fn from_status(
-        group: GroupId,
+        group: RaftGroupId,
         status: &RaftStatus,
         committed: u64,
         members: &[(PeerId, BrokerId)],
@@ -200,7 +200,7 @@ mod tests {
         let members = [(10, 1), (20, 2), (30, 3), (40, 4)];
         let is_up = |broker| broker != 3;
         let is_in_sync = |broker| broker != 4;
-        GroupReport::from_status(GroupId(7), &status, committed, &members, is_up, is_in_sync)
+        GroupReport::from_status(RaftGroupId(7), &status, committed, &members, is_up, is_in_sync)
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn combined_report_round_trips_in_a_few_bytes_for_each_partition() {
         let state = |group: u64| GroupReport {
-            group: GroupId(group),
+            group: RaftGroupId(group),
             term: group % 5,
             ..led(&[(10, 9), (20, 8 + group % 2), (30, 9)], 9).expect("a report")
         };

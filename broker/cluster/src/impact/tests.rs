@@ -3,15 +3,15 @@
 use super::report::{BrokerReport, GroupReport};
 use super::verdict::{ClusterReport, PartitionAssignment, RestartImpact};
 use expect_test::{Expect, expect};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, GROUP};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-pub(super) const ORDERS: GroupId = GroupId(7);
+pub(super) const ORDERS: RaftGroupId = RaftGroupId(7);
 
-fn led(group: GroupId, voters: &[BrokerId]) -> GroupReport {
+fn led(group: RaftGroupId, voters: &[BrokerId]) -> GroupReport {
     GroupReport {
         group,
         term: 3,
@@ -332,7 +332,7 @@ fn response_lists_some_partitions_and_counts_all() {
     let partition = |index| PartitionAssignment {
         topic: "orders",
         partition: index,
-        group: GroupId(100 + u64::from(index)),
+        group: RaftGroupId(100 + u64::from(index)),
         brokers: &[3, 4, 5],
         replicas: 3,
         min_in_sync: 1,
@@ -391,7 +391,7 @@ fn situation(truths: &[PartitionState], down: &BTreeSet<BrokerId>) -> ClusterRep
     };
     let mut reports: BTreeMap<BrokerId, BrokerReport> = up.map(serving).collect();
     for (at, truth) in truths.iter().enumerate() {
-        let group = GroupId(GROUP.0 + at as u64);
+        let group = RaftGroupId(GROUP.0 + at as u64);
         let voters: Vec<BrokerId> = truth.voters.iter().copied().collect();
         for broker in &truth.unable {
             if let Some(report) = reports.get_mut(broker) {
@@ -422,7 +422,7 @@ fn impact(
     let concerned = |at: usize| PartitionAssignment {
         topic: "any",
         partition: at as u32,
-        group: GroupId(GROUP.0 + at as u64),
+        group: RaftGroupId(GROUP.0 + at as u64),
         brokers: &voters[at],
         replicas: voters[at].len(),
         min_in_sync: truths[at].min_in_sync,

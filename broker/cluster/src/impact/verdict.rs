@@ -7,7 +7,7 @@
 //! majority for good, where waiting would not help. Such partitions are listed as unavailable.
 
 use super::report::{BrokerReport, GroupReport, LeaderlessReplica};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, GROUP};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -22,7 +22,7 @@ pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
 pub struct PartitionAssignment<'a> {
     pub topic: &'a str,
     pub partition: u32,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     /// The brokers that have a replica, including those being added or removed.
     pub brokers: &'a [BrokerId],
     /// The replication factor, excluding any reassignment in progress.
@@ -81,11 +81,11 @@ pub struct ClusterReport {
     pub(super) with_strays: Vec<BrokerId>,
     pub(super) remote_storage: Vec<(BrokerId, Result<(), String>)>,
     /// For each group, the report from the leader with the highest term.
-    pub(super) leaders: HashMap<GroupId, (BrokerId, GroupReport)>,
-    unhealthy: HashSet<(GroupId, BrokerId)>,
-    pub(super) rebuilding: HashSet<(GroupId, BrokerId)>,
-    pub(super) leaderless: HashMap<(GroupId, BrokerId), LeaderlessReplica>,
-    pub(super) sizes: HashMap<(GroupId, BrokerId), u64>,
+    pub(super) leaders: HashMap<RaftGroupId, (BrokerId, GroupReport)>,
+    unhealthy: HashSet<(RaftGroupId, BrokerId)>,
+    pub(super) rebuilding: HashSet<(RaftGroupId, BrokerId)>,
+    pub(super) leaderless: HashMap<(RaftGroupId, BrokerId), LeaderlessReplica>,
+    pub(super) sizes: HashMap<(RaftGroupId, BrokerId), u64>,
     version: u64,
 }
 
@@ -339,7 +339,7 @@ impl ClusterReport {
     }
 
     /// Returns the problem that a broker reports about its own replica, if any.
-    pub(super) fn replica_problem(&self, group: GroupId, broker: BrokerId) -> Option<&'static str> {
+    pub(super) fn replica_problem(&self, group: RaftGroupId, broker: BrokerId) -> Option<&'static str> {
         if self.rebuilding.contains(&(group, broker)) {
             Some("has lost its replica")
         } else if self.unhealthy.contains(&(group, broker)) {

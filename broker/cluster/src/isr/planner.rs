@@ -17,7 +17,7 @@
 
 use super::members::{change, has_live_majority, needs_demotion, single};
 use millrace_balancer::{ReassignmentWait, WaitReason};
-use millrace_common::ports::{PeerId, all_members};
+use millrace_common::ports::{Index, PeerId, all_members};
 use millrace_metadata::{BrokerId, Partition};
 use millrace_raft::RaftStatus;
 use raft::eraftpb::ConfChangeType::{self, AddLearnerNode, AddNode, RemoveNode};
@@ -53,7 +53,7 @@ pub struct MembershipPlanner {
     has_fresh_metadata: bool,
     /// A replica has caught up if it has this entry, which is usually the commit index at the
     /// previous check.
-    required_index: Option<u64>,
+    required_index: Option<Index>,
     /// The target replicas and the brokers with a problem, at the previous check.
     circumstances: Option<(Vec<PeerId>, Vec<BrokerId>)>,
     /// The number of checks since the last probe. The first entry of the term counts as one.

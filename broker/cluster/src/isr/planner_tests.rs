@@ -2,7 +2,7 @@ use super::MembershipStep::{EndReassignment, Idle, RefreshMetadata, TransferLead
 use super::WaitReason::{CatchingUp, DiskUnhealthy, Down, NotResponding, ShuttingDown};
 use super::*;
 use crate::isr::members::delays_shutdown;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_raft::{PeerProgress, RaftRole};
 use raft::eraftpb::ConfState;
 
@@ -18,7 +18,7 @@ struct TestGroup {
 /// `target`.
 fn group(replicas: u8, target: &[BrokerId], voters: &[PeerId], learners: &[PeerId]) -> TestGroup {
     let partition = Partition {
-        group: GroupId(1),
+        group: RaftGroupId(1),
         replicas: (1..=replicas.into()).collect(),
         peers: (1..=replicas.into()).collect(),
         last_peer: replicas.into(),

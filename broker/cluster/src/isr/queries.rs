@@ -5,7 +5,7 @@
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_raft::RaftStatus;
 use millrace_replica::Engine;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub(super) struct WorkerResponse<T> {
     pub worker: usize,
     /// The value that was passed to [`StatusQueries::start`] with this query.
     pub round: T,
-    pub statuses: Vec<(GroupId, RaftStatus)>,
+    pub statuses: Vec<(RaftGroupId, RaftStatus)>,
 }
 
 pub(super) struct StatusQueries<T> {
@@ -33,7 +33,7 @@ impl<T: Clone + Send + 'static> StatusQueries<T> {
     }
 
     /// Queries the workers that have no query pending. See [`Engine::query_awake_leaders`].
-    pub fn start(&mut self, engine: &Engine, quiesced: &Arc<[GroupId]>, round: &T) {
+    pub fn start(&mut self, engine: &Engine, quiesced: &Arc<[RaftGroupId]>, round: &T) {
         for (worker, response) in engine.query_awake_leaders(quiesced, &self.pending_workers) {
             self.pending_workers.insert(worker);
             let round = round.clone();
@@ -84,9 +84,9 @@ mod tests {
         let dir = tempfile::tempdir().expect("dir");
         let config = TopicConfig::default();
         let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
-        let handles = engine.create(&[(GroupId(1), config)]).expect("create");
+        let handles = engine.create(&[(RaftGroupId(1), config)]).expect("create");
         wait_until("a leader", || is_leader(&handles[0]));
-        let groups: Arc<[GroupId]> = Arc::new([GroupId(1)]);
+        let groups: Arc<[RaftGroupId]> = Arc::new([RaftGroupId(1)]);
         let mut queries = StatusQueries::<u32>::new();
         let hang = hang_worker(&handles[0]);
         for round in 1..=3 {

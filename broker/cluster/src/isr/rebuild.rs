@@ -10,7 +10,7 @@
 use super::IsrManager;
 use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
 use crate::statuses::WORKER_TIMEOUT;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::Engine;
@@ -87,7 +87,7 @@ impl RebuildAttempts {
 
 /// A corrupt replica that the metadata lists as created on this broker.
 struct CorruptReplica {
-    group: GroupId,
+    group: RaftGroupId,
     peer: PeerId,
     topic: Uuid,
     name: String,
@@ -132,7 +132,7 @@ impl IsrManager {
         self.rebuilt_replicas.load(Ordering::Relaxed)
     }
 
-    async fn rebuild_corrupt_replicas(&self, attempts: &mut HashMap<GroupId, RebuildAttempts>) {
+    async fn rebuild_corrupt_replicas(&self, attempts: &mut HashMap<RaftGroupId, RebuildAttempts>) {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
             return;
@@ -217,7 +217,7 @@ impl IsrManager {
     fn registered_replicas(
         &self,
         image: &MetadataImage,
-        errors: Vec<(GroupId, Arc<str>)>,
+        errors: Vec<(RaftGroupId, Arc<str>)>,
     ) -> Vec<CorruptReplica> {
         let registered = errors.into_iter().filter_map(|(group, error)| {
             let (topic, index) = image.topics.locate(group)?;
@@ -239,8 +239,8 @@ impl IsrManager {
 
     /// Asks each partition's leader whether the replica can be abandoned, and returns the approved
     /// groups.
-    async fn request_approval(&self, corrupt: &[CorruptReplica]) -> BTreeSet<GroupId> {
-        let mut requests: BTreeMap<BrokerId, Vec<(GroupId, PeerId)>> = BTreeMap::new();
+    async fn request_approval(&self, corrupt: &[CorruptReplica]) -> BTreeSet<RaftGroupId> {
+        let mut requests: BTreeMap<BrokerId, Vec<(RaftGroupId, PeerId)>> = BTreeMap::new();
         for replica in corrupt {
             // If this broker was the leader, no successor is known yet.
             if let Some(leader) = self.leadership.leaders.get(replica.group)
@@ -259,7 +259,7 @@ impl IsrManager {
                 .await;
             // A failed request is retried in the next round.
             if let Ok(response) = result
-                && let Some(groups) = decode::<Vec<GroupId>>(leader, &response)
+                && let Some(groups) = decode::<Vec<RaftGroupId>>(leader, &response)
             {
                 approved.extend(groups);
             }
@@ -268,7 +268,7 @@ impl IsrManager {
     }
 
     /// Returns the groups that are led by this broker and can do without the given replica.
-    pub(crate) async fn approve_rebuilds(&self, replicas: &[(GroupId, PeerId)]) -> Vec<GroupId> {
+    pub(crate) async fn approve_rebuilds(&self, replicas: &[(RaftGroupId, PeerId)]) -> Vec<RaftGroupId> {
         let Some(engine) = self.context.engine() else {
             return Vec::new();
         };
@@ -295,8 +295,8 @@ impl IsrManager {
 
 fn leader_statuses(
     engine: &Engine,
-    replicas: &[(GroupId, PeerId)],
-) -> mpsc::UnboundedReceiver<(GroupId, RaftStatus)> {
+    replicas: &[(RaftGroupId, PeerId)],
+) -> mpsc::UnboundedReceiver<(RaftGroupId, RaftStatus)> {
     let (sender, statuses) = mpsc::unbounded_channel();
     let groups = replicas.iter().map(|(group, _)| (*group, true));
     engine.query_leaders(&Arc::new(groups.collect()), move |group, status| {

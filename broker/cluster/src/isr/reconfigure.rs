@@ -3,7 +3,7 @@
 use super::IsrManager;
 use super::planner::MembershipStep;
 use millrace_balancer::{ReassignmentWait, WaitReason};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataHandle, MetadataImage, Partition};
 use millrace_replica::Engine;
 use std::time::Instant;
@@ -62,7 +62,7 @@ impl IsrManager {
         &self,
         engine: &Engine,
         image: &MetadataImage,
-        group: GroupId,
+        group: RaftGroupId,
         step: MembershipStep,
         refresh: &mut MetadataRefresh,
     ) {
@@ -102,7 +102,7 @@ impl IsrManager {
         engine: &Engine,
         metadata: MetadataHandle,
         image: &MetadataImage,
-        group: GroupId,
+        group: RaftGroupId,
     ) {
         let (Some(handle), Some((topic, index, partition))) =
             (engine.partition(group), image.locate_group(group))

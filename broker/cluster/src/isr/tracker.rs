@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
 use millrace_balancer::ReassignmentWait;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{Index, Term, RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::{PeerProgress, RaftStatus};
@@ -31,17 +31,17 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 struct IsrTracker {
     /// The replicas according to the metadata.
     members: Arc<[(PeerId, BrokerId)]>,
-    term: u64,
+    term: Term,
     max_lag: Duration,
     /// The leader's last log index at the previous check.
-    last_index: Option<u64>,
+    last_index: Option<Index>,
     /// Whether `adopt_first_isr` has been applied.
     has_first_isr: bool,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
-    /// For each follower that trails by more than one check: a last log index of the leader that it
-    /// has yet to reach, and the time at which the log ended there.
-    targets: BTreeMap<PeerId, (u64, Instant)>,
+    /// For each follower that lacks entries which the leader had at the previous check: the index
+    /// that it has yet to reach, and the time at which the leader's log ended there.
+    targets: BTreeMap<PeerId, CatchUpTarget>,
     /// The replicas that were offline, or whose brokers were down, at the previous check.
     down: Vec<PeerId>,
     /// The time of the previous check.
@@ -51,9 +51,17 @@ struct IsrTracker {
     planner: MembershipPlanner,
 }
 
+/// An earlier end of the leader's log, which a trailing follower has yet to reach.
+#[derive(Clone, Copy)]
+struct CatchUpTarget {
+    index: Index,
+    /// The time at which the log ended at `index`.
+    since: Instant,
+}
+
 impl IsrTracker {
     /// Creates a tracker with no recorded progress.
-    fn new(members: Arc<[(PeerId, BrokerId)]>, term: u64, max_lag: Duration) -> IsrTracker {
+    fn new(members: Arc<[(PeerId, BrokerId)]>, term: Term, max_lag: Duration) -> IsrTracker {
         IsrTracker {
             members,
             term,
@@ -128,13 +136,13 @@ impl IsrTracker {
         &mut self,
         status: &RaftStatus,
         follower: &PeerProgress,
-        target: Option<(u64, Instant)>,
+        target: Option<CatchUpTarget>,
         now: Instant,
     ) {
-        let mut next_target = (status.last_index, now);
+        let mut next_target = CatchUpTarget { index: status.last_index, since: now };
         match target {
-            Some((index, since)) if follower.matched < index => next_target = (index, since),
-            Some((_, since))
+            Some(target) if follower.matched < target.index => next_target = target,
+            Some(CatchUpTarget { since, .. })
                 if self.is_in_sync(follower.peer, now) || follower.matched >= status.commit =>
             {
                 self.caught_up.insert(follower.peer, since);
@@ -166,31 +174,36 @@ impl IsrTracker {
 struct CheckRound {
     image: Arc<MetadataImage>,
     fresh_as_of: Option<Instant>,
-    listing: (u64, u64),
+    listing: ListingVersion,
+}
+
+/// The context's counters at one listing of the led partitions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct ListingVersion {
+    connectivity_changes: u64,
+    replica_changes: u64,
 }
 
 /// The replicated partitions that this broker leads. They are listed again only after a change.
 #[derive(Default)]
 struct LedPartitions {
-    members: HashMap<GroupId, Arc<[(PeerId, BrokerId)]>>,
-    trackers: HashMap<GroupId, IsrTracker>,
+    members: HashMap<RaftGroupId, Arc<[(PeerId, BrokerId)]>>,
+    trackers: HashMap<RaftGroupId, IsrTracker>,
     /// The groups to check even if they are quiesced. A group is settled if, at its last check, the
     /// raft membership matched the metadata and all live replicas were in sync. Its ISR then cannot
     /// change while it is quiesced and the same brokers are up.
-    unsettled: HashSet<GroupId>,
+    unsettled: HashSet<RaftGroupId>,
     /// The context's counters at the last listing.
     connectivity_changes: u64,
     replica_changes: u64,
     metadata_refresh: MetadataRefresh,
     /// The waiting reassignments in the latest response of each worker.
-    waits: BTreeMap<usize, Vec<(GroupId, ReassignmentWait)>>,
+    waits: BTreeMap<usize, Vec<(RaftGroupId, ReassignmentWait)>>,
 }
 
 impl LedPartitions {
     /// Returns a value that changes whenever the partitions are listed again.
-    fn listing(&self) -> (u64, u64) {
-        (self.connectivity_changes, self.replica_changes)
-    }
+    fn listing(&self) -> ListingVersion { ListingVersion { connectivity_changes: self.connectivity_changes, replica_changes: self.replica_changes } }
 
     fn refresh(&mut self, context: &Context, engine: &Engine) {
         let connectivity_changes = context.connectivity_changes.load(Ordering::Relaxed);
@@ -218,7 +231,7 @@ impl LedPartitions {
     }
 
     /// Returns the groups to check even if they are quiesced.
-    fn forced_checks(&mut self, image: &MetadataImage) -> Arc<[GroupId]> {
+    fn forced_checks(&mut self, image: &MetadataImage) -> Arc<[RaftGroupId]> {
         let led = image
             .topics
             .reassigning()

@@ -3,7 +3,7 @@
 
 use super::Leadership;
 use super::election_slots::is_own_slot;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, GROUP, INTERNAL_TOPICS};
 use millrace_partition::Role;
 use millrace_raft::Priority;
@@ -42,7 +42,7 @@ impl Leadership {
     }
 
     /// Serves the elections of partitions that a client is waiting for before those of others.
-    pub fn expedite_elections(&self, groups: impl Iterator<Item = GroupId>) {
+    pub fn expedite_elections(&self, groups: impl Iterator<Item = RaftGroupId>) {
         if let Some(engine) = self.context.engine() {
             let groups = groups.take(MAX_EXPEDITED_ELECTIONS);
             let op = LeadershipOp::Prioritize(Priority::Requested);

@@ -11,7 +11,7 @@ mod tests;
 
 use super::Leadership;
 use super::announcements::Announcement;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Term, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::epochs::leader_epoch_of;
 use parking_lot::RwLock;
@@ -31,7 +31,7 @@ const MIN_PRUNED_PARTITIONS: usize = 2_000;
 /// The leader and in-sync replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderAndIsr {
-    pub term: u64,
+    pub term: Term,
     pub broker: BrokerId,
     /// The ids of the brokers whose replicas are in sync.
     pub in_sync: Arc<[BrokerId]>,
@@ -56,18 +56,18 @@ pub struct LeaderCache {
 
 impl LeaderCache {
     /// Returns the last announced leader, unless its leadership is known to have ended.
-    pub fn get(&self, group: GroupId) -> Option<LeaderAndIsr> {
+    pub fn get(&self, group: RaftGroupId) -> Option<LeaderAndIsr> {
         let last = self.table.read().get(group)?;
         (!last.has_ended).then_some(last.leader)
     }
 
     /// Returns the highest announced term, even if that leadership has ended.
-    pub(crate) fn last_term(&self, group: GroupId) -> Option<u64> {
+    pub(crate) fn last_term(&self, group: RaftGroupId) -> Option<Term> {
         Some(self.table.read().get(group)?.leader.term)
     }
 
     /// Returns the last announced ISR, even if that leadership has ended.
-    pub(crate) fn last_isr(&self, group: GroupId) -> Option<Arc<[BrokerId]>> {
+    pub(crate) fn last_isr(&self, group: RaftGroupId) -> Option<Arc<[BrokerId]>> {
         Some(self.table.read().get(group)?.leader.in_sync)
     }
 
@@ -90,7 +90,7 @@ impl LeaderCache {
     }
 
     /// Stores leaderships of this broker. Those that have changed will be announced.
-    pub(crate) fn store_own(&self, leaderships: Vec<(GroupId, LeaderAndIsr)>) {
+    pub(crate) fn store_own(&self, leaderships: Vec<(RaftGroupId, LeaderAndIsr)>) {
         for (group, leader) in leaderships {
             let mut table = self.table.write();
             if table.update(Announcement::current(group, leader)) {
@@ -132,7 +132,7 @@ impl LeaderCache {
 
     /// Ends this broker's former leaderships for which no successor has appeared in time. The end
     /// is announced if `exists` returns true for the partition.
-    pub(super) fn end_without_successor(&self, exists: impl Fn(GroupId) -> bool) {
+    pub(super) fn end_without_successor(&self, exists: impl Fn(RaftGroupId) -> bool) {
         let ended = self.table.write().end_stepped_down(Instant::now());
         for group in ended.into_iter().filter(|group| exists(*group)) {
             let mut table = self.table.write();
@@ -147,7 +147,7 @@ impl LeaderCache {
     /// deadline passes.
     pub async fn wait_for_successor(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         me: BrokerId,
         deadline: Instant,
         is_known: impl Fn() -> bool,
@@ -165,7 +165,7 @@ impl LeaderCache {
 
     /// Records that `me` does not lead the group. If it is the last known leader, a successor has
     /// yet to announce itself.
-    pub(super) fn record_step_down(&self, group: GroupId, me: BrokerId) {
+    pub(super) fn record_step_down(&self, group: RaftGroupId, me: BrokerId) {
         let mut table = self.table.write();
         if table.is_led_by(group, me) {
             table.stepped_down.entry(group).or_insert_with(Instant::now);
@@ -174,7 +174,7 @@ impl LeaderCache {
 
     /// Given that `me` does not lead the group, returns true if it did so recently and a successor
     /// is expected soon.
-    fn expects_successor(&self, group: GroupId, me: BrokerId) -> bool {
+    fn expects_successor(&self, group: RaftGroupId, me: BrokerId) -> bool {
         let table = self.table.read();
         let stepped_down = table.stepped_down.get(&group);
         table.is_led_by(group, me)

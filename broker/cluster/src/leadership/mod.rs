@@ -17,7 +17,7 @@ pub use preferred_leader::PreferredElectionError;
 pub use unclean::UncleanElectionError;
 
 use crate::context::Context;
-use announcements::{AnnouncementInbox, AnnouncementProtocol};
+use announcements::AnnouncementInbox;
 use health::DiskHealth;
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
@@ -34,7 +34,7 @@ pub struct Leadership {
     pub(crate) leaders: LeaderCache,
     inbox: Mutex<AnnouncementInbox>,
     /// For each broker that has connected, the channel that wakes the task that announces to it.
-    recipients: Mutex<HashMap<BrokerId, watch::Sender<AnnouncementProtocol>>>,
+    recipients: Mutex<HashMap<BrokerId, watch::Sender<()>>>,
     pub(crate) health: DiskHealth,
     elections_won: AtomicU64,
     unclean_elections: AtomicU64,

@@ -4,7 +4,7 @@
 use super::LeaderAndIsr;
 use super::Leadership;
 use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
@@ -35,13 +35,13 @@ pub enum PreferredElectionError {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct TransferRequest {
-    group: GroupId,
+    group: RaftGroupId,
     to: PeerId,
 }
 
 impl Leadership {
     /// Returns the partition's leader, waiting briefly (at most until `deadline`) if none is known.
-    pub async fn wait_for_leader(&self, group: GroupId, deadline: Instant) -> Option<LeaderAndIsr> {
+    pub async fn wait_for_leader(&self, group: RaftGroupId, deadline: Instant) -> Option<LeaderAndIsr> {
         let deadline = deadline.min(Instant::now() + LEADER_WAIT_TIMEOUT);
         self.wait_for_leaders(&[group], deadline).await;
         self.live_leader(group)
@@ -49,7 +49,7 @@ impl Leadership {
 
     /// Waits until every group has a known leader or `deadline` passes. The leader of a new
     /// partition, or of a partition in an election, is announced after a short delay.
-    pub async fn wait_for_leaders(&self, groups: &[GroupId], deadline: Instant) {
+    pub async fn wait_for_leaders(&self, groups: &[RaftGroupId], deadline: Instant) {
         for group in groups {
             while self.live_leader(*group).is_none() {
                 if Instant::now() >= deadline {
@@ -60,7 +60,7 @@ impl Leadership {
         }
     }
 
-    pub(crate) fn live_leader(&self, group: GroupId) -> Option<LeaderAndIsr> {
+    pub(crate) fn live_leader(&self, group: RaftGroupId) -> Option<LeaderAndIsr> {
         let leader = self.leaders.get(group);
         leader.filter(|leader| self.context.is_up(leader.broker))
     }
@@ -138,7 +138,7 @@ impl Leadership {
     pub(crate) fn find_leaders_to_restore(
         &self,
         image: &MetadataImage,
-        pending: &mut Vec<GroupId>,
+        pending: &mut Vec<RaftGroupId>,
     ) -> bool {
         let settled = image
             .topics
@@ -166,7 +166,7 @@ impl Leadership {
     pub(crate) fn restore_preferred_leaders(
         &self,
         image: &MetadataImage,
-        pending: &mut Vec<GroupId>,
+        pending: &mut Vec<RaftGroupId>,
     ) {
         request_batch(pending, |group| {
             let Some((topic_id, _, partition)) = image.locate_group(*group) else {
@@ -207,9 +207,9 @@ impl Leadership {
         }
     }
 
-    /// Returns true if this broker leads the group, and `follower` is behind by more than one ISR
-    /// check. Other brokers do not know that.
-    fn is_trailing(&self, group: GroupId, follower: PeerId) -> bool {
+    /// Returns true if this broker leads the group, and `follower` trails: it lacks entries that
+    /// the leader had at the previous ISR check. Other brokers do not know that.
+    fn is_trailing(&self, group: RaftGroupId, follower: PeerId) -> bool {
         let trailing = self.context.trailing_followers.lock();
         let followers = trailing.get(&group);
         followers.is_some_and(|followers| followers.contains(&follower))
@@ -258,7 +258,7 @@ impl Leadership {
         should_transfer
     }
 
-    fn is_in_sync(&self, group: GroupId, broker: BrokerId) -> bool {
+    fn is_in_sync(&self, group: RaftGroupId, broker: BrokerId) -> bool {
         let leader = self.leaders.get(group);
         self.context.up.lock().contains_key(&broker)
             && leader.is_some_and(|leader| leader.in_sync.contains(&broker))
@@ -267,7 +267,7 @@ impl Leadership {
 
 /// Removes partitions from `pending` until `request` has started a full batch of transfers, and
 /// returns the number of transfers.
-fn request_batch(pending: &mut Vec<GroupId>, request: impl FnMut(&GroupId) -> bool) -> usize {
+fn request_batch(pending: &mut Vec<RaftGroupId>, request: impl FnMut(&RaftGroupId) -> bool) -> usize {
     let requested = std::iter::from_fn(|| pending.pop()).filter(request);
     requested.take(MAX_TRANSFERS_PER_BATCH).count()
 }
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn batches_are_bounded_and_visit_every_partition_once() {
-        let all = Vec::from_iter((0..4_020).map(GroupId));
+        let all = Vec::from_iter((0..4_020).map(RaftGroupId));
         let mut pending = all.clone();
         let mut visited = Vec::new();
         let batches = [(); 10].map(|()| {

@@ -17,7 +17,7 @@ pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
 use crate::connections::discovery::Discovery;
 use crate::context::Context;
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, PeerId};
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ pub struct Quorum {
     /// A random id for this run of the broker process.
     pub(crate) incarnation: u64,
     /// The last log index of the local metadata replica when this process started.
-    pub(crate) startup_last_index: OnceLock<u64>,
+    pub(crate) startup_last_index: OnceLock<Index>,
     /// The incarnation most recently reported for each metadata replica.
     incarnations: Mutex<BTreeMap<PeerId, u64>>,
     /// On the active controller, the new replicas of voters that lost their disks, until the lost

@@ -15,7 +15,7 @@
 
 use super::Quorum;
 use crate::connections::dispatcher::{BrokerInfo, STALE_DISK, encode};
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand, ObservedProgress};
 use millrace_raft::RaftStatus;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ const STALE_DISK_ADVICE: &str = "its log directories are an old copy that lacks 
 
 /// Returns true if an incarnation that started at `last_index` has a stale disk, given the
 /// replica's recorded position.
-fn is_stale(recorded: Option<&ObservedProgress>, incarnation: u64, last_index: u64) -> bool {
+fn is_stale(recorded: Option<&ObservedProgress>, incarnation: u64, last_index: Index) -> bool {
     recorded
         .is_some_and(|recorded| recorded.incarnation != incarnation && last_index < recorded.index)
 }
@@ -71,7 +71,7 @@ impl Quorum {
         &self,
         from: BrokerId,
         replica: PeerId,
-        recorded_index: u64,
+        recorded_index: Index,
     ) {
         let startup_index = self.startup_last_index.get().copied().unwrap_or_default();
         // The reporter may be comparing against progress made by this incarnation before learning

@@ -2,7 +2,7 @@
 
 use super::Quorum;
 use crate::connections::dispatcher::{DESCRIBE_QUORUM, decode, encode};
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, Term, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumDescription {
     pub leader: BrokerId,
-    pub term: u64,
-    pub commit: u64,
+    pub term: Term,
+    pub commit: Index,
     pub replicas: Vec<QuorumReplica>,
 }
 
@@ -29,7 +29,7 @@ pub struct QuorumReplica {
     pub broker: Option<BrokerId>,
     pub is_voter: bool,
     /// The last log index that the replica is known to have.
-    pub matched: u64,
+    pub matched: Index,
     pub is_up: bool,
 }
 
@@ -37,10 +37,10 @@ pub struct QuorumReplica {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalQuorumStatus {
     pub is_leader: bool,
-    pub term: u64,
+    pub term: Term,
     // applied <= commit
-    pub commit: u64,
-    pub applied: u64,
+    pub commit: Index,
+    pub applied: Index,
     pub voters: usize,
     /// The number of voters whose brokers are up.
     pub voters_up: usize,

@@ -2,30 +2,30 @@
 //! disks. The reconciler carries out the action, unless the local replica is a stray (see
 //! [`super::evidence`]).
 
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, UncleanElection};
 
 /// The replicas stored on a broker's disks.
 pub trait LocalReplicas {
     /// Returns true if a replica of the group exists, whether or not it is running.
-    fn has_replica(&self, group: GroupId) -> bool;
+    fn has_replica(&self, group: RaftGroupId) -> bool;
 
     /// Returns true if the local replica was created for a raft peer other than `peer`.
-    fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool;
+    fn belongs_to_another_peer(&self, group: RaftGroupId, peer: PeerId) -> bool;
 
     /// Returns the raft peer as which the local replica runs.
-    fn running_peer(&self, _group: GroupId) -> Option<PeerId> {
+    fn running_peer(&self, _group: RaftGroupId) -> Option<PeerId> {
         None
     }
 
     /// Returns true if the group's local data is corrupt, even if all that exists is an unreadable
     /// part.
-    fn is_corrupt(&self, _group: GroupId) -> bool {
+    fn is_corrupt(&self, _group: RaftGroupId) -> bool {
         false
     }
 
     /// Returns true if the local replica belongs to the raft group from before `election`.
-    fn predates(&self, _group: GroupId, _election: UncleanElection) -> bool {
+    fn predates(&self, _group: RaftGroupId, _election: UncleanElection) -> bool {
         false
     }
 
@@ -126,9 +126,9 @@ pub fn replica_action(
 pub fn unassigned(
     image: &MetadataImage,
     broker: BrokerId,
-    local_groups: impl IntoIterator<Item = GroupId>,
-) -> Vec<GroupId> {
-    let is_assigned = |group: &GroupId| {
+    local_groups: impl IntoIterator<Item = RaftGroupId>,
+) -> Vec<RaftGroupId> {
+    let is_assigned = |group: &RaftGroupId| {
         image
             .partition_of(*group)
             .is_some_and(|it| it.replicas.contains(&broker))
@@ -151,23 +151,23 @@ mod tests {
     }
 
     impl LocalReplicas for Disks {
-        fn has_replica(&self, _: GroupId) -> bool {
+        fn has_replica(&self, _: RaftGroupId) -> bool {
             self.stored_peer.is_some()
         }
 
-        fn belongs_to_another_peer(&self, _: GroupId, peer: PeerId) -> bool {
+        fn belongs_to_another_peer(&self, _: RaftGroupId, peer: PeerId) -> bool {
             self.stored_peer != Some(peer)
         }
 
-        fn running_peer(&self, _: GroupId) -> Option<PeerId> {
+        fn running_peer(&self, _: RaftGroupId) -> Option<PeerId> {
             self.stored_peer
         }
 
-        fn predates(&self, _: GroupId, election: UncleanElection) -> bool {
+        fn predates(&self, _: RaftGroupId, election: UncleanElection) -> bool {
             self.stored_peer.is_some_and(|peer| peer < election.peer)
         }
 
-        fn is_corrupt(&self, _: GroupId) -> bool {
+        fn is_corrupt(&self, _: RaftGroupId) -> bool {
             self.is_corrupt
         }
 
@@ -179,7 +179,7 @@ mod tests {
     /// Returns a partition on brokers 7, 8 and 9, with peer ids 1, 2 and 3.
     fn partition(created: &[BrokerId]) -> Partition {
         Partition {
-            group: GroupId(4),
+            group: RaftGroupId(4),
             replicas: vec![7, 8, 9],
             peers: vec![1, 2, 3],
             last_peer: 3,

@@ -2,7 +2,7 @@
 //! since the previous one.
 
 use super::topic::HostedTopics;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::{BrokerConfig, TopicConfig, TopicSettings};
 use millrace_metadata::{MetadataImage, Partition, Topic};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ impl Changes {
         image: &MetadataImage,
         hosted: &HostedTopics,
         broker: &BrokerConfig,
-        retried: &BTreeSet<GroupId>,
+        retried: &BTreeSet<RaftGroupId>,
         is_full: bool,
     ) -> Changes {
         let ids = image
@@ -91,7 +91,7 @@ impl Changes {
     }
 
     /// Returns the raft groups of all updated partitions and deleted topics.
-    pub fn groups(&self) -> impl Iterator<Item = GroupId> {
+    pub fn groups(&self) -> impl Iterator<Item = RaftGroupId> {
         let updated = self
             .updated
             .iter()

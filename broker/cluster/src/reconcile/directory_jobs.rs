@@ -5,7 +5,7 @@
 //! the jobs that could not start, are *deferred*: the reconciler makes no decision about them,
 //! because their state on disk is unknown or out of date.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_replica::Engine;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const STARTUP_JOB_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_REPLICAS_PER_JOB: usize = 4096;
 
 struct OverdueJob {
-    groups: Vec<GroupId>,
+    groups: Vec<RaftGroupId>,
     /// Disconnects when the job ends.
     running: Receiver<()>,
 }
@@ -35,7 +35,7 @@ pub struct DirectoryJobs {
     timeout: Duration,
     /// By directory path.
     overdue: BTreeMap<String, OverdueJob>,
-    deferred: BTreeSet<GroupId>,
+    deferred: BTreeSet<RaftGroupId>,
 }
 
 impl DirectoryJobs {
@@ -51,7 +51,7 @@ impl DirectoryJobs {
     }
 
     /// Begins a reconciliation. Returns the replicas that the previous one deferred.
-    pub fn begin(&mut self) -> BTreeSet<GroupId> {
+    pub fn begin(&mut self) -> BTreeSet<RaftGroupId> {
         self.overdue
             .retain(|_, job| job.running.try_recv() == Err(TryRecvError::Empty));
         let in_progress = self.overdue.values().flat_map(|job| &job.groups);
@@ -64,7 +64,7 @@ impl DirectoryJobs {
         !self.deferred.is_empty()
     }
 
-    pub fn is_deferred(&self, group: GroupId) -> bool {
+    pub fn is_deferred(&self, group: RaftGroupId) -> bool {
         self.deferred.contains(&group)
     }
 
@@ -77,7 +77,7 @@ impl DirectoryJobs {
     pub fn run<T: Send + 'static>(
         &mut self,
         directory: String,
-        groups: Vec<GroupId>,
+        groups: Vec<RaftGroupId>,
         job: impl FnOnce(&Engine) -> T + Send + 'static,
     ) -> Option<T> {
         if self.is_hung(&directory) {
@@ -112,10 +112,10 @@ impl DirectoryJobs {
     /// the results of the jobs that were not deferred.
     pub fn run_by_directory<I: Send + 'static, T: Send + 'static>(
         &mut self,
-        items: Vec<(GroupId, I)>,
-        job: fn(&Engine, Vec<(GroupId, I)>) -> T,
+        items: Vec<(RaftGroupId, I)>,
+        job: fn(&Engine, Vec<(RaftGroupId, I)>) -> T,
     ) -> Vec<T> {
-        let mut by_directory: BTreeMap<String, Vec<(GroupId, I)>> = BTreeMap::new();
+        let mut by_directory: BTreeMap<String, Vec<(RaftGroupId, I)>> = BTreeMap::new();
         for item in items.into_iter().filter(|item| !self.is_deferred(item.0)) {
             let directory = self.engine.directory_of(item.0).unwrap_or_default();
             by_directory.entry(directory).or_default().push(item);
@@ -151,7 +151,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let engine = Engine::open_dormant(&options(&[dir.path()])).expect("the engine opens");
         let mut jobs = DirectoryJobs::new(Arc::new(engine), TaskTracker::new());
-        let items = Vec::from_iter((0..10_000).map(|id| (GroupId(id), ())));
+        let items = Vec::from_iter((0..10_000).map(|id| (RaftGroupId(id), ())));
         let batches = jobs.run_by_directory(items.clone(), |_, batch| batch);
         assert_eq!(
             Vec::from_iter(batches.iter().map(Vec::len)),

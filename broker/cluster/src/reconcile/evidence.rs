@@ -8,10 +8,10 @@
 //! another [history](crate::quorum::history), which uses the same indexes and IDs.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Topic};
 use millrace_replica::Engine;
-use millrace_storage::log_dir::ReplicaLabel;
+use millrace_storage::log_dir::{GroupRange, ReplicaLabel};
 use uuid::Uuid;
 
 /// The maximum number of group ID ranges in a label. Each growth of a topic may add one.
@@ -21,7 +21,7 @@ const MAX_GROUP_RANGES: usize = 64;
 pub fn is_assigned(
     image: &MetadataImage,
     broker: BrokerId,
-    group: GroupId,
+    group: RaftGroupId,
     label: &ReplicaLabel,
 ) -> bool {
     let Some((topic_id, _, partition)) = image.locate_group(group) else {
@@ -41,13 +41,13 @@ pub fn is_assigned(
 
 /// Returns true if an election or an adoption can have put the labeled replica into the topic. In
 /// another history, an unrelated topic may have the same group ID.
-fn may_join_topic(label: &ReplicaLabel, group: GroupId, topic_id: Uuid) -> bool {
+fn may_join_topic(label: &ReplicaLabel, group: RaftGroupId, topic_id: Uuid) -> bool {
     label.topic_id == topic_id || separate_topic_id(label, group).is_none_or(|id| id == topic_id)
 }
 
 /// Returns the topic ID for a stray that is adopted as a topic of its own, or `None` if the label
 /// names no topic. It is derived from the label, so that the replica can recognize that topic.
-pub(super) fn separate_topic_id(label: &ReplicaLabel, group: GroupId) -> Option<Uuid> {
+pub(super) fn separate_topic_id(label: &ReplicaLabel, group: RaftGroupId) -> Option<Uuid> {
     let (high, low) = label.topic_id.as_u64_pair();
     (!label.topic_id.is_nil()).then(|| Uuid::from_u64_pair(high, low.rotate_left(1) ^ group.0))
 }
@@ -56,7 +56,7 @@ pub(super) fn separate_topic_id(label: &ReplicaLabel, group: GroupId) -> Option<
 pub(super) fn is_in_history(
     image: &MetadataImage,
     history_id: u64,
-    group: GroupId,
+    group: RaftGroupId,
     label: &ReplicaLabel,
 ) -> bool {
     let indexes = image.last_rewind.index..=image.version;
@@ -72,7 +72,7 @@ pub(crate) fn is_stray(
     image: &MetadataImage,
     history_id: u64,
     broker: BrokerId,
-    group: GroupId,
+    group: RaftGroupId,
     engine: &Engine,
 ) -> bool {
     let action = || {
@@ -107,14 +107,12 @@ pub(crate) fn is_stray(
 }
 
 /// Returns the value of [`ReplicaLabel::group_ranges`], which is empty if there are too many.
-pub(super) fn group_ranges(topic: &Topic) -> Vec<(u64, u32)> {
-    let mut ranges: Vec<(u64, u32)> = Vec::new();
+pub(super) fn group_ranges(topic: &Topic) -> Vec<GroupRange> {
+    let mut ranges: Vec<GroupRange> = Vec::new();
     for partition in &topic.partitions {
         match ranges.last_mut() {
-            Some((first, length)) if *first + u64::from(*length) == partition.group.0 => {
-                *length += 1;
-            }
-            _ => ranges.push((partition.group.0, 1)),
+            Some(range) if range.end() == partition.group => range.length += 1,
+            _ => ranges.push(GroupRange { first: partition.group, length: 1 }),
         }
     }
     if ranges.len() > MAX_GROUP_RANGES {
@@ -133,7 +131,7 @@ mod tests {
             assigned_at,
             ..ReplicaLabel::default()
         };
-        is_in_history(image, 0, GroupId(group), &label)
+        is_in_history(image, 0, RaftGroupId(group), &label)
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::changes::UpdatedTopic;
 use super::directory_jobs::DirectoryJobs;
 use super::evidence::{group_ranges, is_in_history};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_replica::Engine;
 use millrace_storage::log_dir::ReplicaLabel;
@@ -17,7 +17,7 @@ pub fn assigned_labels(
     engine: &Engine,
     changed: &[UpdatedTopic],
     may_run: impl Fn(&Partition) -> bool,
-) -> Vec<(GroupId, ReplicaLabel)> {
+) -> Vec<(RaftGroupId, ReplicaLabel)> {
     let mut labels = Vec::new();
     for updated @ UpdatedTopic { topic, .. } in changed {
         let mut ranges = None;
@@ -48,7 +48,7 @@ pub fn assigned_labels(
 
 /// Returns the label that marks a replica as a stray, unless it has that label. The mark keeps any
 /// later image from being mistaken for evidence.
-pub fn stray_label(engine: &Engine, group: GroupId) -> Option<(GroupId, ReplicaLabel)> {
+pub fn stray_label(engine: &Engine, group: RaftGroupId) -> Option<(RaftGroupId, ReplicaLabel)> {
     let label = match engine.label(group) {
         Some(label) if label.assigned_at.is_none() => return None,
         Some(label) => ReplicaLabel {
@@ -61,13 +61,13 @@ pub fn stray_label(engine: &Engine, group: GroupId) -> Option<(GroupId, ReplicaL
 }
 
 /// Writes labels, and returns the groups for which that failed.
-pub fn write(jobs: &mut DirectoryJobs, labels: Vec<(GroupId, ReplicaLabel)>) -> BTreeSet<GroupId> {
+pub fn write(jobs: &mut DirectoryJobs, labels: Vec<(RaftGroupId, ReplicaLabel)>) -> BTreeSet<RaftGroupId> {
     let failed = jobs.run_by_directory(labels, write_in_directory);
     failed.into_iter().flatten().collect()
 }
 
-fn write_in_directory(engine: &Engine, labels: Vec<(GroupId, ReplicaLabel)>) -> Vec<GroupId> {
-    let groups: Vec<GroupId> = labels.iter().map(|(group, _)| *group).collect();
+fn write_in_directory(engine: &Engine, labels: Vec<(RaftGroupId, ReplicaLabel)>) -> Vec<RaftGroupId> {
+    let groups: Vec<RaftGroupId> = labels.iter().map(|(group, _)| *group).collect();
     match engine.set_labels(labels) {
         Ok(()) => Vec::new(),
         Err(error) => {

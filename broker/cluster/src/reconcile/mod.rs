@@ -22,7 +22,7 @@ pub use topic::{HostedTopic, HostedTopics};
 
 use crate::Cluster;
 use millrace_common::metrics::Metrics;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_replica::Engine;
@@ -46,7 +46,7 @@ pub struct Replicas {
     cluster: Cluster,
     metadata: metadata::MetadataHandle,
     /// The strays to delete. The reconciler does so, because it may then create a replica.
-    stray_deletions: mpsc::Sender<GroupId>,
+    stray_deletions: mpsc::Sender<RaftGroupId>,
 }
 
 impl Replicas {
@@ -74,7 +74,7 @@ impl Replicas {
         let (sender, hosted) = watch::channel(Arc::new(HostedTopics::default()));
         reconciler = reconcile_once(reconciler, image, &sender).await;
 
-        let (stray_deletions, mut strays_to_delete) = mpsc::channel::<GroupId>(1);
+        let (stray_deletions, mut strays_to_delete) = mpsc::channel::<RaftGroupId>(1);
         tasks.spawn(async move {
             loop {
                 let is_complete = sender.borrow().is_complete;

@@ -9,7 +9,7 @@ use super::{evidence, labeling};
 use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{Term, RaftGroupId, PeerId};
 use millrace_config::{self as config, BrokerConfig, ThrottledReplicas};
 use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
@@ -45,11 +45,11 @@ pub struct Reconciler {
     metrics: Arc<Metrics>,
     hosted: HostedTopics,
     /// The replicas that still needed action after the previous reconciliation.
-    pending: BTreeSet<GroupId>,
+    pending: BTreeSet<RaftGroupId>,
     /// The replicas whose labels this reconciliation failed to write, and which must not start.
-    unlabeled: BTreeSet<GroupId>,
+    unlabeled: BTreeSet<RaftGroupId>,
     /// The stray that an administrator has asked the next reconciliation to delete.
-    stray_to_delete: Option<GroupId>,
+    stray_to_delete: Option<RaftGroupId>,
     /// The topics that have throttled replicas.
     throttled_topics: BTreeMap<Uuid, ThrottledLists>,
     /// A command submitted by an earlier reconciliation that has not completed yet.
@@ -150,7 +150,7 @@ impl Reconciler {
     }
 
     /// Makes the next reconciliation delete the replica of `group`, if it is still a stray then.
-    pub fn request_deletion(&mut self, group: GroupId) {
+    pub fn request_deletion(&mut self, group: RaftGroupId) {
         self.stray_to_delete = Some(group);
     }
 
@@ -158,11 +158,11 @@ impl Reconciler {
     fn set_strays_aside(
         &mut self,
         image: &MetadataImage,
-        mut local: BTreeSet<GroupId>,
-    ) -> BTreeSet<GroupId> {
+        mut local: BTreeSet<RaftGroupId>,
+    ) -> BTreeSet<RaftGroupId> {
         let before = self.hosted.strays.clone();
         let history_id = self.cluster.context().history_id();
-        let is_stray = |this: &Reconciler, group: GroupId| {
+        let is_stray = |this: &Reconciler, group: RaftGroupId| {
             if this.jobs.is_deferred(group) {
                 return before.contains(&group);
             }
@@ -176,7 +176,7 @@ impl Reconciler {
             self.delete(vec![group]);
             local.remove(&group);
         }
-        let mut strays: BTreeSet<GroupId> = local.union(&before).copied().collect();
+        let mut strays: BTreeSet<RaftGroupId> = local.union(&before).copied().collect();
         strays.retain(|group| is_stray(self, *group));
         let found = strays.difference(&before).count();
         if found > 0 {
@@ -278,8 +278,8 @@ impl Reconciler {
         }
     }
 
-    fn local_groups(&self) -> BTreeSet<GroupId> {
-        let mut local: BTreeSet<GroupId> = self
+    fn local_groups(&self) -> BTreeSet<RaftGroupId> {
+        let mut local: BTreeSet<RaftGroupId> = self
             .engine
             .partitions()
             .into_iter()
@@ -297,7 +297,7 @@ impl Reconciler {
         local
     }
 
-    fn delete(&mut self, groups: Vec<GroupId>) -> bool {
+    fn delete(&mut self, groups: Vec<RaftGroupId>) -> bool {
         let groups = groups.into_iter().map(|group| (group, ())).collect();
         let results = self.jobs.run_by_directory(groups, delete_replicas);
         !results.contains(&false)
@@ -337,7 +337,7 @@ impl Reconciler {
     /// Deletes the data of raft peers that were replaced. The new peer cannot reuse that log,
     /// because its membership is obsolete.
     fn delete_stale(&mut self, changed: &[UpdatedTopic]) -> bool {
-        let stale: Vec<GroupId> = changed
+        let stale: Vec<RaftGroupId> = changed
             .iter()
             .flat_map(UpdatedTopic::partitions)
             .map(|(_, partition)| partition)
@@ -633,8 +633,8 @@ impl Reconciler {
 }
 
 /// Deletes replicas of one directory. Returns false if any deletion must be retried.
-fn delete_replicas(engine: &Engine, groups: Vec<(GroupId, ())>) -> bool {
-    let groups: BTreeSet<GroupId> = groups.into_iter().map(|(group, ())| group).collect();
+fn delete_replicas(engine: &Engine, groups: Vec<(RaftGroupId, ())>) -> bool {
+    let groups: BTreeSet<RaftGroupId> = groups.into_iter().map(|(group, ())| group).collect();
     let deleted = engine.delete_many(&groups);
     if !deleted.is_empty() {
         tracing::info!(replicas = deleted.len(), "replicas deleted");
@@ -653,23 +653,23 @@ fn delete_replicas(engine: &Engine, groups: Vec<(GroupId, ())>) -> bool {
 }
 
 impl LocalReplicas for Engine {
-    fn has_replica(&self, group: GroupId) -> bool {
+    fn has_replica(&self, group: RaftGroupId) -> bool {
         self.partition(group).is_some() || self.is_dormant(group)
     }
 
-    fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool {
+    fn belongs_to_another_peer(&self, group: RaftGroupId, peer: PeerId) -> bool {
         Engine::belongs_to_another_peer(self, group, peer)
     }
 
-    fn running_peer(&self, group: GroupId) -> Option<PeerId> {
+    fn running_peer(&self, group: RaftGroupId) -> Option<PeerId> {
         Some(self.partition(group)?.peer())
     }
 
-    fn predates(&self, group: GroupId, election: metadata::UncleanElection) -> bool {
+    fn predates(&self, group: RaftGroupId, election: metadata::UncleanElection) -> bool {
         Engine::predates(self, group, election)
     }
 
-    fn is_corrupt(&self, group: GroupId) -> bool {
+    fn is_corrupt(&self, group: RaftGroupId) -> bool {
         Engine::is_corrupt(self, group)
     }
 
@@ -679,14 +679,14 @@ impl LocalReplicas for Engine {
 }
 
 /// Skips the leader epochs that clients may have seen before the metadata was rewound.
-fn raise_terms(engine: &Engine, terms: Vec<(GroupId, u64)>) {
+fn raise_terms(engine: &Engine, terms: Vec<(RaftGroupId, Term)>) {
     for (group, term) in terms {
         engine.raise_term(group, term);
     }
 }
 
 /// Restarts the winners of unclean elections. Returns false if any must be retried.
-fn restart_survivors(engine: &Engine, survivors: Vec<(GroupId, ReplicaSpec)>) -> bool {
+fn restart_survivors(engine: &Engine, survivors: Vec<(RaftGroupId, ReplicaSpec)>) -> bool {
     let mut is_done = true;
     for (group, spec) in survivors {
         if let Err(error) = engine.restart_as_survivor(group, spec) {

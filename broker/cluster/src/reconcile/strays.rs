@@ -4,7 +4,7 @@
 use super::Replicas;
 use super::evidence::{is_assigned, separate_topic_id};
 use crate::UncleanElectionError;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::topic_name;
 use millrace_metadata::{
     self as metadata, Adoption, BrokerId, MetadataCommand, MetadataError, MetadataImage,
@@ -67,7 +67,7 @@ impl Replicas {
     pub fn strays(&self) -> Vec<Stray> {
         let hosted = self.hosted();
         let image = self.metadata.image();
-        let describe = |group: GroupId| {
+        let describe = |group: RaftGroupId| {
             let label = self
                 .engine
                 .label(group)
@@ -96,7 +96,7 @@ impl Replicas {
     }
 
     /// Deletes a stray. The caller is responsible for a timeout.
-    pub async fn delete_stray(&self, group: GroupId) -> Result<(), StrayError> {
+    pub async fn delete_stray(&self, group: RaftGroupId) -> Result<(), StrayError> {
         if !self.hosted().strays.contains(&group) {
             return Err(StrayError::NotFound);
         }
@@ -109,7 +109,7 @@ impl Replicas {
     /// `is_forced`, this may discard newer replicas. The caller is responsible for a timeout.
     pub async fn adopt_stray(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         name: Option<String>,
         is_forced: bool,
     ) -> Result<(), StrayError> {
@@ -145,7 +145,7 @@ impl Replicas {
         self.wait_until_resolved(group).await
     }
 
-    async fn wait_until_resolved(&self, group: GroupId) -> Result<(), StrayError> {
+    async fn wait_until_resolved(&self, group: RaftGroupId) -> Result<(), StrayError> {
         let mut hosted = self.hosted.clone();
         let resolved = hosted.wait_for(|hosted| !hosted.strays.contains(&group));
         resolved.await.map(drop).map_err(|_| StrayError::Stopped)
@@ -156,14 +156,14 @@ impl Replicas {
 fn plan(
     image: &MetadataImage,
     broker: BrokerId,
-    group: GroupId,
+    group: RaftGroupId,
     label: &ReplicaLabel,
     name: Option<String>,
 ) -> Result<Adoption, StrayError> {
     let groups = label
         .group_ranges
         .iter()
-        .flat_map(|(first, length)| *first..*first + u64::from(*length));
+        .flat_map(|range| range.first.0..range.end().0);
     let mut adoption = Adoption {
         broker,
         group,
@@ -171,7 +171,7 @@ fn plan(
         last_peer: 0,
         topic_id: label.topic_id,
         topic: label.topic.clone(),
-        groups: groups.map(GroupId).collect(),
+        groups: groups.map(RaftGroupId).collect(),
         surveyed: image.partition_of(group).cloned(),
         term: 0,
     };

@@ -1,7 +1,7 @@
 //! The hosted topics as seen by request handlers.
 
 use millrace_common::metrics::TopicCounters;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::TopicConfig;
 use millrace_metadata::{self as metadata, ChunkedVec};
 use millrace_partition::Role;
@@ -21,7 +21,7 @@ pub struct HostedTopics {
     /// Whether changes to some replicas wait for a log directory that is not responding.
     pub has_deferred: bool,
     /// The local replicas that the metadata does not account for. See [`super::evidence`].
-    pub strays: Arc<BTreeSet<GroupId>>,
+    pub strays: Arc<BTreeSet<RaftGroupId>>,
     /// The replicas that had not found a leader since they started, as of this view.
     pub(super) starting: Arc<[replica::PartitionHandle]>,
     pub topics: HashTrieMapSync<Arc<str>, Arc<HostedTopic>>,

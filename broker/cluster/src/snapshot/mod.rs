@@ -38,7 +38,7 @@ pub use progress::StallReason;
 
 use bytes::Bytes;
 use millrace_common::log_limiter::LogLimiter;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use millrace_replica::{Engine, PartitionHandle};
 use millrace_rpc::RpcError;
@@ -96,11 +96,11 @@ pub(super) type ResponseFuture<'a> =
 pub(super) trait SnapshotTransport: Send + Sync {
     fn request(&self, to: BrokerId, body: Bytes, timeout: Duration) -> ResponseFuture<'_>;
     /// Sends a raft message. Its delivery status is reported to the engine.
-    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message);
+    fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message);
 }
 
 /// A rate in bytes per second, and the partitions that share it.
-pub type ThrottleSpec = (u64, HashSet<GroupId>);
+pub type ThrottleSpec = (u64, HashSet<RaftGroupId>);
 
 /// The replication throttles for outgoing and incoming transfers.
 #[derive(Clone, Debug, Default)]
@@ -214,7 +214,7 @@ impl SnapshotTransfer {
     }
 
     /// Returns true if repeated transfers have brought a follower no closer to this leader.
-    pub fn is_stalled(&self, group: GroupId, follower: millrace_common::ports::PeerId) -> bool {
+    pub fn is_stalled(&self, group: RaftGroupId, follower: millrace_common::ports::PeerId) -> bool {
         self.inner.queue.is_stalled((group, follower))
     }
 
@@ -237,7 +237,7 @@ impl Inner {
         self.engine.get()?.upgrade()
     }
 
-    fn handle(&self, group: GroupId) -> Option<PartitionHandle> {
+    fn handle(&self, group: RaftGroupId) -> Option<PartitionHandle> {
         self.engine()?.partition(group)
     }
 }

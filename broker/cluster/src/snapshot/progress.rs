@@ -4,7 +4,7 @@
 //! another one for the records produced meanwhile. It catches up only if these rounds shrink.
 
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ const STALLED_AFTER_ROUNDS: u32 = 3;
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The recipient of a snapshot.
-pub(super) type Target = (GroupId, PeerId);
+pub(super) type Target = (RaftGroupId, PeerId);
 
 /// The reason why a follower does not catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub(super) enum RoundOutcome {
 struct CatchUp {
     /// The end of the first snapshot. The records below it are the follower's backlog.
     backlog_end: Option<Offset>,
-    smallest_round_bytes: u64,
+    smallest_round_bytes: Option<u64>,
     /// The consecutive rounds that failed, or were no smaller than an earlier one.
     futile_rounds: u32,
     stall: Option<StallReason>,
@@ -103,7 +103,7 @@ impl CatchUps {
             .filter(|catch_up| !catch_up.is_over(now));
         let mut catch_up = earlier.unwrap_or(CatchUp {
             backlog_end: None,
-            smallest_round_bytes: u64::MAX,
+            smallest_round_bytes: None,
             futile_rounds: 0,
             stall: None,
             logged_at: None,
@@ -133,8 +133,8 @@ impl CatchUps {
         let catch_up = self.by_target.get_mut(&target)?;
         catch_up.idle_since = Some(now);
         let reason = match outcome {
-            RoundOutcome::Sent { bytes, .. } if bytes < catch_up.smallest_round_bytes => {
-                catch_up.smallest_round_bytes = bytes;
+            RoundOutcome::Sent { bytes, .. } if catch_up.smallest_round_bytes.is_none_or(|smallest| bytes < smallest) => {
+                catch_up.smallest_round_bytes = Some(bytes);
                 (catch_up.futile_rounds, catch_up.stall) = (0, None);
                 return None;
             }
@@ -143,7 +143,8 @@ impl CatchUps {
             RoundOutcome::LogStartAdvanced => StallReason::Retention,
             RoundOutcome::Failed => {
                 // Records that are produced while nothing can be sent add to the backlog.
-                (catch_up.backlog_end, catch_up.smallest_round_bytes) = (None, u64::MAX);
+                catch_up.backlog_end = None;
+catch_up.smallest_round_bytes = None;
                 StallReason::Failing
             }
         };
@@ -181,7 +182,7 @@ impl CatchUps {
 mod tests {
     use super::*;
 
-    const TARGET: Target = (GroupId(1), 2);
+    const TARGET: Target = (RaftGroupId(1), 2);
 
     #[test]
     fn rounds_that_do_not_shrink_are_reported_until_the_follower_catches_up() {

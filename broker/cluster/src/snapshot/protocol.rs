@@ -12,7 +12,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_storage::import::ImportBatch;
 use millrace_storage::purge::{ImportSource, PurgeMark};
 use millrace_wire::batch::split;
@@ -35,7 +35,7 @@ pub(super) enum TransferRequest {
 pub(super) struct Begin {
     /// A random id that distinguishes this transfer from earlier attempts.
     pub transfer_id: u64,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub from: PeerId,
     pub to: PeerId,
     pub next_offset: i64,
@@ -49,7 +49,7 @@ pub(super) struct Begin {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Chunk {
     pub transfer_id: u64,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     /// The offset range of the transfer batch.
     pub base: i64,
     pub next: i64,
@@ -330,7 +330,7 @@ mod tests {
         ) {
             let request = TransferRequest::Chunk(Chunk {
                 transfer_id: numbers[0],
-                group: GroupId(numbers[1]),
+                group: RaftGroupId(numbers[1]),
                 base: offsets.0,
                 next: offsets.1,
                 batch_bytes: numbers[2],

@@ -1,6 +1,6 @@
 //! Rate limits for sending and receiving snapshot transfers.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -61,7 +61,7 @@ impl RateLimiter {
 /// partitions.
 pub(super) struct ReplicationThrottle {
     limiter: RateLimiter,
-    groups: watch::Sender<HashSet<GroupId>>,
+    groups: watch::Sender<HashSet<RaftGroupId>>,
 }
 
 impl ReplicationThrottle {
@@ -72,17 +72,17 @@ impl ReplicationThrottle {
         }
     }
 
-    pub fn set(&self, bytes_per_second: u64, groups: HashSet<GroupId>) {
+    pub fn set(&self, bytes_per_second: u64, groups: HashSet<RaftGroupId>) {
         self.groups.send_replace(groups);
         self.limiter.set(bytes_per_second);
     }
 
-    pub fn applies_to(&self, group: GroupId) -> bool {
+    pub fn applies_to(&self, group: RaftGroupId) -> bool {
         self.groups.borrow().contains(&group)
     }
 
     /// Waits until `bytes` may be sent, or until the throttle no longer applies to `group`.
-    pub async fn wait_for(&self, group: GroupId, bytes: u64) {
+    pub async fn wait_for(&self, group: RaftGroupId, bytes: u64) {
         if self.applies_to(group) {
             let mut groups = self.groups.subscribe();
             let is_lifted = async {
@@ -100,7 +100,7 @@ impl ReplicationThrottle {
 
     /// Returns the chunk size for `group`. A throttled group gets about half a second's worth of
     /// bytes.
-    pub fn chunk_bytes(&self, group: GroupId, max_bytes: usize) -> usize {
+    pub fn chunk_bytes(&self, group: RaftGroupId, max_bytes: usize) -> usize {
         const MIN_CHUNK_BYTES: usize = 4 << 10;
         if self.applies_to(group) {
             let half_a_second = *self.limiter.bytes_per_second.borrow() / 2;
@@ -132,7 +132,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn group_that_leaves_the_throttle_stops_waiting() {
         let throttle = ReplicationThrottle::new();
-        let group = GroupId(1);
+        let group = RaftGroupId(1);
         throttle.set(1, [group].into());
         throttle.wait_for(group, 5_000).await;
         let started_at = Instant::now();
@@ -147,7 +147,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_throttled_groups_wait_and_only_while_throttled() {
         let throttle = ReplicationThrottle::new();
-        let (slow, other) = (GroupId(1), GroupId(2));
+        let (slow, other) = (RaftGroupId(1), RaftGroupId(2));
         throttle.set(1_000, [slow].into());
         assert_eq!(throttle.chunk_bytes(slow, 1 << 20), 4 << 10);
         assert_eq!(throttle.chunk_bytes(other, 1 << 20), 1 << 20);

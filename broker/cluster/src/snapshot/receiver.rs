@@ -6,7 +6,7 @@ use super::{Inner, MAX_INCOMING_TRANSFERS, SnapshotTransfer, TRANSFER_BATCH_BYTE
 use bytes::{Bytes, BytesMut};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
@@ -32,7 +32,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
 pub(super) struct IncomingTransfers {
-    by_group: Mutex<BTreeMap<GroupId, IncomingTransfer>>,
+    by_group: Mutex<BTreeMap<RaftGroupId, IncomingTransfer>>,
 }
 
 struct IncomingTransfer {
@@ -71,7 +71,7 @@ struct CompleteBatch {
 impl IncomingTransfers {
     /// Registers a transfer, replacing any earlier transfer of the group. Returns false if there
     /// are too many.
-    fn admit(&self, group: GroupId, transfer: IncomingTransfer) -> bool {
+    fn admit(&self, group: RaftGroupId, transfer: IncomingTransfer) -> bool {
         let mut transfers = self.by_group.lock();
         transfers
             .retain(|id, transfer| *id != group && transfer.last_activity.elapsed() < IDLE_TIMEOUT);
@@ -82,11 +82,11 @@ impl IncomingTransfers {
         has_slot
     }
 
-    fn remove(&self, group: GroupId) {
+    fn remove(&self, group: RaftGroupId) {
         self.by_group.lock().remove(&group);
     }
 
-    fn end(&self, group: GroupId, transfer_id: u64) {
+    fn end(&self, group: RaftGroupId, transfer_id: u64) {
         let mut transfers = self.by_group.lock();
         if transfers
             .get(&group)
@@ -119,7 +119,7 @@ impl IncomingTransfers {
     }
 
     /// Records the next missing offset after a batch was imported. `None` completes the transfer.
-    fn advance(&self, group: GroupId, transfer_id: u64, first_missing: Option<Offset>) {
+    fn advance(&self, group: RaftGroupId, transfer_id: u64, first_missing: Option<Offset>) {
         match first_missing {
             None => self.end(group, transfer_id),
             Some(first_missing) => {
@@ -218,7 +218,7 @@ impl SnapshotTransfer {
 
     /// Delivers a partition snapshot to raft, but only if all of its records are present. Otherwise
     /// installing it would lose them.
-    pub fn on_snapshot(&self, from: BrokerId, group: GroupId, message: Message) {
+    pub fn on_snapshot(&self, from: BrokerId, group: RaftGroupId, message: Message) {
         let inner = self.inner.clone();
         self.inner.tasks.spawn_on(
             async move {
@@ -379,7 +379,7 @@ impl Inner {
     /// Imports a batch as a durable sealed run, and returns the next missing offset.
     async fn import(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         complete: CompleteBatch,
     ) -> Result<Option<Offset>, String> {
         let CompleteBatch {
@@ -447,20 +447,20 @@ mod tests {
     fn incoming_transfers_are_bounded_and_one_per_group() {
         let transfers = IncomingTransfers::default();
         for group in 1..=MAX_INCOMING_TRANSFERS as u64 {
-            assert!(transfers.admit(GroupId(group), transfer(7, 1)));
+            assert!(transfers.admit(RaftGroupId(group), transfer(7, 1)));
         }
-        let one_more = GroupId(99);
+        let one_more = RaftGroupId(99);
         assert!(!transfers.admit(one_more, transfer(7, 1)));
         assert!(
-            transfers.admit(GroupId(1), transfer(8, 2)),
+            transfers.admit(RaftGroupId(1), transfer(8, 2)),
             "a new transfer replaces the group's old transfer"
         );
-        transfers.end(GroupId(1), 1);
+        transfers.end(RaftGroupId(1), 1);
         assert!(
             !transfers.admit(one_more, transfer(7, 1)),
             "ending the old transfer does not free the slot"
         );
-        transfers.advance(GroupId(1), 2, None);
+        transfers.advance(RaftGroupId(1), 2, None);
         assert!(
             transfers.admit(one_more, transfer(9, 1)),
             "a completed transfer frees its slot"
@@ -478,7 +478,7 @@ mod tests {
         let mut transfer = transfer(7, 1);
         let chunk = |at| Chunk {
             transfer_id: 1,
-            group: GroupId(1),
+            group: RaftGroupId(1),
             base: 0,
             next: 10,
             batch_bytes: 5,

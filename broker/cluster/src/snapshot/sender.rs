@@ -8,7 +8,7 @@ use super::{Inner, MAX_OUTGOING_TRANSFERS, SnapshotTransfer, blocking};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_partition::{Role, TieredCommand};
 use millrace_replica::PartitionHandle;
@@ -176,11 +176,18 @@ impl TransferError {
     }
 }
 
+/// The result of a completed transfer.
+struct SentRecords {
+    /// The follower's broker.
+    broker: BrokerId,
+    bytes: u64,
+}
+
 /// One snapshot transfer in progress.
 struct OutgoingTransfer<'a> {
     inner: &'a Inner,
     id: u64,
-    group: GroupId,
+    group: RaftGroupId,
     from: PeerId,
     to: PeerId,
     header: SnapshotHeader,
@@ -200,7 +207,7 @@ struct OutgoingTransfer<'a> {
 
 impl SnapshotTransfer {
     /// Queues a partition snapshot from raft for transfer. Never blocks.
-    pub fn enqueue(&self, group: GroupId, message: Message) {
+    pub fn enqueue(&self, group: RaftGroupId, message: Message) {
         let inner = &self.inner;
         if inner.stop.is_cancelled() {
             return;
@@ -229,7 +236,7 @@ impl Inner {
             match result {
                 // Raft is now waiting for the newer snapshot.
                 _ if has_newer => {}
-                Ok((broker, bytes)) => {
+                Ok(SentRecords { broker, bytes }) => {
                     let took = started_at.elapsed();
                     if bytes >= LARGE_TRANSFER_BYTES || took >= SLOW_TRANSFER_THRESHOLD {
                         tracing::info!(
@@ -247,11 +254,11 @@ impl Inner {
         }
     }
 
-    fn record_round(&self, target: Target, result: &Result<(BrokerId, u64), TransferError>) {
+    fn record_round(&self, target: Target, result: &Result<SentRecords, TransferError>) {
         let (group, replica) = target;
         let outcome = match result {
-            Ok((_, bytes)) => RoundOutcome::Sent {
-                bytes: *bytes,
+            Ok(sent) => RoundOutcome::Sent {
+                bytes: sent.bytes,
                 is_throttled: self.throttled_out.applies_to(group),
             },
             Err(TransferError::LogStartAdvanced(_)) => RoundOutcome::LogStartAdvanced,
@@ -306,13 +313,12 @@ impl Inner {
         });
     }
 
-    /// Transfers all records that the snapshot refers to. Returns the follower's broker and the
-    /// number of bytes sent.
+    /// Transfers all records that the snapshot refers to.
     async fn transfer_records(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         message: &Message,
-    ) -> Result<(BrokerId, u64), TransferError> {
+    ) -> Result<SentRecords, TransferError> {
         let header = SnapshotHeader::decode(&message.get_snapshot().data);
         let broker = self
             .leader_handle(group, message.from)?
@@ -343,13 +349,13 @@ impl Inner {
         };
         let result = transfer.run().await;
         transfer.finish(&result).await;
-        result.map(|()| (broker, transfer.sent))
+        result.map(|()| SentRecords { broker, bytes: transfer.sent })
     }
 
     /// Returns the local replica if it is still the leader.
     fn leader_handle(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
     ) -> Result<PartitionHandle, TransferError> {
         let handle = self.handle(group).ok_or(TransferError::NotLeader)?;
@@ -678,7 +684,7 @@ mod tests {
     #[test]
     fn further_round_of_a_catch_up_skips_the_queue() {
         let queue = TransferQueue::default();
-        let (a, b) = ((GroupId(1), 2), (GroupId(2), 2));
+        let (a, b) = ((RaftGroupId(1), 2), (RaftGroupId(2), 2));
         queue.add(a, message(1));
         queue.add(b, message(1));
         assert_eq!(queue.next().map(|(target, _)| target), Some(a));
@@ -691,7 +697,7 @@ mod tests {
     #[test]
     fn follower_is_queued_once_and_has_one_transfer_at_a_time() {
         let queue = TransferQueue::default();
-        let (a, b) = ((GroupId(1), 2), (GroupId(1), 3));
+        let (a, b) = ((RaftGroupId(1), 2), (RaftGroupId(1), 3));
         assert!(queue.add(a, message(1)), "spawns the first worker");
         assert!(queue.add(a, message(2)), "spawns the second worker");
         assert!(!queue.add(b, message(3)), "the worker limit is reached");

@@ -341,7 +341,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
             follower,
             leader,
             Begin {
-                group: millrace_common::ports::GroupId(5),
+                group: millrace_common::ports::RaftGroupId(5),
                 ..begin.clone()
             },
         ),

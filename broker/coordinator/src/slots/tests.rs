@@ -10,7 +10,7 @@ use crate::groups::GroupCoordinator;
 use crate::machine::{CoordinatorMachine, EncodedRecord};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_group::Now;
 use millrace_group::classic::MemberIdentity;
@@ -45,7 +45,7 @@ impl Partition {
         options.raft.max_uncommitted_bytes = MAX_UNCOMMITTED_BYTES;
         let engine = Engine::open(&options, &|_| TopicConfig::default()).expect("the engine opens");
         let handle = engine
-            .create(&[(GroupId(1), TopicConfig::default())])
+            .create(&[(RaftGroupId(1), TopicConfig::default())])
             .expect("a partition")
             .remove(0);
         wait_until("a leader", || handle.positions().is_serving_leader());

@@ -3,11 +3,11 @@
 //!
 //! `markers.rs` finishes prepared transactions, `verify.rs` is the partition leader's side of a
 //! transactional write, and `rpc.rs` carries both between brokers. `strays.rs` finds the partitions
-//! that a rewind of the metadata has forgotten. `shares.rs` limits each principal.
+//! that a rewind of the metadata has forgotten. `allowances.rs` limits each principal.
 
 mod markers;
 mod rpc;
-mod shares;
+mod allowances;
 mod strays;
 mod verify;
 
@@ -19,7 +19,7 @@ use crate::{GroupCoordinators, replication};
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holder, ShareRule};
+use millrace_limits::{Holder, AllowanceRule};
 use millrace_metadata::MetadataHandle;
 use millrace_transaction::{
     Name, Partitions, ProducerEpoch, Rejection, Step, Transaction, TransactionStateMachine,
@@ -54,7 +54,7 @@ pub struct TransactionCoordinators {
     metadata: MetadataHandle,
     groups: Arc<GroupCoordinators>,
     pub(crate) slots: CoordinatorSlots<TransactionStateMachine>,
-    pub(crate) budgets: shares::TransactionBudgets,
+    pub(crate) budgets: allowances::TransactionBudgets,
     /// The IDs whose markers are being written. Each channel closes when that is done.
     completing: Mutex<HashMap<Name, watch::Receiver<()>>>,
     strays: strays::StrayCache,
@@ -84,9 +84,9 @@ impl TransactionCoordinators {
             replicas,
             metadata,
             groups,
-            budgets: shares::TransactionBudgets::new(
+            budgets: allowances::TransactionBudgets::new(
                 memory,
-                ShareRule::new(config.principal_share_percent),
+                AllowanceRule::new(config.principal_allowance_percent),
             ),
             completing: Mutex::default(),
             strays: strays::StrayCache::default(),

@@ -74,8 +74,10 @@ impl TransactionCoordinators {
         let mut results = vec![retriable; leaders.len()];
         let deadline = Instant::now() + VERIFY_TIMEOUT;
         let mut backoff = MIN_RETRY_BACKOFF;
+
         loop {
-            let (mut pending, mut partitions) = (Vec::new(), Partitions::new());
+            let mut pending = Vec::new();
+            let mut partitions = Partitions::new();
             for ((topic, index, view), result) in leaders.iter().zip(&mut results) {
                 if view.verifications().is_verified(id, epoch) {
                     *result = Ok(());
@@ -90,6 +92,7 @@ impl TransactionCoordinators {
             if pending.is_empty() {
                 return results;
             }
+
             let request = VerifyRequest::new(holder, write.clone(), partitions);
             let response = self.send_verify(request).await;
             for (topic, index, verification, result) in pending {
@@ -102,6 +105,7 @@ impl TransactionCoordinators {
                     Ok(_) => retriable,
                 };
             }
+
             if !results.contains(&retriable) || Instant::now() >= deadline {
                 return results;
             }
@@ -122,9 +126,11 @@ impl TransactionCoordinators {
         let response = if broker == self.replicas.cluster().me() {
             self.handle_verify(&request).await
         } else {
-            let (pool, holder) = (self.budgets.verifications.to(broker), request.holder());
-            let reserved = tokio::time::timeout(VERIFY_TIMEOUT, pool.reserve(&holder, 1)).await;
-            let _reservation = reserved.map_err(|_| unavailable)?;
+            let pool = self.budgets.verifications.to(broker);
+            let holder = request.holder();
+            let _reservation = tokio::time::timeout(VERIFY_TIMEOUT, pool.reserve(&holder, 1))
+                .await
+                .map_err(|_| unavailable)?;
             self.call(broker, Request::Verify(request))
                 .await
                 .ok_or(unavailable)?
@@ -140,7 +146,8 @@ impl TransactionCoordinators {
         let VerifyRequest {
             write, partitions, ..
         } = request;
-        let (id, producer) = (&*write.transactional_id, write.producer);
+        let id = &*write.transactional_id;
+        let producer = write.producer;
         let result = match write.protocol {
             Protocol::V1 => {
                 self.request(id, |transactions, _| {
@@ -151,12 +158,10 @@ impl TransactionCoordinators {
                 })
                 .await
             }
-            Protocol::V2 => {
-                let added = self
-                    .add_partitions(&request.holder(), id, producer, partitions)
-                    .await;
-                added.map(|position| (position, Partitions::new()))
-            }
+            Protocol::V2 => self
+                .add_partitions(&request.holder(), id, producer, partitions)
+                .await
+                .map(|position| (position, Partitions::new())),
         };
         result.map_err(|rejection: Rejection| rejection.code().code())
     }
@@ -168,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn request_carries_its_holder_and_has_no_new_field_without_an_owner() {
+    fn request_carries_its_holder_and_omits_an_empty_owner() {
         for holder in [
             Holder::tenant("a"),
             Holder::administrator("a"),

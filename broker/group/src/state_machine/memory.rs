@@ -41,7 +41,7 @@ impl GroupStateMachine {
                 }
             };
             // A commit admits its group to the larger pool for offsets. If the group returned here when it
-            // lost its offsets, its owner could exceed its share.
+            // lost its offsets, its owner could exceed its allowance.
             if !has_had_commit && self.offsets.for_group(id).is_none() {
                 usage.add(group.owner(), group_bytes(id, group.owner()));
             }

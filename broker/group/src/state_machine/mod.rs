@@ -155,6 +155,7 @@ impl GroupStateMachine {
             let response = JoinResult::failed(ErrorCode::InvalidSessionTimeout, join.member_id);
             return effects.respond_to_join(join.ticket, response);
         }
+
         let owner = self.creator_or(group, &join.client.owner);
         if let Some(Group::Consumer(existing)) = self.groups.get(group) {
             if existing.state() == GroupState::Empty {
@@ -173,6 +174,7 @@ impl GroupStateMachine {
                 return self.maybe_downgrade(now, effects, &id);
             }
         }
+
         if !self.groups.contains_key(group) {
             if !join.member_id.is_empty() {
                 let response = JoinResult::failed(ErrorCode::UnknownMemberId, join.member_id);
@@ -182,6 +184,7 @@ impl GroupStateMachine {
             let group = ClassicGroup::new(id.clone(), owner, now.wall_ms);
             self.groups.insert(id, Group::Classic(group));
         }
+
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.join(&mut ctx, join),
             _ => {
@@ -238,10 +241,6 @@ impl GroupStateMachine {
         self.groups.values()
     }
 
-    pub fn has_group(&self, id: &str) -> bool {
-        self.groups.contains_key(id)
-    }
-
     pub fn offsets(&self) -> &OffsetStore {
         &self.offsets
     }
@@ -261,6 +260,7 @@ impl GroupStateMachine {
             | Timer::Pending { group, .. }
             | Timer::Join { group }
             | Timer::Sync { group }) = &timer;
+
             match self.group_with_context(now, effects, group) {
                 None => {}
                 Some((Group::Classic(group), mut ctx)) => match &timer {

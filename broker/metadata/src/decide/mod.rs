@@ -49,11 +49,8 @@ pub(super) fn decide_within(
     if let Some(tenant) = requester.as_ref().filter(|it| !it.is_administrator) {
         remote::check_tenant(image, record, &tenant.principal)?;
     }
-    let mut change = MetadataChange { kind, requester };
-    limits.check_share(image, &change)?;
-    if !image.records_requesters() {
-        change.requester = None;
-    }
+    let change = MetadataChange { kind, requester };
+    limits.check_allowance(image, &change)?;
     Ok((Some(change), output))
 }
 

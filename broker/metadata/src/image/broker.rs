@@ -26,9 +26,7 @@ pub struct Broker {
     pub is_dedicated_controller: bool,
     /// All of the broker's log directories are in `cordoned.log.dirs`.
     pub is_cordoned: bool,
-    /// The node's effective `millrace.memory.bytes`. It is 0 if an older release sent or recorded
-    /// the registration.
-    #[serde(default)]
+    /// The node's effective `millrace.memory.bytes`.
     pub memory_bytes: u64,
 }
 

@@ -23,7 +23,7 @@ use crate::remote::RemoteStorageState;
 use crate::{
     BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
 };
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use rpds::RedBlackTreeMapSync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -131,12 +131,12 @@ impl MetadataImage {
         current.or_else(|| self.deleted_topics.name(id))
     }
 
-    pub fn partition_of(&self, group: GroupId) -> Option<&Partition> {
+    pub fn partition_of(&self, group: RaftGroupId) -> Option<&Partition> {
         self.locate_group(group).map(|(.., partition)| partition)
     }
 
     /// Returns the topic ID, partition index and partition of a raft group.
-    pub fn locate_group(&self, group: GroupId) -> Option<(Uuid, u32, &Partition)> {
+    pub fn locate_group(&self, group: RaftGroupId) -> Option<(Uuid, u32, &Partition)> {
         let (topic, index) = self.topics.locate(group)?;
         Some((topic.id, index as u32, &topic.partitions[index]))
     }

@@ -2,12 +2,12 @@
 
 use crate::change::PartitionRecord;
 use crate::{BrokerId, MetadataFault, UncleanElection};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     /// The assigned brokers, preferred leader first.
     pub replicas: Vec<BrokerId>,
     /// The raft peer ID of each of `replicas`. A broker that is assigned the partition again gets a
@@ -36,7 +36,7 @@ impl Partition {
             )));
         }
         Ok(Partition {
-            group: GroupId(record.group),
+            group: RaftGroupId(record.group),
             replicas: record.replicas.clone(),
             peers: record.peers.clone(),
             last_peer: record.last_peer,

@@ -35,15 +35,6 @@ impl TestController {
 }
 
 #[test]
-fn tiered_storage_needs_its_feature_level() {
-    let mut controller = TestController::new();
-    let directory = RemoteChange::ClusterDirectory("cluster".to_owned());
-    for command in [create_tiered("t"), MetadataCommand::ChangeRemote(directory)] {
-        assert_rejected(&mut controller, command, "needs millrace.version level");
-    }
-}
-
-#[test]
 fn first_cluster_directory_stays() {
     let mut controller = TestController::with_bucket();
     controller.change_remote(RemoteChange::ClusterDirectory("other".to_owned()));

@@ -25,7 +25,7 @@ fn assert_skips(earlier: &MetadataImage, later: &MetadataImage) {
             image.version,
             image.next_group,
             image.next_producer_id.unsigned_abs(),
-            image.partition_of(GroupId(1)).unwrap().last_peer,
+            image.partition_of(RaftGroupId(1)).unwrap().last_peer,
             image.last_rewind.term,
         ]
     };
@@ -38,12 +38,12 @@ fn assert_skips(earlier: &MetadataImage, later: &MetadataImage) {
 fn adoption(topic_id: Uuid, topic: &str, group: u64, groups: &[u64]) -> Adoption {
     Adoption {
         broker: 2,
-        group: GroupId(group),
+        group: RaftGroupId(group),
         peer: 1,
         last_peer: 1,
         topic_id,
         topic: topic.to_owned(),
-        groups: groups.iter().copied().map(GroupId).collect(),
+        groups: groups.iter().copied().map(RaftGroupId).collect(),
         surveyed: None,
         term: 50,
     }
@@ -71,7 +71,7 @@ fn replica_that_may_have_voted_is_not_created_again() {
     let mut backup = cluster().0.restored();
     backup.amend_partitions(|partition| partition.created.clear());
     let image = rewound(&backup, NOW_MS);
-    assert_eq!(image.partition_of(GroupId(1)).unwrap().created, [0, 1]);
+    assert_eq!(image.partition_of(RaftGroupId(1)).unwrap().created, [0, 1]);
 }
 
 #[test]
@@ -79,12 +79,12 @@ fn adoption_replaces_the_replicas_that_were_surveyed() {
     let (mut controller, id) = cluster();
     let mut request = adoption(id, "t", 1, &[1]);
     assert!(!adopt(&mut controller, &request));
-    request.surveyed = controller.restored().partition_of(GroupId(1)).cloned();
+    request.surveyed = controller.restored().partition_of(RaftGroupId(1)).cloned();
     // The second request is a retry.
     for _ in 0..2 {
         assert!(adopt(&mut controller, &request));
         let image = controller.restored();
-        let partition = image.partition_of(GroupId(1)).unwrap();
+        let partition = image.partition_of(RaftGroupId(1)).unwrap();
         assert_eq!(partition.members().collect::<Vec<_>>(), [(3, 2), (4, 0)]);
         assert!(partition.election_won_by(3).is_some());
     }
@@ -94,7 +94,7 @@ fn adoption_replaces_the_replicas_that_were_surveyed() {
 fn adoption_adds_partitions_unless_their_indexes_are_taken() {
     let (mut controller, id) = cluster();
     assert!(adopt(&mut controller, &adoption(id, "t", 8, &[1, 7, 8])));
-    assert_eq!(controller.restored().locate_group(GroupId(8)).unwrap().1, 2);
+    assert_eq!(controller.restored().locate_group(RaftGroupId(8)).unwrap().1, 2);
     assert!(!adopt(&mut controller, &adoption(id, "t", 5, &[1, 5])));
 }
 
@@ -115,8 +115,8 @@ fn adopted_stray_gets_a_higher_peer_id_than_any_that_it_knows() {
     let (mut controller, id) = cluster();
     let mut request = adoption(id, "t", 1, &[1]);
     request.last_peer = 1 << 45;
-    request.surveyed = controller.restored().partition_of(GroupId(1)).cloned();
+    request.surveyed = controller.restored().partition_of(RaftGroupId(1)).cloned();
     assert!(adopt(&mut controller, &request));
     let image = controller.restored();
-    assert!(image.partition_of(GroupId(1)).unwrap().peer_of(2) > Some(request.last_peer));
+    assert!(image.partition_of(RaftGroupId(1)).unwrap().peer_of(2) > Some(request.last_peer));
 }

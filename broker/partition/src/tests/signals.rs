@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::signals::{MAX_RECENT_ABORTED, MaintenanceSignals};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::sync::Arc;
 
-const GROUP: GroupId = GroupId(7);
+const GROUP: RaftGroupId = RaftGroupId(7);
 
 fn subscribe(partition: &Partition) -> Arc<MaintenanceSignals> {
     let signals = Arc::default();

@@ -2,7 +2,6 @@
 
 use super::*;
 use millrace_tiered::{Footer, Manifest, ObjectWriter};
-use millrace_wire::features::MillraceVersion;
 
 /// Returns the footer of the object that follows `current`, with `records` more records.
 fn upload(current: &Manifest, term: u64, records: usize) -> Footer {
@@ -36,10 +35,7 @@ fn tiers(partition: &Partition) -> [i64; 3] {
 }
 
 fn leader() -> Replica {
-    let mut replica = Replica::new(TopicConfig {
-        millrace_version: MillraceVersion::LATEST.level(),
-        ..TopicConfig::default()
-    });
+    let mut replica = Replica::new(TopicConfig::default());
     replica.lead(1);
     replica
 }

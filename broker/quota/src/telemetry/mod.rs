@@ -10,7 +10,7 @@ pub mod otlp;
 pub mod series;
 
 use millrace_config::{ClientMetricsSettings, ClientSelector};
-use millrace_limits::{Holder, Ledger, Pattern, ShareRule, WorkBudget};
+use millrace_limits::{Holder, Ledger, Pattern, AllowanceRule, WorkBudget};
 use millrace_metadata::MetadataImage;
 use otlp::MalformedPayload;
 use parking_lot::{Mutex, MutexGuard};
@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// Maximum tracked client instances, as in Kafka. A principal at its share loses its least recently
-/// seen instance.
+/// Maximum tracked client instances, as in Kafka. A principal at its allowance loses its least
+/// recently seen instance.
 const MAX_INSTANCES: usize = 16_384;
 
 /// The memory limit for the distinct lists of metric names that instances refer to.
@@ -164,7 +164,7 @@ pub struct TelemetryState {
 }
 
 impl TelemetryState {
-    fn new(rule: ShareRule) -> TelemetryState {
+    fn new(rule: AllowanceRule) -> TelemetryState {
         TelemetryState {
             version: None,
             generation: 0,
@@ -417,7 +417,7 @@ pub struct TelemetrySnapshot {
 }
 
 impl Telemetry {
-    pub fn new(rule: ShareRule) -> Telemetry {
+    pub fn new(rule: AllowanceRule) -> Telemetry {
         Telemetry(Mutex::new(TelemetryState::new(rule)))
     }
 

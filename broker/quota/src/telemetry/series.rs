@@ -1,7 +1,7 @@
 //! A bounded store of the metrics that clients have pushed, for `/metrics`.
 
 use super::otlp::{MAX_NAME_BYTES, Sample, Value};
-use millrace_limits::{Holder, Ledger, ShareRule};
+use millrace_limits::{Holder, Ledger, AllowanceRule};
 use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
 
@@ -39,7 +39,7 @@ struct ClientSeries {
 }
 
 impl SeriesStore {
-    pub fn new(rule: ShareRule) -> SeriesStore {
+    pub fn new(rule: AllowanceRule) -> SeriesStore {
         SeriesStore {
             clients: HashMap::new(),
             ledger: Ledger::new(MAX_SERIES, rule),
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn deltas_add_up_and_totals_and_gauges_replace() {
-        let mut store = SeriesStore::new(ShareRule::DEFAULT);
+        let mut store = SeriesStore::new(AllowanceRule::DEFAULT);
         let admin = Holder::administrator("admin");
         let id = Uuid::from_u128(1);
         for value in [2.0, 3.0, -9.0, f64::NAN] {
@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn series_count_is_bounded() {
-        let mut store = SeriesStore::new(ShareRule::DEFAULT);
+        let mut store = SeriesStore::new(AllowanceRule::DEFAULT);
         let admin = Holder::administrator("admin");
         for client in 0..12 {
             for metric in 0..1_100 {
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn tenant_cannot_fill_the_store() {
-        let mut store = SeriesStore::new(ShareRule::DEFAULT);
+        let mut store = SeriesStore::new(AllowanceRule::DEFAULT);
         for id in 0..=MAX_SERIES {
             let holder = Holder::tenant(if id < MAX_SERIES { "alice" } else { "bob" });
             store.put(

@@ -10,7 +10,7 @@ const PUSH: PushInfo = PushInfo {
 };
 
 fn state(subscriptions: &[(&str, &[(&str, &str)])]) -> TelemetryState {
-    let mut state = TelemetryState::new(ShareRule::DEFAULT);
+    let mut state = TelemetryState::new(AllowanceRule::DEFAULT);
     for (name, pairs) in subscriptions {
         let settings = ClientMetricsSettings::from_stored(pairs.iter().copied());
         let selectors = settings.selectors();
@@ -238,7 +238,7 @@ fn instances_share_their_list_of_metrics() {
 
 #[test]
 fn tenant_can_neither_evict_nor_use_the_instance_of_another_principal() {
-    let mut state = TelemetryState::new(ShareRule::new(1));
+    let mut state = TelemetryState::new(AllowanceRule::new(1));
     let start = Instant::now();
     state.get_subscription(start, &client(0)).unwrap();
     let tenant = |id| TelemetryClient {

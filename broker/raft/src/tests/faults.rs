@@ -8,7 +8,7 @@ use raft::eraftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 use super::memory::FakeLogStore;
 use super::network::{Cluster, FakeTransport, GROUP, TestWorker, append, open, sync_all};
 use crate::{Delivery, GroupConfig, OpenError, RaftError, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 
 const ALL: Ack = Ack::Committed { voters: 1 };
 
@@ -20,8 +20,8 @@ fn broker(groups: u64) -> (TestWorker, FakeLogStore) {
         FakeTransport::default(),
     );
     for group in 1..=groups {
-        disk.bootstrap(GroupId(group), &[group], &[]);
-        open(&mut worker, &disk, GroupId(group), group);
+        disk.bootstrap(RaftGroupId(group), &[group], &[]);
+        open(&mut worker, &disk, RaftGroupId(group), group);
     }
     sync_all(&mut worker, &disk);
     (worker, disk)
@@ -31,10 +31,10 @@ fn broker(groups: u64) -> (TestWorker, FakeLogStore) {
 fn failed_batch_takes_all_groups_offline() {
     let (mut worker, disk) = broker(3);
     let responses: Vec<_> = (1..=3)
-        .map(|group| append(&mut worker, GroupId(group), "a", ALL))
+        .map(|group| append(&mut worker, RaftGroupId(group), "a", ALL))
         .collect();
     while worker.run_ready() {}
-    let later = append(&mut worker, GroupId(1), "b", ALL);
+    let later = append(&mut worker, RaftGroupId(1), "b", ALL);
     while worker.run_ready() {}
     assert_eq!(disk.pending(), 2);
     let token = disk.sync_one().unwrap();
@@ -47,15 +47,15 @@ fn failed_batch_takes_all_groups_offline() {
     let token = disk.sync_one().unwrap();
     worker.persisted(token, Ok::<(), String>(()));
     while worker.run_ready() {}
-    assert_eq!(worker.machine(GroupId(1)).unwrap().persisted, 2);
-    assert!(worker.machine(GroupId(1)).unwrap().applied.is_empty());
-    let rejected = append(&mut worker, GroupId(2), "c", ALL);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().persisted, 2);
+    assert!(worker.machine(RaftGroupId(1)).unwrap().applied.is_empty());
+    let rejected = append(&mut worker, RaftGroupId(2), "c", ALL);
     assert_eq!(rejected.get(), Some(Err(RaftError::Faulty(text.into()))));
     assert_eq!(
-        worker.status(GroupId(3)).unwrap().role,
+        worker.status(RaftGroupId(3)).unwrap().role,
         RaftRole::Offline(text.into())
     );
-    assert_eq!(worker.machine(GroupId(3)).unwrap().leader_term, None);
+    assert_eq!(worker.machine(RaftGroupId(3)).unwrap().leader_term, None);
 }
 
 #[test]
@@ -65,10 +65,10 @@ fn fault_callback_runs_once_per_offline_replica() {
     let sink = reported.clone();
     let mut worker =
         worker.on_fault(move |group, reason| sink.borrow_mut().push((group.0, reason.to_owned())));
-    worker.take_offline(GroupId(2), "damaged");
-    worker.take_offline(GroupId(2), "damaged again");
+    worker.take_offline(RaftGroupId(2), "damaged");
+    worker.take_offline(RaftGroupId(2), "damaged again");
     assert_eq!(*reported.borrow(), [(2, "damaged".to_owned())]);
-    append(&mut worker, GroupId(1), "a", ALL);
+    append(&mut worker, RaftGroupId(1), "a", ALL);
     while worker.run_ready() {}
     let token = disk.sync_one().unwrap();
     worker.persisted(token, Err("gone"));
@@ -79,7 +79,7 @@ fn fault_callback_runs_once_per_offline_replica() {
 #[test]
 fn out_of_order_completion_takes_worker_offline() {
     let (mut worker, disk) = broker(1);
-    let response = append(&mut worker, GroupId(1), "a", ALL);
+    let response = append(&mut worker, RaftGroupId(1), "a", ALL);
     while worker.run_ready() {}
     let token = disk.sync_one().unwrap();
     worker.persisted(token + 1, Ok::<(), String>(()));
@@ -91,7 +91,7 @@ fn out_of_order_completion_takes_worker_offline() {
 fn a_state_machine_that_fails_takes_its_replica_offline_and_no_other() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
-    let other = GroupId(8);
+    let other = RaftGroupId(8);
     let node = cluster.node(1);
     node.disk.bootstrap(other, &[1], &[]);
     open(&mut node.worker, &node.disk, other, 1);
@@ -139,14 +139,14 @@ fn a_state_machine_that_fails_takes_its_replica_offline_and_no_other() {
 #[test]
 fn a_log_that_cannot_be_read_takes_its_replica_offline_instead_of_panicking() {
     let (mut worker, disk) = broker(2);
-    let response = append(&mut worker, GroupId(1), "a", ALL);
+    let response = append(&mut worker, RaftGroupId(1), "a", ALL);
     while worker.run_ready() {}
-    disk.break_reads(GroupId(1));
+    disk.break_reads(RaftGroupId(1));
     sync_all(&mut worker, &disk);
     assert!(
         matches!(response.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains("checksum mismatch"))
     );
-    let unaffected = append(&mut worker, GroupId(2), "b", ALL);
+    let unaffected = append(&mut worker, RaftGroupId(2), "b", ALL);
     sync_all(&mut worker, &disk);
     assert_eq!(unaffected.get(), Some(Ok("b".to_owned())));
 }
@@ -262,24 +262,24 @@ fn entries_after_snapshot_are_applied_once_it_is_restored() {
 #[test]
 fn a_sole_voter_with_unsynced_entries_does_not_campaign() {
     let (mut worker, disk) = broker(1);
-    let lost = append(&mut worker, GroupId(1), "a", ALL);
+    let lost = append(&mut worker, RaftGroupId(1), "a", ALL);
     while worker.run_ready() {}
     // A stray message with a later term, from a replica removed long ago, deposes the leader.
     let mut stray = Message::default();
     stray.set_msg_type(MessageType::MsgAppend);
     (stray.from, stray.to, stray.term) = (9, 1, 50);
     (stray.index, stray.log_term) = (40, 50);
-    worker.message(GroupId(1), stray);
+    worker.message(RaftGroupId(1), stray);
     assert_eq!(lost.get(), Some(Err(RaftError::NotLeader { leader: 9 })));
     for _ in 0..50 {
         worker.tick();
         while worker.run_ready() {}
     }
-    assert_eq!(worker.status(GroupId(1)).unwrap().role, RaftRole::Follower);
+    assert_eq!(worker.status(RaftGroupId(1)).unwrap().role, RaftRole::Follower);
     sync_all(&mut worker, &disk);
-    assert_eq!(worker.status(GroupId(1)).unwrap().role, RaftRole::Leader);
-    assert_eq!(worker.status(GroupId(1)).unwrap().term, 51);
-    assert_eq!(worker.machine(GroupId(1)).unwrap().commands(), ["a"]);
+    assert_eq!(worker.status(RaftGroupId(1)).unwrap().role, RaftRole::Leader);
+    assert_eq!(worker.status(RaftGroupId(1)).unwrap().term, 51);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().commands(), ["a"]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::network::{Cluster, GROUP, open};
 use crate::RaftRole;
 use crate::liveness::MAX_SILENT_TICKS;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 const PEERS: [u64; 3] = [1, 2, 3];
 
@@ -76,7 +76,7 @@ fn opening_a_replica_does_not_hide_a_liveness_change_from_other_groups() {
     report_hung(&mut cluster, 1);
     for peer in [2, 3] {
         let node = cluster.node(peer);
-        open(&mut node.worker, &node.disk, GroupId(8), peer);
+        open(&mut node.worker, &node.disk, RaftGroupId(8), peer);
     }
     cluster.tick(TIMEOUT_TICKS);
     assert!(has_other_leader(&cluster));

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{GroupId, GroupLog, GroupWrite, LogStore};
+use millrace_common::ports::{RaftGroupId, GroupLog, GroupWrite, LogStore};
 
 /// The contents of one group's log, which starts after index `base`.
 #[derive(Clone, Default)]
@@ -70,15 +70,15 @@ struct Log {
 
 struct SubmittedBatch {
     token: u64,
-    writes: Vec<(GroupId, GroupWrite, (u64, ConfState))>,
+    writes: Vec<(RaftGroupId, GroupWrite, (u64, ConfState))>,
 }
 
 #[derive(Default)]
 struct State {
-    logs: BTreeMap<GroupId, Log>,
+    logs: BTreeMap<RaftGroupId, Log>,
     submitted: VecDeque<SubmittedBatch>,
     batches: usize,
-    last_batch: Vec<(GroupId, GroupWrite)>,
+    last_batch: Vec<(RaftGroupId, GroupWrite)>,
 }
 
 #[derive(Clone, Default)]
@@ -86,13 +86,13 @@ pub(super) struct FakeLogStore(Rc<RefCell<State>>);
 
 pub(super) struct FakeGroupLog {
     disk: FakeLogStore,
-    group: GroupId,
+    group: RaftGroupId,
 }
 
 impl FakeLogStore {
     /// Creates a log as the cluster metadata would: starting after index 1, with the given
     /// membership.
-    pub(super) fn bootstrap(&self, group: GroupId, voters: &[u64], learners: &[u64]) {
+    pub(super) fn bootstrap(&self, group: RaftGroupId, voters: &[u64], learners: &[u64]) {
         let mut log = Log::default();
         log.live.base = 1;
         log.live.base_term = 1;
@@ -101,7 +101,7 @@ impl FakeLogStore {
         self.0.borrow_mut().logs.insert(group, log);
     }
 
-    pub(super) fn open(&self, group: GroupId) -> FakeGroupLog {
+    pub(super) fn open(&self, group: RaftGroupId) -> FakeGroupLog {
         self.0.borrow_mut().logs.entry(group).or_default();
         FakeGroupLog {
             disk: self.clone(),
@@ -109,7 +109,7 @@ impl FakeLogStore {
         }
     }
 
-    pub(super) fn durable(&self, group: GroupId) -> LogImage {
+    pub(super) fn durable(&self, group: RaftGroupId) -> LogImage {
         self.0
             .borrow()
             .logs
@@ -118,7 +118,7 @@ impl FakeLogStore {
             .unwrap_or_default()
     }
 
-    pub(super) fn live(&self, group: GroupId) -> LogImage {
+    pub(super) fn live(&self, group: RaftGroupId) -> LogImage {
         self.0.borrow().logs[&group].live.clone()
     }
 
@@ -147,7 +147,7 @@ impl FakeLogStore {
 
     /// Durably stores the state as of `index` and drops the entries up to it. As in the shared log,
     /// only durable entries can be truncated.
-    pub(super) fn truncate(&self, group: GroupId, index: u64, state: &Bytes) {
+    pub(super) fn truncate(&self, group: RaftGroupId, index: u64, state: &Bytes) {
         let mut disk = self.0.borrow_mut();
         let log = disk.logs.get_mut(&group).expect("open");
         if index <= log.durable.base || index > log.durable.last() {
@@ -172,7 +172,7 @@ impl FakeLogStore {
         self.0.borrow().batches
     }
 
-    pub(super) fn last_batch(&self) -> Vec<(GroupId, GroupWrite)> {
+    pub(super) fn last_batch(&self) -> Vec<(RaftGroupId, GroupWrite)> {
         self.0.borrow().last_batch.clone()
     }
 
@@ -180,7 +180,7 @@ impl FakeLogStore {
         self.0.borrow().submitted.len()
     }
 
-    pub(super) fn break_reads(&self, group: GroupId) {
+    pub(super) fn break_reads(&self, group: RaftGroupId) {
         self.0.borrow().logs[&group].breaks_on_read.set(true);
     }
 }
@@ -188,7 +188,7 @@ impl FakeLogStore {
 impl LogStore for FakeLogStore {
     type Log = FakeGroupLog;
 
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>) {
+    fn submit(&mut self, token: u64, writes: Vec<(RaftGroupId, GroupWrite)>) {
         let mut state = self.0.borrow_mut();
         state.batches += 1;
         state.last_batch = writes.clone();

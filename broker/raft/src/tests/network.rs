@@ -17,13 +17,13 @@ use crate::{
     Delivery, GroupConfig, MembershipChangeError, RaftError, RaftRole, RaftSettings, RaftStatus,
     Reply, Worker,
 };
-use millrace_common::ports::{Ack, GroupId, PeerId, Transport};
+use millrace_common::ports::{Ack, RaftGroupId, PeerId, Transport};
 
-pub(super) const GROUP: GroupId = GroupId(7);
+pub(super) const GROUP: RaftGroupId = RaftGroupId(7);
 
 #[derive(Clone, Default)]
 pub(super) struct FakeTransport {
-    pub sent: Rc<RefCell<Vec<(GroupId, Message)>>>,
+    pub sent: Rc<RefCell<Vec<(RaftGroupId, Message)>>>,
     /// The peers whose brokers are reported as alive.
     pub up: Rc<RefCell<BTreeSet<PeerId>>>,
     /// The peers whose brokers report a hung worker.
@@ -31,16 +31,16 @@ pub(super) struct FakeTransport {
 }
 
 impl Transport for FakeTransport {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         let mut wire = self.sent.borrow_mut();
         wire.extend(messages.into_iter().map(|message| (group, message)));
     }
 
-    fn is_up(&self, _group: GroupId, peer: PeerId) -> bool {
+    fn is_up(&self, _group: RaftGroupId, peer: PeerId) -> bool {
         self.up.borrow().contains(&peer)
     }
 
-    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_responsive(&self, group: RaftGroupId, peer: PeerId) -> bool {
         self.is_up(group, peer) && !self.hung.borrow().contains(&peer)
     }
 }
@@ -70,7 +70,7 @@ pub(super) fn reply_pair<T: Send + 'static, R: Send + 'static>() -> (Reply<T, R>
 pub(super) type TestWorker = Worker<FakeLogStore, Ledger, FakeTransport>;
 
 /// Opens a replica whose state machine is as of the log's base index.
-pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: GroupId, peer: u64) {
+pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: RaftGroupId, peer: u64) {
     let image = disk.durable(group);
     let log: FakeGroupLog = disk.open(group);
     let config = GroupConfig {
@@ -86,7 +86,7 @@ pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: GroupId,
 
 pub(super) fn append(
     worker: &mut TestWorker,
-    group: GroupId,
+    group: RaftGroupId,
     text: &str,
     ack: Ack,
 ) -> ResponseSlot<String, Rejected> {
@@ -95,7 +95,7 @@ pub(super) fn append(
 
 pub(super) fn submit(
     worker: &mut TestWorker,
-    group: GroupId,
+    group: RaftGroupId,
     command: Command,
     ack: Ack,
 ) -> ResponseSlot<String, Rejected> {

@@ -9,7 +9,7 @@ use super::memory::FakeLogStore;
 use super::network::{FakeTransport, TestWorker, append, open, sync_all};
 use crate::runtime::BACKLOG_TICK_FACTOR;
 use crate::{Priority, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, GroupId, PeerId};
+use millrace_common::ports::{Ack, RaftGroupId, PeerId};
 
 const PEERS: [PeerId; 3] = [1, 2, 3];
 const GROUPS: u64 = 1_500;
@@ -30,7 +30,7 @@ struct Broker {
     transport: FakeTransport,
     /// `None` while the broker is down.
     worker: Option<TestWorker>,
-    queue: VecDeque<(GroupId, Message)>,
+    queue: VecDeque<(RaftGroupId, Message)>,
     rate: usize,
     skipped_ticks: u32,
 }
@@ -41,8 +41,8 @@ struct Simulation {
     sent_messages: usize,
 }
 
-fn groups() -> impl Iterator<Item = GroupId> {
-    (0..GROUPS).map(GroupId)
+fn groups() -> impl Iterator<Item = RaftGroupId> {
+    (0..GROUPS).map(RaftGroupId)
 }
 
 impl Simulation {
@@ -151,7 +151,7 @@ impl Simulation {
     }
 
     /// Returns the leader of a group and its term.
-    fn leader(&mut self, group: GroupId) -> Option<(PeerId, u64)> {
+    fn leader(&mut self, group: RaftGroupId) -> Option<(PeerId, u64)> {
         self.workers()
             .filter_map(|worker| worker.status(group))
             .filter(|status| status.role == RaftRole::Leader)
@@ -182,7 +182,7 @@ impl Simulation {
     /// Writes to every group at once, and checks that no leader changes before all have committed.
     fn write_everywhere(&mut self, meanwhile: impl FnOnce(&mut Self)) {
         let leaders = self.leaders();
-        let write = |(group, leader): (GroupId, &Option<(PeerId, u64)>)| {
+        let write = |(group, leader): (RaftGroupId, &Option<(PeerId, u64)>)| {
             let worker = self.broker(leader.unwrap().0).worker.as_mut().unwrap();
             append(worker, group, "a", Ack::Committed { voters: 2 })
         };
@@ -256,7 +256,7 @@ fn late_requests_to_campaign_do_not_disturb_elected_leaders() {
 #[test]
 fn failed_transfer_times_out_while_many_groups_are_awake() {
     let mut simulation = Simulation::new();
-    let group = GroupId(0);
+    let group = RaftGroupId(0);
     let timeout = simulation.settings.election_ticks;
     let (leader, _) = simulation.leader(group).unwrap();
     let worker = simulation.broker(leader).worker.as_mut().unwrap();

@@ -8,7 +8,7 @@ use super::memory::FakeLogStore;
 use super::network::{FakeTransport, GROUP, open};
 use crate::runtime::{QueueFull, RuntimeSettings, WorkerHandle, WorkerThread};
 use crate::{RaftError, RaftSettings, Reply, Worker};
-use millrace_common::ports::{Ack, GroupId, GroupWrite, LogStore};
+use millrace_common::ports::{Ack, RaftGroupId, GroupWrite, LogStore};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -22,7 +22,7 @@ struct InstantLogStore {
 impl LogStore for InstantLogStore {
     type Log = <FakeLogStore as LogStore>::Log;
 
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>) {
+    fn submit(&mut self, token: u64, writes: Vec<(RaftGroupId, GroupWrite)>) {
         self.disk.submit(token, writes);
         assert_eq!(self.disk.sync_one(), Some(token));
         self.handle.persisted(token, Ok::<(), String>(()));
@@ -193,7 +193,7 @@ fn message_for_unknown_group_reaches_the_callback() {
     })
     .unwrap();
     let handle = runtime.handle();
-    handle.message(GroupId(99), Default::default()).unwrap();
-    assert_eq!(unknown.recv_timeout(DEADLINE).unwrap(), GroupId(99));
+    handle.message(RaftGroupId(99), Default::default()).unwrap();
+    assert_eq!(unknown.recv_timeout(DEADLINE).unwrap(), RaftGroupId(99));
     runtime.stop().unwrap();
 }

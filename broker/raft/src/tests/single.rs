@@ -8,7 +8,7 @@ use super::network::{
     FakeTransport, GROUP, TestWorker, append, open, reply_pair, submit, sync_all,
 };
 use crate::{RaftError, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 
 const ALL: Ack = Ack::Committed { voters: 1 };
 
@@ -20,8 +20,8 @@ fn broker_with(settings: RaftSettings, groups: u64) -> (TestWorker, FakeLogStore
     let disk = FakeLogStore::default();
     let mut worker = Worker::new(settings, disk.clone(), FakeTransport::default());
     for group in 1..=groups {
-        disk.bootstrap(GroupId(group), &[group], &[]);
-        open(&mut worker, &disk, GroupId(group), group);
+        disk.bootstrap(RaftGroupId(group), &[group], &[]);
+        open(&mut worker, &disk, RaftGroupId(group), group);
     }
     sync_all(&mut worker, &disk);
     (worker, disk)
@@ -46,13 +46,13 @@ fn sole_voter_leads_immediately_and_receives_its_empty_entry() {
 #[test]
 fn nothing_is_acknowledged_before_it_is_persisted() {
     let (mut worker, disk) = broker(1);
-    let all = append(&mut worker, GroupId(1), "a", ALL);
-    let leader = append(&mut worker, GroupId(1), "b", Ack::Persisted);
-    let none = append(&mut worker, GroupId(1), "c", Ack::Proposed);
+    let all = append(&mut worker, RaftGroupId(1), "a", ALL);
+    let leader = append(&mut worker, RaftGroupId(1), "b", Ack::Persisted);
+    let none = append(&mut worker, RaftGroupId(1), "c", Ack::Proposed);
     while worker.run_ready() {}
     assert_eq!(none.get(), Some(Ok("c".to_owned())));
     assert_eq!((all.get(), leader.get()), (None, None));
-    assert_eq!(worker.machine(GroupId(1)).unwrap().persisted, 2);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().persisted, 2);
 
     let token = disk.sync_one().expect("submitted");
     while worker.run_ready() {}
@@ -60,12 +60,12 @@ fn nothing_is_acknowledged_before_it_is_persisted() {
 
     worker.persisted(token, Ok::<(), String>(()));
     assert_eq!(leader.get(), Some(Ok("b".to_owned())));
-    assert_eq!(worker.machine(GroupId(1)).unwrap().persisted, 5);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().persisted, 5);
     assert_eq!(all.get(), None, "committed, but not applied");
     while worker.run_ready() {}
     assert_eq!(all.get(), Some(Ok("a".to_owned())));
     assert_eq!(
-        worker.machine(GroupId(1)).unwrap().commands(),
+        worker.machine(RaftGroupId(1)).unwrap().commands(),
         ["a", "b", "c"]
     );
 }
@@ -73,7 +73,7 @@ fn nothing_is_acknowledged_before_it_is_persisted() {
 #[test]
 fn remove_idle_requires_no_pending_work() {
     let (mut worker, disk) = broker(1);
-    let id = GroupId(1);
+    let id = RaftGroupId(1);
     let response = append(&mut worker, id, "a", ALL);
     assert!(worker.remove_idle(id).is_none(), "not proposed yet");
     while worker.run_ready() {}
@@ -94,7 +94,7 @@ fn commands_of_many_groups_become_one_batch() {
     let (mut worker, disk) = broker(50);
     let before = disk.batches();
     let responses: Vec<_> = (1..=50)
-        .map(|group| append(&mut worker, GroupId(group), "x", ALL))
+        .map(|group| append(&mut worker, RaftGroupId(group), "x", ALL))
         .collect();
     while worker.run_ready() {}
     assert_eq!(disk.batches(), before + 1);
@@ -109,17 +109,17 @@ fn commands_of_many_groups_become_one_batch() {
 
 fn merging_broker(settings: RaftSettings) -> (TestWorker, FakeLogStore) {
     let (mut worker, disk) = broker_with(settings, 1);
-    worker.machine_mut(GroupId(1)).unwrap().merges = true;
+    worker.machine_mut(RaftGroupId(1)).unwrap().merges = true;
     (worker, disk)
 }
 
 #[test]
 fn queued_commands_are_merged_into_one_entry() {
     let (mut worker, disk) = merging_broker(RaftSettings::default());
-    let together = ["a", "b"].map(|text| append(&mut worker, GroupId(1), text, ALL));
-    let rejected = submit(&mut worker, GroupId(1), Command::Reject, ALL);
-    let separate = submit(&mut worker, GroupId(1), Command::Done, ALL);
-    let next = append(&mut worker, GroupId(1), "c", Ack::Proposed);
+    let together = ["a", "b"].map(|text| append(&mut worker, RaftGroupId(1), text, ALL));
+    let rejected = submit(&mut worker, RaftGroupId(1), Command::Reject, ALL);
+    let separate = submit(&mut worker, RaftGroupId(1), Command::Done, ALL);
+    let next = append(&mut worker, RaftGroupId(1), "c", Ack::Proposed);
     assert_eq!(rejected.get(), Some(Err(RaftError::Rejected(Rejected))));
     assert_eq!(separate.get(), Some(Ok("done".to_owned())));
     assert_eq!((together[0].get(), next.get()), (None, None));
@@ -128,14 +128,14 @@ fn queued_commands_are_merged_into_one_entry() {
     sync_all(&mut worker, &disk);
     assert_eq!(together[0].get(), Some(Ok("a".to_owned())));
     assert_eq!(together[1].get(), Some(Ok("b".to_owned())));
-    assert_eq!(worker.machine(GroupId(1)).unwrap().commands(), ["a,b", "c"]);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().commands(), ["a,b", "c"]);
 }
 
 #[test]
 fn callers_of_an_unproposed_entry_get_an_error() {
     let (mut worker, _disk) = merging_broker(RaftSettings::default());
-    let responses = ["a", "b"].map(|text| append(&mut worker, GroupId(1), text, ALL));
-    drop(worker.remove(GroupId(1)));
+    let responses = ["a", "b"].map(|text| append(&mut worker, RaftGroupId(1), text, ALL));
+    drop(worker.remove(RaftGroupId(1)));
     assert!(
         responses
             .iter()
@@ -143,9 +143,9 @@ fn callers_of_an_unproposed_entry_get_an_error() {
     );
 
     let (mut worker, disk) = merging_broker(RaftSettings::default());
-    let responses = ["a", "b"].map(|text| append(&mut worker, GroupId(1), text, ALL));
-    disk.break_reads(GroupId(1));
-    worker.take_offline(GroupId(1), "broken");
+    let responses = ["a", "b"].map(|text| append(&mut worker, RaftGroupId(1), text, ALL));
+    disk.break_reads(RaftGroupId(1));
+    worker.take_offline(RaftGroupId(1), "broken");
     assert!(
         responses
             .iter()
@@ -156,7 +156,7 @@ fn callers_of_an_unproposed_entry_get_an_error() {
         max_waiters: 2,
         ..RaftSettings::default()
     });
-    let responses = ["a", "b", "c"].map(|text| append(&mut worker, GroupId(1), text, ALL));
+    let responses = ["a", "b", "c"].map(|text| append(&mut worker, RaftGroupId(1), text, ALL));
     assert_eq!(
         responses[2].get(),
         Some(Err(RaftError::Overloaded)),
@@ -169,7 +169,7 @@ fn small_batches_are_submitted_beyond_the_normal_limit() {
     let (mut worker, disk) = broker(3);
     let before = disk.batches();
     let mut append_and_count = |text: &str| {
-        append(&mut worker, GroupId(1), text, ALL);
+        append(&mut worker, RaftGroupId(1), text, ALL);
         while worker.run_ready() {}
         disk.batches() - before
     };
@@ -199,7 +199,7 @@ fn writes_accumulate_in_one_batch_while_the_log_is_busy() {
     let before = disk.batches();
     let responses: Vec<_> = (0..30)
         .map(|n| {
-            let response = append(&mut worker, GroupId(1 + n % 3), &format!("c{n}"), ALL);
+            let response = append(&mut worker, RaftGroupId(1 + n % 3), &format!("c{n}"), ALL);
             while worker.run_ready() {}
             response
         })
@@ -232,8 +232,8 @@ fn busy_worker_merges_commands_while_the_previous_entry_is_written() {
     let to_all = |worker: &mut TestWorker, text: &str| {
         (1..=groups)
             .map(|group| {
-                worker.machine_mut(GroupId(group)).unwrap().merges = true;
-                append(worker, GroupId(group), text, ALL)
+                worker.machine_mut(RaftGroupId(group)).unwrap().merges = true;
+                append(worker, RaftGroupId(group), text, ALL)
             })
             .collect::<Vec<_>>()
     };
@@ -252,7 +252,7 @@ fn busy_worker_merges_commands_while_the_previous_entry_is_written() {
     let (mut alone, alone_disk) = merging_broker(RaftSettings::default());
     let alone_before = alone_disk.batches();
     for text in ["a", "b"] {
-        append(&mut alone, GroupId(1), text, ALL);
+        append(&mut alone, RaftGroupId(1), text, ALL);
         while alone.run_ready() {}
     }
     assert_eq!(alone_disk.batches(), alone_before + 2);
@@ -265,7 +265,7 @@ fn busy_worker_merges_commands_while_the_previous_entry_is_written() {
             .all(|response| matches!(response.get(), Some(Ok(_))))
     );
     for group in 1..=groups {
-        let ledger = worker.machine(GroupId(group)).unwrap();
+        let ledger = worker.machine(RaftGroupId(group)).unwrap();
         assert_eq!(ledger.commands(), ["a", "b,c"]);
     }
 }
@@ -276,7 +276,7 @@ fn large_batch_is_submitted_early_to_an_idle_log() {
     let before = disk.batches();
     let text = "x".repeat(16 << 10);
     let responses: Vec<_> = (1..=100)
-        .map(|group| append(&mut worker, GroupId(group), &text, ALL))
+        .map(|group| append(&mut worker, RaftGroupId(group), &text, ALL))
         .collect();
     worker.run_ready();
     assert_eq!(disk.batches(), before + 2);
@@ -292,39 +292,39 @@ fn large_batch_is_submitted_early_to_an_idle_log() {
 #[test]
 fn commit_index_change_alone_is_never_written() {
     let (mut worker, disk) = broker(1);
-    append(&mut worker, GroupId(1), "a", ALL);
+    append(&mut worker, RaftGroupId(1), "a", ALL);
     sync_all(&mut worker, &disk);
     let batches = disk.batches();
     assert_eq!(
-        disk.live(GroupId(1)).hard_state.commit,
+        disk.live(RaftGroupId(1)).hard_state.commit,
         3,
         "the commit index is recorded in memory"
     );
-    let durable = disk.durable(GroupId(1)).hard_state;
+    let durable = disk.durable(RaftGroupId(1)).hard_state;
 
-    append(&mut worker, GroupId(1), "b", ALL);
+    append(&mut worker, RaftGroupId(1), "b", ALL);
     sync_all(&mut worker, &disk);
     assert_eq!(disk.batches(), batches + 1);
     assert_eq!(
-        disk.live(GroupId(1)).hard_state.commit,
+        disk.live(RaftGroupId(1)).hard_state.commit,
         4,
         "the commit index is recorded in memory"
     );
-    assert_eq!(disk.durable(GroupId(1)).hard_state, durable);
+    assert_eq!(disk.durable(RaftGroupId(1)).hard_state, durable);
 }
 
 #[test]
 fn a_duplicate_waits_for_the_entry_that_it_repeats() {
     let (mut worker, disk) = broker(1);
-    let first = append(&mut worker, GroupId(1), "a", ALL);
-    let index = worker.machine(GroupId(1)).unwrap().proposed[0].1;
-    let second = submit(&mut worker, GroupId(1), Command::After(index), ALL);
+    let first = append(&mut worker, RaftGroupId(1), "a", ALL);
+    let index = worker.machine(RaftGroupId(1)).unwrap().proposed[0].1;
+    let second = submit(&mut worker, RaftGroupId(1), Command::After(index), ALL);
     while worker.run_ready() {}
     assert_eq!(second.get(), None);
     sync_all(&mut worker, &disk);
     assert_eq!(first.get(), Some(Ok("a".to_owned())));
     assert_eq!(second.get(), Some(Ok("after 3".to_owned())));
-    let late = submit(&mut worker, GroupId(1), Command::After(index), ALL);
+    let late = submit(&mut worker, RaftGroupId(1), Command::After(index), ALL);
     assert_eq!(
         late.get(),
         Some(Ok("after 3".to_owned())),
@@ -336,8 +336,8 @@ fn a_duplicate_waits_for_the_entry_that_it_repeats() {
 fn command_without_an_entry_completes_immediately() {
     let (mut worker, disk) = broker(1);
     let batches = disk.batches();
-    let done = submit(&mut worker, GroupId(1), Command::Done, ALL);
-    let rejected = submit(&mut worker, GroupId(1), Command::Reject, ALL);
+    let done = submit(&mut worker, RaftGroupId(1), Command::Done, ALL);
+    let rejected = submit(&mut worker, RaftGroupId(1), Command::Reject, ALL);
     assert_eq!(done.get(), Some(Ok("done".to_owned())));
     assert_eq!(rejected.get(), Some(Err(RaftError::Rejected(Rejected))));
     while worker.run_ready() {}
@@ -347,11 +347,11 @@ fn command_without_an_entry_completes_immediately() {
 #[test]
 fn waiters_fail_when_their_group_or_worker_is_gone() {
     let (mut worker, _disk) = broker(2);
-    let removed = append(&mut worker, GroupId(1), "a", ALL);
-    let stopped = append(&mut worker, GroupId(2), "b", ALL);
-    assert!(worker.remove(GroupId(1)).is_some());
+    let removed = append(&mut worker, RaftGroupId(1), "a", ALL);
+    let stopped = append(&mut worker, RaftGroupId(2), "b", ALL);
+    assert!(worker.remove(RaftGroupId(1)).is_some());
     assert_eq!(removed.get(), Some(Err(RaftError::Stopped)));
-    let unknown = append(&mut worker, GroupId(1), "c", ALL);
+    let unknown = append(&mut worker, RaftGroupId(1), "c", ALL);
     assert_eq!(unknown.get(), Some(Err(RaftError::UnknownGroup)));
     drop(worker);
     assert_eq!(stopped.get(), Some(Err(RaftError::Stopped)));
@@ -363,28 +363,28 @@ fn waiters_fail_when_their_group_or_worker_is_gone() {
 #[test]
 fn a_completion_for_a_removed_group_does_not_reach_its_successor() {
     let (mut worker, disk) = broker(1);
-    append(&mut worker, GroupId(1), "a", ALL);
+    append(&mut worker, RaftGroupId(1), "a", ALL);
     while worker.run_ready() {}
-    worker.remove(GroupId(1));
+    worker.remove(RaftGroupId(1));
     let token = disk.sync_one().expect("submitted");
-    open(&mut worker, &disk, GroupId(1), 1);
+    open(&mut worker, &disk, RaftGroupId(1), 1);
     while worker.run_ready() {}
-    let response = append(&mut worker, GroupId(1), "b", ALL);
+    let response = append(&mut worker, RaftGroupId(1), "b", ALL);
     worker.persisted(token, Ok::<(), String>(()));
     while worker.run_ready() {}
     assert_eq!(response.get(), None);
     sync_all(&mut worker, &disk);
     assert_eq!(response.get(), Some(Ok("b".to_owned())));
-    assert_eq!(worker.machine(GroupId(1)).unwrap().commands(), ["a", "b"]);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().commands(), ["a", "b"]);
 }
 
 #[test]
 fn a_restart_replays_what_was_durable_and_leads_again() {
     let (mut worker, disk) = broker(1);
-    append(&mut worker, GroupId(1), "a", ALL);
-    append(&mut worker, GroupId(1), "b", ALL);
+    append(&mut worker, RaftGroupId(1), "a", ALL);
+    append(&mut worker, RaftGroupId(1), "b", ALL);
     sync_all(&mut worker, &disk);
-    let lost = append(&mut worker, GroupId(1), "lost", ALL);
+    let lost = append(&mut worker, RaftGroupId(1), "lost", ALL);
     while worker.run_ready() {}
     drop(worker);
     assert_eq!(lost.get(), Some(Err(RaftError::Stopped)));
@@ -395,12 +395,12 @@ fn a_restart_replays_what_was_durable_and_leads_again() {
         disk.clone(),
         FakeTransport::default(),
     );
-    open(&mut worker, &disk, GroupId(1), 1);
+    open(&mut worker, &disk, RaftGroupId(1), 1);
     sync_all(&mut worker, &disk);
-    let ledger = worker.machine(GroupId(1)).unwrap();
+    let ledger = worker.machine(RaftGroupId(1)).unwrap();
     assert_eq!(ledger.commands(), ["a", "b"]);
     assert_eq!(ledger.leader_term, Some(3));
-    let response = append(&mut worker, GroupId(1), "c", ALL);
+    let response = append(&mut worker, RaftGroupId(1), "c", ALL);
     sync_all(&mut worker, &disk);
     assert_eq!(response.get(), Some(Ok("c".to_owned())));
 }
@@ -414,13 +414,13 @@ fn proposal_over_the_uncommitted_limit_is_rejected_without_side_effects() {
     };
     let (mut worker, disk) = broker_with(settings, 1);
     let text = "x".repeat(60);
-    let first = append(&mut worker, GroupId(1), &text, ALL);
-    let second = append(&mut worker, GroupId(1), &text, ALL);
+    let first = append(&mut worker, RaftGroupId(1), &text, ALL);
+    let second = append(&mut worker, RaftGroupId(1), &text, ALL);
     assert_eq!(second.get(), Some(Err(RaftError::Overloaded)));
-    assert_eq!(worker.machine(GroupId(1)).unwrap().proposed.len(), 1);
+    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().proposed.len(), 1);
     sync_all(&mut worker, &disk);
     assert_eq!(first.get(), Some(Ok(text.clone())));
-    let third = append(&mut worker, GroupId(1), &text, ALL);
+    let third = append(&mut worker, RaftGroupId(1), &text, ALL);
     sync_all(&mut worker, &disk);
     assert_eq!(third.get(), Some(Ok(text)));
 }
@@ -434,13 +434,13 @@ fn unsynced_bytes_and_waiter_limits_cause_overload() {
     };
     let (mut worker, disk) = broker_with(settings, 2);
     let text = "x".repeat(100);
-    append(&mut worker, GroupId(1), &text, ALL);
+    append(&mut worker, RaftGroupId(1), &text, ALL);
     while worker.run_ready() {}
-    let full = append(&mut worker, GroupId(2), "y", ALL);
+    let full = append(&mut worker, RaftGroupId(2), "y", ALL);
     assert_eq!(full.get(), Some(Err(RaftError::Overloaded)));
     sync_all(&mut worker, &disk);
     let waiting: Vec<_> = (0..4)
-        .map(|_| append(&mut worker, GroupId(2), "y", ALL))
+        .map(|_| append(&mut worker, RaftGroupId(2), "y", ALL))
         .collect();
     assert_eq!(waiting[3].get(), Some(Err(RaftError::Overloaded)));
     sync_all(&mut worker, &disk);
@@ -461,9 +461,9 @@ fn command_that_bypasses_backpressure_has_higher_limits_in_its_group() {
     };
     let (mut worker, disk) = broker_with(settings, 1);
     let text = "decision".repeat(10);
-    let responses = [(); 5].map(|()| append(&mut worker, GroupId(1), &text, ALL));
+    let responses = [(); 5].map(|()| append(&mut worker, RaftGroupId(1), &text, ALL));
     for text in ["y", &text] {
-        let response = append(&mut worker, GroupId(1), text, ALL);
+        let response = append(&mut worker, RaftGroupId(1), text, ALL);
         assert_eq!(response.get(), Some(Err(RaftError::Overloaded)));
     }
     sync_all(&mut worker, &disk);

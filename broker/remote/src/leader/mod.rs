@@ -20,7 +20,7 @@ use crate::RemoteStorage;
 use crate::error::TaskError;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_metadata::remote::RemoteChange;
 use millrace_partition::{PartitionRejection, Positions, TieredCommand};
@@ -117,7 +117,7 @@ struct Pass {
     state: Arc<Mutex<PartitionState>>,
 }
 
-type StatesByTerm = HashMap<(GroupId, u64), Arc<Mutex<PartitionState>>>;
+type StatesByTerm = HashMap<(RaftGroupId, u64), Arc<Mutex<PartitionState>>>;
 
 impl RemoteStorage {
     pub fn leader_totals(&self) -> LeaderTotals {

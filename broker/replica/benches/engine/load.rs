@@ -3,7 +3,7 @@
 
 use crate::report::{Latencies, cpu_seconds};
 use bytes::{Bytes, BytesMut};
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{FetchIsolation, Role, TopicConfig};
 use millrace_process::clock::now_ms;
 use millrace_replica::{Engine, EngineOptions, PartitionHandle};
@@ -120,7 +120,7 @@ impl Bench {
         let engine = Engine::open(&options(&dir, workload), &|_| TopicConfig::default())
             .expect("the engine opens");
         let new: Vec<_> = (1..=workload.partitions)
-            .map(|id| (GroupId(id), TopicConfig::default()))
+            .map(|id| (RaftGroupId(id), TopicConfig::default()))
             .collect();
         let handles = engine.create(&new).expect("create partitions");
         let mut builder = BatchBuilder::new(BatchSettings::default());

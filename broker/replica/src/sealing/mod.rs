@@ -14,7 +14,7 @@ pub(super) use sealer::Sealer;
 
 use super::log_dir_host::LogDirHost;
 use lifetime::{LogPace, ShortLivedRule};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::{self, SealScope};
 use parking_lot::{Mutex, MutexGuard};
@@ -137,7 +137,7 @@ fn seal_older_half(
     let sealer = Sealer::lock(host, urgent);
     let log_dir = &host.log_dir;
     let before = log_dir.log.replay_start();
-    let is_short_lived = |group: &GroupId| {
+    let is_short_lived = |group: &RaftGroupId| {
         let tail_bytes = || log_dir.groups.tail_bytes(*group).unwrap_or(0);
         let config = host.find(*group).map(|shared| shared.config.read().clone());
         config.is_some_and(|config| rule.applies_to(&config, tail_bytes))

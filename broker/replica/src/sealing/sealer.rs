@@ -2,7 +2,7 @@
 
 use crate::log_dir_host::LogDirHost;
 use crate::throttle::IoThrottle;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage as storage;
 use millrace_storage::seal::{self, SealReport, SealScope, Throttle};
 use millrace_storage::{indexed, retention};
@@ -21,7 +21,7 @@ pub struct SealRound {
     pub groups: u64,
     pub shortened: u64,
     /// The groups whose remaining entries, if any, cannot be sealed.
-    pub stuck: Vec<GroupId>,
+    pub stuck: Vec<RaftGroupId>,
 }
 
 /// The exclusive right to seal in one log directory, and to release its segments.
@@ -50,15 +50,15 @@ impl<'a> Sealer<'a> {
     }
 
     /// Copies the oldest records of each group to the column families.
-    pub fn seal(&self, ids: Vec<GroupId>, scope: SealScope) -> Result<SealRound, NoProgress> {
+    pub fn seal(&self, ids: Vec<RaftGroupId>, scope: SealScope) -> Result<SealRound, NoProgress> {
         self.seal_or_index(ids, Vec::new(), scope)
     }
 
     /// Like [`Sealer::seal`] for the groups `copied`. The groups `indexed` get indexed runs.
     pub fn seal_or_index(
         &self,
-        copied: Vec<GroupId>,
-        indexed: Vec<GroupId>,
+        copied: Vec<RaftGroupId>,
+        indexed: Vec<RaftGroupId>,
         scope: SealScope,
     ) -> Result<SealRound, NoProgress> {
         let host = self.host;
@@ -135,7 +135,7 @@ impl<'a> Sealer<'a> {
     pub fn vacate_oldest_segment(
         &self,
         scope: SealScope,
-    ) -> Result<(bool, Vec<GroupId>), NoProgress> {
+    ) -> Result<(bool, Vec<RaftGroupId>), NoProgress> {
         let log_dir = &self.host.log_dir;
         if log_dir.log.has_indexed_segments() {
             return self.copy_out(scope).map(|()| (true, Vec::new()));
@@ -179,7 +179,7 @@ impl<'a> Sealer<'a> {
 
     /// Relocates the entries of groups that cannot be sealed. Returns how many of those groups no
     /// longer pin the oldest replayed segment.
-    pub fn unpin(&self, stuck: &[GroupId]) -> Result<u64, NoProgress> {
+    pub fn unpin(&self, stuck: &[RaftGroupId]) -> Result<u64, NoProgress> {
         if stuck.is_empty() {
             return Ok(0);
         }

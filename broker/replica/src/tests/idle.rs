@@ -3,7 +3,7 @@
 use super::{open, open_with_leader};
 use crate::maintenance_queries::MAX_GROUPS_PER_VISIT;
 use crate::test_util::{append, batch, options, runtime, wait_until};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ fn partitions_of_a_topic_share_their_configuration() {
         retention_ms: None,
         ..TopicConfig::default()
     };
-    let new = [1, 2].map(|id| (GroupId(id), config.clone()));
+    let new = [1, 2].map(|id| (RaftGroupId(id), config.clone()));
     let handles = engine.create(&new).expect("create");
     assert_eq!(*handles[0].config(), config);
     assert!(Arc::ptr_eq(&handles[0].config(), &handles[1].config()));
@@ -52,8 +52,8 @@ fn cleaner_lists_only_compacted_partitions() {
         ..TopicConfig::default()
     };
     let new = [
-        (GroupId(1), TopicConfig::default()),
-        (GroupId(2), compacted.clone()),
+        (RaftGroupId(1), TopicConfig::default()),
+        (RaftGroupId(2), compacted.clone()),
     ];
     engine.create(&new).expect("create");
     let listed = || {
@@ -61,10 +61,10 @@ fn cleaner_lists_only_compacted_partitions() {
         Vec::from_iter(partitions.iter().map(|shared| shared.group.0))
     };
     assert_eq!(listed(), [2]);
-    engine.set_config(GroupId(1), compacted);
-    engine.set_config(GroupId(2), TopicConfig::default());
+    engine.set_config(RaftGroupId(1), compacted);
+    engine.set_config(RaftGroupId(2), TopicConfig::default());
     assert_eq!(listed(), [1]);
-    engine.delete(GroupId(1)).expect("delete");
+    engine.delete(RaftGroupId(1)).expect("delete");
     assert!(listed().is_empty());
 }
 

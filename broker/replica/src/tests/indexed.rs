@@ -51,7 +51,7 @@ fn records_are_copied_only_when_the_whole_log_exceeds_its_budget() {
     drop((engine, handle));
     let engine = Engine::open(&options, &|_| TopicConfig::default()).expect("open");
     let handle = engine
-        .partition(millrace_common::ports::GroupId(1))
+        .partition(millrace_common::ports::RaftGroupId(1))
         .expect("the partition");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(192)

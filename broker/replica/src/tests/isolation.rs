@@ -4,7 +4,7 @@ use super::{open, open_with_leader};
 use crate::test_util::{ALL, append, batch, contents, is_leader, options, wait_until};
 use crate::{Engine, PartitionHandle};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::{AppendOrigin, TopicConfig, TransactionGuard};
 use millrace_storage as storage;
 use millrace_storage::seal;
@@ -25,14 +25,14 @@ pub(super) fn assert_log_shrinks(engine: &Engine, healthy: impl Fn() -> Partitio
 }
 
 fn produce_to_another_partition(engine: &Engine) {
-    let created = engine.create(&[(GroupId(2), TopicConfig::default())]);
+    let created = engine.create(&[(RaftGroupId(2), TopicConfig::default())]);
     let healthy = created.expect("create").remove(0);
     assert_log_shrinks(engine, || healthy.clone());
 }
 
 fn assert_record_survives(dir: &tempfile::TempDir) {
     let engine = open(&[dir.path()]);
-    let handle = engine.partition(GroupId(1)).expect("the replica starts");
+    let handle = engine.partition(RaftGroupId(1)).expect("the replica starts");
     wait_until("a leader", || is_leader(&handle));
     wait_until("the record", || contents(&handle) == ["0:only copy"]);
 }
@@ -105,7 +105,7 @@ fn transaction_stays_aborted_when_a_stopped_replica_is_sealed() {
     let dir = tempfile::tempdir().expect("dir");
     let mut options = options(&[dir.path()]);
     options.log_dir.max_run_bytes = 1;
-    let group = GroupId(1);
+    let group = RaftGroupId(1);
     let seal_to = |engine: &Engine, end: Offset| {
         let host = &engine.log_dirs[0].host;
         wait_until("a sealed run", || {

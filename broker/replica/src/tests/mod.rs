@@ -13,7 +13,7 @@ use crate::test_util::{
     ALL, TIMEOUT, append, batch, contents, is_leader, options, runtime, wait_until,
 };
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::config::CleanupPolicy;
 use millrace_partition::{FetchIsolation, TopicConfig};
 use millrace_wire::{BatchBuilder, BatchSettings};
@@ -29,7 +29,7 @@ fn open(dirs: &[&Path]) -> Engine {
 fn open_with_leader(options: &EngineOptions, config: &TopicConfig) -> (Engine, PartitionHandle) {
     let engine = Engine::open(options, &|_| config.clone()).expect("open");
     let handle = engine
-        .create(&[(GroupId(1), config.clone())])
+        .create(&[(RaftGroupId(1), config.clone())])
         .expect("create")
         .remove(0);
     wait_until("a leader", || is_leader(&handle));
@@ -71,7 +71,7 @@ fn deletion_waits_for_a_running_import() {
 fn role_change_is_reported_again_after_registration() {
     let dir = tempfile::tempdir().expect("dir");
     let engine = open(&[dir.path()]);
-    let group = GroupId(1);
+    let group = RaftGroupId(1);
     engine
         .create_replicas(&[(group, vec![SOLE_PEER])])
         .expect("create");
@@ -92,7 +92,7 @@ fn role_change_is_reported_again_after_registration() {
 #[test]
 fn acknowledged_records_survive_a_restart() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ids = [GroupId(1), GroupId(2)];
+    let ids = [RaftGroupId(1), RaftGroupId(2)];
     {
         let engine = open(&[dir.path()]);
         let handles = engine
@@ -128,7 +128,7 @@ fn a_log_over_its_budget_is_sealed_and_everything_stays_readable() {
     let dir = tempfile::tempdir().expect("a folder");
     let engine = open(&[dir.path()]);
     let handles = engine
-        .create(&[1, 2, 3].map(|id| (GroupId(id), TopicConfig::default())))
+        .create(&[1, 2, 3].map(|id| (RaftGroupId(id), TopicConfig::default())))
         .expect("create");
     let value = "x".repeat(10_000);
     for _ in 0..200 {
@@ -242,7 +242,7 @@ fn retention_and_delete_records_advance_the_log_start_durably() {
     assert_eq!(contents(&handle).len(), 1);
     drop((engine, handle));
     let engine = Engine::open(&options(&[dir.path()]), &|_| small_retention()).expect("open");
-    let handle = engine.partition(GroupId(1)).expect("the partition exists");
+    let handle = engine.partition(RaftGroupId(1)).expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(70)
     });
@@ -296,7 +296,7 @@ fn compaction_keeps_the_last_of_each_key_and_every_offset() {
     engine.run_compaction();
     drop((engine, handle));
     let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
-    let handle = engine.partition(GroupId(1)).expect("the partition exists");
+    let handle = engine.partition(RaftGroupId(1)).expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(31)
     });
@@ -329,11 +329,11 @@ fn unsealed_tail_is_compacted_after_segment_ms_or_bytes() {
         3,
         "the tail has reached neither segment.ms nor segment.bytes"
     );
-    engine.set_config(GroupId(1), config(1, 1 << 30));
+    engine.set_config(RaftGroupId(1), config(1, 1 << 30));
     engine.run_compaction();
     assert_eq!(contents(&handle), ["2:first"]);
     write("second");
-    engine.set_config(GroupId(1), config(i64::MAX, 1));
+    engine.set_config(RaftGroupId(1), config(i64::MAX, 1));
     engine.run_compaction();
     assert_eq!(contents(&handle), ["5:second"]);
 }
@@ -372,7 +372,7 @@ fn timestamp_lookup_finds_sealed_and_unsealed_records() {
     let dir = tempfile::tempdir().expect("a folder");
     let engine = open(&[dir.path()]);
     let handle = engine
-        .create(&[(GroupId(1), TopicConfig::default())])
+        .create(&[(RaftGroupId(1), TopicConfig::default())])
         .expect("create")
         .remove(0);
     wait_until("a leader", || is_leader(&handle));
@@ -407,7 +407,7 @@ fn one_failed_directory_leaves_the_other_online() {
     {
         let engine = open(&[good.path(), bad.path()]);
         let handles = engine
-            .create(&[1, 2].map(|id| (GroupId(id), TopicConfig::default())))
+            .create(&[1, 2].map(|id| (RaftGroupId(id), TopicConfig::default())))
             .expect("create");
         for handle in &handles {
             wait_until("a leader", || is_leader(handle));
@@ -422,7 +422,7 @@ fn one_failed_directory_leaves_the_other_online() {
     bytes[4096 + 100] ^= 1;
     std::fs::write(&log, bytes).expect("write");
     let engine = open(&[good.path(), bad.path()]);
-    let online: Vec<GroupId> = engine
+    let online: Vec<RaftGroupId> = engine
         .partitions()
         .iter()
         .map(PartitionHandle::group)
@@ -448,15 +448,15 @@ fn deleted_partition_rejects_appends_and_stays_deleted() {
     let dir = tempfile::tempdir().expect("a folder");
     let engine = open(&[dir.path()]);
     let handle = engine
-        .create(&[(GroupId(1), TopicConfig::default())])
+        .create(&[(RaftGroupId(1), TopicConfig::default())])
         .expect("create")
         .remove(0);
     wait_until("a leader", || is_leader(&handle));
     append(&handle, batch("k", &["a"])).expect("append");
-    engine.delete(GroupId(1)).expect("delete");
+    engine.delete(RaftGroupId(1)).expect("delete");
     assert!(append(&handle, batch("k", &["b"])).is_err());
-    assert!(engine.partition(GroupId(1)).is_none());
-    assert!(engine.delete(GroupId(1)).is_err());
+    assert!(engine.partition(RaftGroupId(1)).is_none());
+    assert!(engine.delete(RaftGroupId(1)).is_err());
     drop((engine, handle));
     assert!(open(&[dir.path()]).partitions().is_empty());
 }
@@ -466,23 +466,23 @@ fn partitions_of_several_directories_are_deleted_together() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
     let paths = dirs.each_ref().map(tempfile::TempDir::path);
     let engine = open(&paths);
-    let config = |id| (GroupId(id), TopicConfig::default());
+    let config = |id| (RaftGroupId(id), TopicConfig::default());
     let handles = engine.create(&[1, 2, 3, 4, 5].map(config)).expect("create");
     for handle in &handles {
         wait_until("a leader", || is_leader(handle));
         append(handle, batch("k", &["a"])).expect("append");
     }
-    let to_delete = BTreeSet::from([1, 2, 3, 4, 9].map(GroupId));
+    let to_delete = BTreeSet::from([1, 2, 3, 4, 9].map(RaftGroupId));
     let deleted = engine.delete_many(&to_delete);
-    assert_eq!(deleted, BTreeSet::from([1, 2, 3, 4].map(GroupId)));
+    assert_eq!(deleted, BTreeSet::from([1, 2, 3, 4].map(RaftGroupId)));
     for handle in &handles {
         let is_deleted = to_delete.contains(&handle.group());
         assert_eq!(append(handle, batch("k", &["b"])).is_err(), is_deleted);
     }
     drop((engine, handles));
     let left = open(&paths).partitions();
-    let left: Vec<GroupId> = left.iter().map(PartitionHandle::group).collect();
-    assert_eq!(left, [GroupId(5)]);
+    let left: Vec<RaftGroupId> = left.iter().map(PartitionHandle::group).collect();
+    assert_eq!(left, [RaftGroupId(5)]);
 }
 
 #[test]
@@ -492,7 +492,7 @@ fn full_disk_rejects_appends() {
     tight.log_dir.min_free_bytes = u64::MAX;
     let engine = Engine::open(&tight, &|_| TopicConfig::default()).expect("open");
     let handle = engine
-        .create(&[(GroupId(1), TopicConfig::default())])
+        .create(&[(RaftGroupId(1), TopicConfig::default())])
         .expect("create")
         .remove(0);
     wait_until("a leader", || is_leader(&handle));
@@ -507,7 +507,7 @@ fn full_disk_rejects_appends() {
 #[test]
 fn closed_engine_releases_its_directory_immediately() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ids: Vec<_> = (1..=20).map(GroupId).collect();
+    let ids: Vec<_> = (1..=20).map(RaftGroupId).collect();
     let new: Vec<_> = ids.iter().map(|id| (*id, TopicConfig::default())).collect();
     open(&[dir.path()]).create(&new).expect("create");
     for _ in 0..10 {
@@ -529,7 +529,7 @@ fn missing_metadata_is_not_recreated_while_partitions_exist() {
     let engine = open();
     assert!(engine.metadata().is_some());
     engine
-        .create(&[(GroupId(1), TopicConfig::default())])
+        .create(&[(RaftGroupId(1), TopicConfig::default())])
         .expect("create");
     drop(engine);
     assert!(open().metadata().is_some(), "it is found again");
@@ -539,5 +539,5 @@ fn missing_metadata_is_not_recreated_while_partitions_exist() {
     }
     let engine = open();
     assert!(engine.metadata().is_none());
-    assert!(engine.partition(GroupId(1)).is_some());
+    assert!(engine.partition(RaftGroupId(1)).is_some());
 }

@@ -1,10 +1,11 @@
 //! Tests of moving partitions between log directories while they are in use.
 
+use millrace_storage::log_dir::{GroupRange};
 use super::*;
 use crate::ReplicaMove;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-const MOVED: GroupId = GroupId(1);
+const MOVED: RaftGroupId = RaftGroupId(1);
 
 fn name(dir: &Path) -> String {
     dir.display().to_string()
@@ -13,7 +14,7 @@ fn name(dir: &Path) -> String {
 /// Opens an engine with one partition in each of two directories, and returns the first partition.
 fn open_with_two_partitions(dirs: &[&Path]) -> (Engine, PartitionHandle) {
     let engine = open(dirs);
-    let new = [MOVED, GroupId(2)].map(|id| (id, TopicConfig::default()));
+    let new = [MOVED, RaftGroupId(2)].map(|id| (id, TopicConfig::default()));
     engine.create(&new).expect("create");
     let handle = engine.partition(MOVED).expect("the partition exists");
     wait_until("a leader", || is_leader(&handle));
@@ -155,7 +156,7 @@ fn move_is_cancelled_by_moving_back_or_by_deletion() {
     drop((handle, engine));
     let engine = open(&dirs);
     assert!(engine.partition(MOVED).is_none());
-    assert!(engine.partition(GroupId(2)).is_some());
+    assert!(engine.partition(RaftGroupId(2)).is_some());
 }
 
 #[test]
@@ -164,7 +165,7 @@ fn unknown_directory_or_partition_is_rejected() {
     let b = tempfile::tempdir().expect("a folder");
     let (engine, handle) = open_with_two_partitions(&[a.path(), b.path()]);
     assert!(engine.move_to(MOVED, "elsewhere").is_err());
-    assert!(engine.move_to(GroupId(9), &name(b.path())).is_err());
+    assert!(engine.move_to(RaftGroupId(9), &name(b.path())).is_err());
     append_with_retry(&handle, "a");
 }
 
@@ -181,7 +182,7 @@ fn label_moves_with_its_replica_and_is_deleted_with_it() {
         partition: 2,
         peer: 3,
         assigned_at: Some(4),
-        group_ranges: vec![(1, 2), (9, 1)],
+        group_ranges: vec![GroupRange { first: RaftGroupId(1), length: 2 }, GroupRange { first: RaftGroupId(9), length: 1 }],
     };
     engine
         .set_labels(vec![(MOVED, label.clone())])

@@ -5,7 +5,7 @@ use super::{append, batch, contents, is_leader, options, wait_until};
 use crate::{
     Engine, EngineOptions, Network, PartitionHandle, RaftTransport, ReplicaSpec, SharedNetwork,
 };
-use millrace_common::ports::{Ack, GroupId, PeerId, Transport};
+use millrace_common::ports::{Ack, RaftGroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_partition::TopicConfig;
 use parking_lot::Mutex;
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 const BROKERS: [BrokerId; 3] = [0, 1, 2];
 const METADATA: [PeerId; 3] = [71, 72, 73];
-const GROUP: GroupId = GroupId(1);
+const GROUP: RaftGroupId = RaftGroupId(1);
 
 /// The running engines, by broker id.
 type EngineRegistry = Arc<Mutex<BTreeMap<BrokerId, Weak<Engine>>>>;
@@ -25,11 +25,11 @@ type EngineRegistry = Arc<Mutex<BTreeMap<BrokerId, Weak<Engine>>>>;
 #[derive(Clone)]
 struct InProcessNetwork {
     registry: EngineRegistry,
-    routes: HashMap<(GroupId, PeerId), BrokerId>,
+    routes: HashMap<(RaftGroupId, PeerId), BrokerId>,
 }
 
 impl Transport for InProcessNetwork {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
             let to = self.routes.get(&(group, message.to)).copied();
             let registry = self.registry.lock();
@@ -43,7 +43,7 @@ impl Transport for InProcessNetwork {
 }
 
 impl RaftTransport for InProcessNetwork {
-    fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
+    fn set_route(&mut self, group: RaftGroupId, members: &[(PeerId, BrokerId)]) {
         self.routes.extend(
             members
                 .iter()
@@ -51,7 +51,7 @@ impl RaftTransport for InProcessNetwork {
         );
     }
 
-    fn remove_route(&mut self, group: GroupId) {
+    fn remove_route(&mut self, group: RaftGroupId) {
         self.routes.retain(|(id, _), _| *id != group);
     }
 }
@@ -240,7 +240,7 @@ fn metadata_is_replicated_to_all_brokers() {
 
 #[test]
 fn uncommitted_tail_does_not_stop_sealing_for_other_partitions() {
-    const PAIR: GroupId = GroupId(2);
+    const PAIR: RaftGroupId = RaftGroupId(2);
     let mut cluster = Cluster::new();
     let start_pair = |engine: &Engine, broker| {
         let spec = ReplicaSpec {

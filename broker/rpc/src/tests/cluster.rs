@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::{BrokerId, PeerAddress, PeerHandler, PeerSettings, Peers, RpcResponder, Secrets};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 
 /// How long a test waits for an expected event. Generous, for busy machines.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(40);
@@ -26,10 +26,10 @@ pub enum Event {
     Up(BrokerId, Bytes),
     Down(BrokerId),
     Keepalive(BrokerId, Bytes),
-    Raft(BrokerId, Vec<(GroupId, Message)>),
+    Raft(BrokerId, Vec<(RaftGroupId, Message)>),
     Notification(BrokerId, u16, Bytes),
     Unreachable(BrokerId),
-    Snapshot(GroupId, PeerId, bool),
+    Snapshot(RaftGroupId, PeerId, bool),
 }
 
 /// The recorder echoes requests of this kind immediately, and holds all others unanswered.
@@ -72,7 +72,7 @@ impl Recorder {
             .collect()
     }
 
-    pub fn raft_messages(&self) -> Vec<(GroupId, Message)> {
+    pub fn raft_messages(&self) -> Vec<(RaftGroupId, Message)> {
         let events = self.events();
         events
             .into_iter()
@@ -112,7 +112,7 @@ impl PeerHandler for Recorder {
     fn on_keepalive(&self, from: BrokerId, body: Bytes) {
         self.add(Event::Keepalive(from, body));
     }
-    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(GroupId, Message)>) {
+    fn on_raft_messages(&self, from: BrokerId, messages: Vec<(RaftGroupId, Message)>) {
         self.add(Event::Raft(from, messages));
     }
     fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes) {
@@ -134,7 +134,7 @@ impl PeerHandler for Recorder {
     fn on_unreachable(&self, to: BrokerId) {
         self.add(Event::Unreachable(to));
     }
-    fn on_snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
+    fn on_snapshot_sent(&self, group: RaftGroupId, peer: PeerId, delivered: bool) {
         self.add(Event::Snapshot(group, peer, delivered));
     }
 }

@@ -13,9 +13,9 @@ use crate::handshake::accept;
 use crate::hello::Hello;
 use crate::reader::FrameReader;
 use crate::{FrameKind, Lane, PeerSettings, PeerTransport, RpcError};
-use millrace_common::ports::{GroupId, Transport as _};
+use millrace_common::ports::{RaftGroupId, Transport as _};
 
-const GROUP: GroupId = GroupId(5);
+const GROUP: RaftGroupId = RaftGroupId(5);
 /// The replica of `GROUP` on broker 2.
 const PEER: u64 = 22;
 

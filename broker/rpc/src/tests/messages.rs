@@ -8,7 +8,7 @@ use raft::eraftpb::{
 };
 
 use crate::messages::{MAX_MESSAGES, decode, encode};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 fn some_bytes() -> impl Strategy<Value = Bytes> {
     prop_oneof![
@@ -63,7 +63,7 @@ fn snapshot() -> impl Strategy<Value = Snapshot> {
     })
 }
 
-fn message() -> impl Strategy<Value = (GroupId, Message)> {
+fn message() -> impl Strategy<Value = (RaftGroupId, Message)> {
     let kind = (0..=18)
         .prop_map(|code| protobuf::ProtobufEnum::from_i32(code).expect("there are nineteen kinds"));
     let numbers = any::<[u64; 10]>();
@@ -98,7 +98,7 @@ fn message() -> impl Strategy<Value = (GroupId, Message)> {
                 message.context = context;
                 message.entries = entries.into();
                 message.snapshot = snapshot.into();
-                (GroupId(group), message)
+                (RaftGroupId(group), message)
             },
         )
 }
@@ -143,7 +143,7 @@ proptest! {
 
 #[test]
 fn count_exceeding_the_input_is_rejected() {
-    let empty = encode(&[(GroupId(1), Message::default())]).to_vec();
+    let empty = encode(&[(RaftGroupId(1), Message::default())]).to_vec();
     // The last byte is the entry count.
     let [head @ .., 0] = empty.as_slice() else {
         panic!("there are no entries");
@@ -158,7 +158,7 @@ fn count_exceeding_the_input_is_rejected() {
 
 #[test]
 fn too_many_messages_in_a_frame_are_rejected() {
-    let heartbeat = (GroupId(1), Message::default());
+    let heartbeat = (RaftGroupId(1), Message::default());
     let full = vec![heartbeat.clone(); MAX_MESSAGES];
     assert_eq!(
         decode(&encode(&full)).map(|read| read.len()),
@@ -172,7 +172,7 @@ fn snapshot_can_list_every_broker_as_a_learner() {
     let mut message = Message::default();
     let conf_state = message.mut_snapshot().mut_metadata().mut_conf_state();
     conf_state.learners = (1..=crate::MAX_BROKERS as u64).collect();
-    let messages = vec![(GroupId(1), message)];
+    let messages = vec![(RaftGroupId(1), message)];
     assert_eq!(decode(&encode(&messages)), Ok(messages));
 }
 
@@ -184,7 +184,7 @@ fn entry_pins_at_most_twice_its_size() {
     large.data = vec![7; 100_000].into();
     let mut message = Message::default();
     message.entries = vec![small, large].into();
-    let frame = encode(&[(GroupId(1), message)]);
+    let frame = encode(&[(RaftGroupId(1), message)]);
     let read = decode(&frame).expect("the frame is valid");
     let within = |data: &Bytes| frame.as_ptr_range().contains(&data.as_ptr());
     let entries = &read[0].1.entries;

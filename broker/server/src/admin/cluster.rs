@@ -211,11 +211,11 @@ fn peer_connections(families: &mut Vec<MetricFamily>, peers: &[PeerStats]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::GroupId;
+    use millrace_common::ports::RaftGroupId;
 
     fn partition(replicas: &[BrokerId], adding: &[BrokerId]) -> Partition {
         Partition {
-            group: GroupId(7),
+            group: RaftGroupId(7),
             replicas: replicas.to_vec(),
             peers: (1..=replicas.len() as u64).collect(),
             last_peer: replicas.len() as u64,

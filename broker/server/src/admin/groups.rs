@@ -8,7 +8,7 @@ use super::gather::{MetricFamily, MetricValue};
 use millrace_api::Broker;
 use millrace_cluster::LogRange;
 use millrace_common::metrics::{OTHER, table};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_group::Name;
 use millrace_group::offsets::OffsetsByTopic;
 use millrace_replica::PartitionHandle;
@@ -25,7 +25,7 @@ const STATES: [&str; 6] = [
 ];
 
 /// The offsets of partitions as their leaders on other brokers reported them.
-pub type RemoteRanges = HashMap<GroupId, LogRange>;
+pub type RemoteRanges = HashMap<RaftGroupId, LogRange>;
 
 /// The committed offset of a consumer group in one existing partition.
 struct Commit<'a> {
@@ -33,7 +33,7 @@ struct Commit<'a> {
     topic: &'a Name,
     offset: i64,
     /// The partition's raft group.
-    partition: GroupId,
+    partition: RaftGroupId,
     /// This broker's replica, if it is in sync.
     local_replica: Option<&'a PartitionHandle>,
 }
@@ -78,7 +78,7 @@ pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker, remote: &Remote
 }
 
 /// Returns the partitions that have a committed offset here, but no replica that is in sync.
-pub fn remote_partitions(broker: &Broker) -> BTreeSet<GroupId> {
+pub fn remote_partitions(broker: &Broker) -> BTreeSet<RaftGroupId> {
     let mut partitions = BTreeSet::new();
     for_each_commit(broker, |commit| {
         if commit.local_replica.is_none() {

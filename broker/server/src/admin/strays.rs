@@ -6,7 +6,7 @@ use super::request_file::{Endpoint, Outcome};
 use axum::extract::State;
 use axum::http::StatusCode;
 use millrace_api::Broker;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,11 +47,11 @@ async fn execute(broker: Arc<Broker>, request: StrayRequest) -> Outcome {
             name,
             is_forced,
         } => {
-            let adoption = replicas.adopt_stray(GroupId(group), name, is_forced);
+            let adoption = replicas.adopt_stray(RaftGroupId(group), name, is_forced);
             audited("/strays", change, adoption).await?
         }
         StrayRequest::Delete { group } => {
-            audited("/strays", change, replicas.delete_stray(GroupId(group))).await?
+            audited("/strays", change, replicas.delete_stray(RaftGroupId(group))).await?
         }
     }
     Ok(String::new())

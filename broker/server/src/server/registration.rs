@@ -13,8 +13,6 @@ use std::time::{Duration, Instant};
 /// How long startup waits for an active controller.
 pub(super) const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(30);
 
-const REGISTER_MEMORY_INTERVAL: Duration = Duration::from_secs(5);
-
 /// Registers this broker, after choosing the feature levels and first users if the cluster is new.
 pub(super) async fn register(
     metadata: &metadata::MetadataHandle,
@@ -33,30 +31,6 @@ pub(super) async fn register(
         submit_with_retry(metadata, MetadataCommand::BootstrapScram(change)).await?;
     }
     submit_with_retry(metadata, MetadataCommand::RegisterBroker(broker)).await
-}
-
-/// Repeats the registration until it includes this node's memory, from which its limits follow.
-/// During a rolling upgrade, an active controller of an earlier release drops that field.
-pub(super) async fn register_memory(
-    metadata: metadata::MetadataHandle,
-    id: metadata::BrokerId,
-    memory_bytes: u64,
-) {
-    loop {
-        let registered = metadata.image().brokers.get(&id).cloned();
-        let Some(registered) = registered.filter(|broker| broker.memory_bytes == 0) else {
-            return;
-        };
-        let broker = metadata::Broker {
-            memory_bytes,
-            ..metadata::Broker::clone(&registered)
-        };
-        let command = MetadataCommand::RegisterBroker(broker);
-        if let Err(error) = metadata.submit(command).await {
-            tracing::debug!(%error, "cannot register this node's memory");
-        }
-        tokio::time::sleep(REGISTER_MEMORY_INTERVAL).await;
-    }
 }
 
 /// Reads the users that were given to `kafka-storage.sh format --add-scram`.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use contents::contents;
 use corruption::{files, find, flip_bit};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{Role, TopicConfig};
 use millrace_raft::RaftError;
 use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle, ReadError};
@@ -111,7 +111,7 @@ fn wait_until_ready(handle: &PartitionHandle, records: usize) {
 fn create_filled(engine: &Engine, ids: &[u64], records: usize) -> Vec<PartitionHandle> {
     let new: Vec<_> = ids
         .iter()
-        .map(|id| (GroupId(*id), TopicConfig::default()))
+        .map(|id| (RaftGroupId(*id), TopicConfig::default()))
         .collect();
     let handles = engine.create(&new).expect("created");
     for handle in &handles {
@@ -199,7 +199,7 @@ fn corrupt_last_block_keeps_its_directory_offline_until_the_loss_is_accepted() {
     std::fs::write(log_dir.join("accept-data-loss"), "").expect("written");
     let engine = open(&[corrupt.path()]).expect("the loss is accepted");
     let handle = engine
-        .partition(GroupId(111))
+        .partition(RaftGroupId(111))
         .expect("the partition exists");
     check_all_records(&handle, 19);
     append(&handle, 19).expect("appended");
@@ -240,7 +240,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
         flip_bit(&file, at);
         let engine = open(&[dir.path()]).expect("the directory opens");
         let handle = engine
-            .partition(GroupId(id))
+            .partition(RaftGroupId(id))
             .expect("the corruption is not detected yet");
         wait_until_ready(&handle, records);
         append(&handle, records).expect("the corruption is not detected yet");
@@ -271,7 +271,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
         assert_eq!(reported.len(), 1, "{reported:?}");
         for (neighbor, written) in neighbors.iter().zip(&mut written) {
             let handle = engine
-                .partition(GroupId(*neighbor))
+                .partition(RaftGroupId(*neighbor))
                 .expect("the partition exists");
             wait_until_ready(&handle, *written);
             // Small partitions share blocks, so they are corrupted together. The block size bounds
@@ -287,7 +287,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
         flip_bit(&file, at);
         let engine = open(&[dir.path()]).expect("the directory opens");
         check_all_records(
-            &engine.partition(GroupId(id)).expect("the partition exists"),
+            &engine.partition(RaftGroupId(id)).expect("the partition exists"),
             records + 1,
         );
     }
@@ -298,7 +298,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
 fn seal_more(engine: &Engine, ids: &[u64], written: &mut usize) {
     for id in ids {
         let handle = engine
-            .partition(GroupId(*id))
+            .partition(RaftGroupId(*id))
             .expect("the partition exists");
         wait_until_ready(&handle, *written);
         for n in *written..*written + 12 {
@@ -336,7 +336,7 @@ fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
     let check_neighbors = |engine: &Engine, written| {
         for id in neighbors {
             check_all_records(
-                &engine.partition(GroupId(id)).expect("the partition exists"),
+                &engine.partition(RaftGroupId(id)).expect("the partition exists"),
                 written,
             );
         }
@@ -362,7 +362,7 @@ fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
         }
         check_neighbors(&engine, written);
         let handle = engine
-            .partition(GroupId(corrupt))
+            .partition(RaftGroupId(corrupt))
             .expect("the partition exists");
         let error = contents(&handle).expect_err("the partition is corrupt");
         assert!(error.to_string().contains(name), "{error}");
@@ -371,7 +371,7 @@ fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
     let engine = open(&[dir.path()]).expect("the directory opens");
     for id in [corrupt, adjacent] {
         engine
-            .delete(GroupId(id))
+            .delete(RaftGroupId(id))
             .expect("the partition can be deleted");
     }
     seal_more(&engine, &neighbors, &mut written);
@@ -425,7 +425,7 @@ fn torn_tail_is_truncated_with_one_warning() {
         let engine = open(&[dir.path()]).expect("a torn tail is not corruption");
         assert_eq!(warnings(), 1);
         let handle = engine
-            .partition(GroupId(401))
+            .partition(RaftGroupId(401))
             .expect("the partition exists");
         check_all_records(&handle, 20);
         append(&handle, 20).expect("appended");
@@ -442,7 +442,7 @@ fn torn_tail_is_truncated_with_one_warning() {
         let engine = open(&[dir.path()]).expect("a torn tail is not corruption");
         check_all_records(
             &engine
-                .partition(GroupId(401))
+                .partition(RaftGroupId(401))
                 .expect("the partition exists"),
             21,
         );

@@ -3,7 +3,7 @@
 use crate::full_disk::{append, config, options, wait_until_ready};
 use crate::support::ports::free_port;
 use crate::support::wait::wait_until;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_replica::Engine;
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::column_families::{ColumnFamilies as _, ColumnFamily};
@@ -73,7 +73,7 @@ fn failed_ingest_takes_only_its_directory_offline() {
     options.directories.push(root.path().join("b"));
     let engine = Engine::open(&options, &|_| config()).expect("the engine opens");
     let handles = engine
-        .create(&[1, 2].map(|id| (GroupId(id), config())))
+        .create(&[1, 2].map(|id| (RaftGroupId(id), config())))
         .expect("each directory gets one partition");
     for handle in &handles {
         wait_until_ready(handle, 0);

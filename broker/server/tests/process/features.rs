@@ -1,5 +1,6 @@
 //! Feature levels in running brokers: rejecting the releases that lack a finalized level.
 
+use millrace_common::ports::{EntryId};
 use crate::support::multi_broker::{Brokers, TIMEOUT};
 use crate::support::wait::wait_until;
 use millrace_common::entry::SnapshotHeader;
@@ -75,7 +76,8 @@ fn broker_that_lacks_a_finalized_level_exits_with_the_reason() {
         1,
     )
     .expect("open the directory");
-    let created = rewrite::create_at(&log_dir, GROUP, (1, 1), ConfState::default(), state.into());
+    let last = EntryId { term: 1, index: 1 };
+let created = rewrite::create_at(&log_dir, GROUP, last, ConfState::default(), state.into());
     created.expect("create the metadata replica");
     drop(log_dir);
 

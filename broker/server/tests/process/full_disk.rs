@@ -9,7 +9,7 @@ use crate::support::wait;
 use bytes::Bytes;
 use contents::contents;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{Role, TopicConfig};
 use millrace_raft::RaftError;
 use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle};
@@ -128,7 +128,7 @@ fn full_disk_rejects_only_appends() {
 fn on_a_small_disk(mounted: &Path) {
     let dir = mounted.join("data");
     let engine = open(&dir);
-    let created = engine.create(&[1, 2, 3].map(|id| (GroupId(id), config())));
+    let created = engine.create(&[1, 2, 3].map(|id| (RaftGroupId(id), config())));
     let mut handles = created.expect("partitions are created");
     handles
         .iter()
@@ -152,13 +152,13 @@ fn on_a_small_disk(mounted: &Path) {
     // Reads still work.
     check_contents(&handles[0], accepted);
     // Creating partitions, sealing and restarting also work.
-    let new_partition = engine.create(&[(GroupId(4), config())]).expect("created");
+    let new_partition = engine.create(&[(RaftGroupId(4), config())]).expect("created");
     wait_until_ready(&new_partition[0], 0);
     engine.seal_all();
     drop((new_partition, handles, engine));
     let engine = open(&dir);
     handles = [1, 2, 3, 4]
-        .map(|id| engine.partition(GroupId(id)).expect("the partition exists"))
+        .map(|id| engine.partition(RaftGroupId(id)).expect("the partition exists"))
         .into();
     wait_until_ready(&handles[0], accepted as i64);
     check_contents(&handles[0], accepted);
@@ -176,7 +176,7 @@ fn on_a_small_disk(mounted: &Path) {
     // Retention by size also frees space.
     fill(&handles[1]);
     engine.set_config(
-        GroupId(2),
+        RaftGroupId(2),
         TopicConfig {
             retention_bytes: Some(1 << 20),
             ..config()
@@ -188,9 +188,9 @@ fn on_a_small_disk(mounted: &Path) {
     });
 
     // Deleting a topic also frees space.
-    engine.set_config(GroupId(2), config());
+    engine.set_config(RaftGroupId(2), config());
     fill(&handles[1]);
-    engine.delete(GroupId(2)).expect("deleted");
+    engine.delete(RaftGroupId(2)).expect("deleted");
     wait_until_appends_succeed(&handles[0]);
 
     // If another process uses up all remaining space, nothing fails permanently.
@@ -219,7 +219,7 @@ fn on_a_small_disk(mounted: &Path) {
     let end = handles[0].positions().high_watermark;
     drop((handles, engine));
     let engine = open(&dir);
-    let handle = engine.partition(GroupId(1)).expect("the partition exists");
+    let handle = engine.partition(RaftGroupId(1)).expect("the partition exists");
     wait_until_ready(&handle, end.0);
     wait_until_appends_succeed(&handle);
 }
@@ -235,7 +235,7 @@ mod fake {
     use super::MIN_FREE_BYTES;
     use bytes::Bytes;
     use millrace_common::entry::{EntryHeader, EntryKind};
-    use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
+    use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
     use millrace_storage::column_families::fake::FakeColumnFamilies;
     use millrace_storage::disk::FakeDisk;
     use millrace_storage::log::LogOptions;
@@ -245,7 +245,7 @@ mod fake {
     use std::sync::Arc;
 
     fn append(log_dir: &LogDir) -> Result<(), Error> {
-        let mut log = log_dir.groups.start_state(GroupId(1))?.log;
+        let mut log = log_dir.groups.start_state(RaftGroupId(1))?.log;
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset: log.log_end(),
@@ -265,7 +265,7 @@ mod fake {
             ..GroupWrite::default()
         };
         log.stage(&write);
-        log_dir.append(&[(GroupId(1), write)])?;
+        log_dir.append(&[(RaftGroupId(1), write)])?;
         log_dir.log.sync()
     }
 
@@ -283,7 +283,7 @@ mod fake {
         };
         let families = Arc::new(FakeColumnFamilies::new());
         let log_dir = LogDir::open(Arc::new(disk.clone()), families, options, 1).expect("open");
-        log_dir.create(&[(GroupId(1), vec![1])]).expect("a group");
+        log_dir.create(&[(RaftGroupId(1), vec![1])]).expect("a group");
         let mut accepted = 0;
         while log_dir.space.has_free_space() {
             append(&log_dir).expect("the disk has free space");

@@ -13,7 +13,7 @@ use millrace_client::consumer::{Consumer, ConsumerConfig, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, ClientConfig, TopicPartition};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_common::ports::{RaftGroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_replica::{
     AppendError, Engine, EngineOptions, Network, RaftTransport, ReplicaSpec, SharedNetwork,
@@ -73,7 +73,7 @@ fn deleting_unsealed_records_frees_a_full_disk() {
         let open = || Engine::open(&options, &|_| config()).expect("the engine opens");
         let engine = open();
         let handles = engine
-            .create(&[1, 2].map(|id| (GroupId(id), config())))
+            .create(&[1, 2].map(|id| (RaftGroupId(id), config())))
             .expect("partitions are created");
         handles
             .iter()
@@ -88,7 +88,7 @@ fn deleting_unsealed_records_frees_a_full_disk() {
         drop((handles, engine));
         fill_with_a_file(&mounted.join("filler"));
         let engine = open();
-        let handles = [1, 2].map(|id| engine.partition(GroupId(id)).expect("it exists"));
+        let handles = [1, 2].map(|id| engine.partition(RaftGroupId(id)).expect("it exists"));
         wait_until_ready(&handles[0], 80);
         wait_until_ready(&handles[1], 720);
         let rejected = append(&handles[0], 0);
@@ -104,10 +104,10 @@ fn deleting_unsealed_records_frees_a_full_disk() {
 
 /// Sends all raft messages to one channel.
 #[derive(Clone)]
-struct ChannelNetwork(Sender<(GroupId, Message)>);
+struct ChannelNetwork(Sender<(RaftGroupId, Message)>);
 
 impl Transport for ChannelNetwork {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
             let _ = self.0.send((group, message));
         }
@@ -115,8 +115,8 @@ impl Transport for ChannelNetwork {
 }
 
 impl RaftTransport for ChannelNetwork {
-    fn set_route(&mut self, _: GroupId, _: &[(PeerId, BrokerId)]) {}
-    fn remove_route(&mut self, _: GroupId) {}
+    fn set_route(&mut self, _: RaftGroupId, _: &[(PeerId, BrokerId)]) {}
+    fn remove_route(&mut self, _: RaftGroupId) {}
 }
 
 impl Network for ChannelNetwork {
@@ -133,7 +133,7 @@ impl Network for ChannelNetwork {
 fn replication_does_not_use_up_the_reserve_of_a_follower() {
     let test = "full_disk_recovery::replication_does_not_use_up_the_reserve_of_a_follower";
     let on_disk = |mounted: &Path| {
-        let group = GroupId(1);
+        let group = RaftGroupId(1);
         let other = tempfile::tempdir().expect("a directory");
         let (sender, messages) = channel();
         let dirs = [
@@ -174,7 +174,7 @@ fn replication_does_not_use_up_the_reserve_of_a_follower() {
         wait_until("a leader", || leader().is_some());
         let follower = start(3);
         let local = engines[2]
-            .create(&[(GroupId(2), config())])
+            .create(&[(RaftGroupId(2), config())])
             .expect("the partition is created")
             .remove(0);
         wait_until_ready(&local, 0);

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-const REASON: &str = "millrace.format.version is missing";
+const REASON: &str = "millrace.format.version is 1, but this release reads only format 2";
 
 /// Returns the size and the modification time of `path` and of everything below it.
 fn file_states(path: &Path) -> BTreeMap<PathBuf, (u64, SystemTime)> {
@@ -32,7 +32,8 @@ fn directory_of_an_old_format_is_rejected_and_left_untouched() {
         expect_success(&brokers.tool(0, &["metadata", "backup"], &[&backup], ""));
         let file = directories[old].join("meta.properties");
         let text = fs::read_to_string(&file).expect("read");
-        fs::write(file, text.replace("millrace.format.version=1\n", "")).expect("write");
+        let text = text.replace("millrace.format.version=2", "millrace.format.version=1");
+        fs::write(file, text).expect("write");
         let states = || directories.each_ref().map(|path| file_states(path));
         let assert_rejected = |tool: &[&str], arguments: &[&str]| {
             let before = states();

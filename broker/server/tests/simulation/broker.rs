@@ -8,7 +8,7 @@ use crate::state_machine::{Observations, ObservedStateMachine, State};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, GroupWrite, LogStore, PeerId, StateMachine as _, Transport};
+use millrace_common::ports::{RaftGroupId, GroupWrite, LogStore, PeerId, StateMachine as _, Transport};
 use millrace_metadata as metadata;
 use millrace_partition::{Partition, PartitionView, Positions, TopicConfig};
 use millrace_raft::{GroupConfig, RaftRole, RaftSettings, Worker};
@@ -32,13 +32,13 @@ use std::sync::Arc;
 
 pub struct WriteBatch {
     pub token: u64,
-    pub writes: Vec<(GroupId, GroupWrite)>,
+    pub writes: Vec<(RaftGroupId, GroupWrite)>,
 }
 
 type WriteQueue = Rc<RefCell<VecDeque<WriteBatch>>>;
-type OutgoingMessages = Rc<RefCell<Vec<(GroupId, Message)>>>;
+type OutgoingMessages = Rc<RefCell<Vec<(RaftGroupId, Message)>>>;
 /// The replicas on brokers that this broker considers alive.
-type VisiblePeers = Rc<RefCell<BTreeSet<(GroupId, PeerId)>>>;
+type VisiblePeers = Rc<RefCell<BTreeSet<(RaftGroupId, PeerId)>>>;
 
 /// The log as seen by the raft worker. Batches wait in the queue until they are written to disk.
 pub struct SimLog {
@@ -49,7 +49,7 @@ pub struct SimLog {
 impl LogStore for SimLog {
     type Log = GroupLog;
 
-    fn submit(&mut self, token: u64, mut writes: Vec<(GroupId, GroupWrite)>) {
+    fn submit(&mut self, token: u64, mut writes: Vec<(RaftGroupId, GroupWrite)>) {
         if self.forgets_votes {
             for state in writes
                 .iter_mut()
@@ -67,12 +67,12 @@ impl LogStore for SimLog {
 pub struct Outbox(OutgoingMessages, VisiblePeers);
 
 impl Transport for Outbox {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         let messages = messages.into_iter().map(|message| (group, message));
         self.0.borrow_mut().extend(messages);
     }
 
-    fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
+    fn is_up(&self, group: RaftGroupId, peer: PeerId) -> bool {
         self.1.borrow().contains(&(group, peer))
     }
 }
@@ -87,7 +87,7 @@ pub struct RunningBroker {
     pub visible_peers: VisiblePeers,
     pub tap: Observations,
     /// Each replica's positions at the previous check.
-    pub positions: BTreeMap<GroupId, Positions>,
+    pub positions: BTreeMap<RaftGroupId, Positions>,
     /// Set when any replica goes offline.
     has_faults: Rc<Cell<bool>>,
     /// Cluster-level state, used only in full-cluster mode.
@@ -101,9 +101,9 @@ pub struct Broker {
     pub incarnation: u64,
     /// The peer ID of each group's replica on this broker. In full-cluster mode, only running
     /// replicas are included.
-    pub local_replicas: BTreeMap<GroupId, PeerId>,
+    pub local_replicas: BTreeMap<RaftGroupId, PeerId>,
     /// Full-cluster mode: the replicas created here and not yet deleted, whether running or not.
-    pub created_replicas: BTreeMap<GroupId, PeerId>,
+    pub created_replicas: BTreeMap<RaftGroupId, PeerId>,
     /// The peer ID of this broker's metadata replica, which is stored on its volume.
     pub metadata_replica: PeerId,
     pub running: Option<RunningBroker>,
@@ -182,7 +182,7 @@ impl Broker {
     pub fn open(
         &mut self,
         plan: &Plan,
-        configs: &BTreeMap<GroupId, TopicConfig>,
+        configs: &BTreeMap<RaftGroupId, TopicConfig>,
         seed: u64,
     ) -> Result<(), OpenError> {
         self.incarnation += 1;
@@ -237,7 +237,7 @@ impl Broker {
         };
         self.running = Some(running);
 
-        let stored_groups: BTreeSet<GroupId> =
+        let stored_groups: BTreeSet<RaftGroupId> =
             self.running().log_dir.groups.ids().into_iter().collect();
         if plan.is_full_cluster {
             return self.start_metadata_replica(&stored_groups, seed);
@@ -266,7 +266,7 @@ impl Broker {
     /// own, because the metadata determines the identity of the others.
     fn start_metadata_replica(
         &mut self,
-        stored_groups: &BTreeSet<GroupId>,
+        stored_groups: &BTreeSet<RaftGroupId>,
         seed: u64,
     ) -> Result<(), OpenError> {
         if let Some(group) = self
@@ -288,7 +288,7 @@ impl Broker {
     /// Adds a replica that exists in the log directory to the raft worker.
     pub fn add(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         config: &TopicConfig,
         seed: u64,
@@ -397,11 +397,11 @@ impl RunningBroker {
         Ok(())
     }
 
-    pub fn view(&self, group: GroupId) -> Option<PartitionView> {
+    pub fn view(&self, group: RaftGroupId) -> Option<PartitionView> {
         Some(self.worker.machine(group)?.partition()?.view())
     }
 
-    pub fn positions(&self, group: GroupId) -> Option<Positions> {
+    pub fn positions(&self, group: RaftGroupId) -> Option<Positions> {
         let machine = self.worker.machine(group)?;
         Some(machine.partition()?.view().positions())
     }
@@ -422,7 +422,7 @@ impl RunningBroker {
             })
     }
 
-    pub fn checkpoint(&mut self, group: GroupId, overstate_applied: bool) -> Option<Checkpoint> {
+    pub fn checkpoint(&mut self, group: RaftGroupId, overstate_applied: bool) -> Option<Checkpoint> {
         let status = self.worker.status(group)?;
         let machine = self.worker.machine_mut(group)?.snapshot().ok()?;
         let partition = self.worker.machine(group)?.partition();
@@ -439,7 +439,7 @@ impl RunningBroker {
     /// Returns the aborted transactions with records in `from..to`, from memory and from disk.
     pub fn aborted_in(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         from: Offset,
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, Error> {
@@ -448,7 +448,7 @@ impl RunningBroker {
     }
 
     /// Drops the aborted transactions below `offset` from the state machine.
-    pub fn release_aborted(&mut self, group: GroupId, offset: Offset) {
+    pub fn release_aborted(&mut self, group: RaftGroupId, offset: Offset) {
         if let Some(State::Partition(partition)) =
             self.worker.machine_mut(group).map(|it| &mut it.state)
         {
@@ -458,7 +458,7 @@ impl RunningBroker {
 
     pub fn read(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         from: Offset,
         upto: Offset,
         max_bytes: u64,

@@ -3,7 +3,7 @@
 
 use crate::state_machine::{self, into_partition_result};
 use bytes::Bytes;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_partition::{Output, PartitionRejection, PartitionView};
 use millrace_raft::{RaftError, Reply};
 use millrace_wire::control::{ControlType, EndMarker};
@@ -32,7 +32,7 @@ pub struct OutstandingBatch {
 pub struct Producer {
     pub id: i64,
     pub epoch: i16,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub next_sequence: i32,
     pub outstanding: VecDeque<OutstandingBatch>,
     /// `None` if the producer is idempotent but not transactional.
@@ -58,7 +58,7 @@ pub struct PendingMarker {
 }
 
 impl Producer {
-    pub fn new(id: i64, group: GroupId, transactions: Option<TransactionState>) -> Producer {
+    pub fn new(id: i64, group: RaftGroupId, transactions: Option<TransactionState>) -> Producer {
         Producer {
             id,
             epoch: 0,
@@ -155,12 +155,12 @@ pub enum Request {
     },
     /// A non-idempotent produce request: acks=all, or acks=1 if `leader` is set.
     Plain {
-        group: GroupId,
+        group: RaftGroupId,
         crc: u32,
         leader: Option<PeerId>,
     },
     LogStart {
-        group: GroupId,
+        group: RaftGroupId,
         offset: Option<i64>,
     },
 }

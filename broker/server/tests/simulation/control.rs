@@ -2,7 +2,7 @@
 
 use crate::oracle::CheckResult;
 use crate::world::World;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_raft::{RaftRole, RaftStatus, Reply};
 use millrace_storage::seal;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
@@ -10,12 +10,12 @@ use rand::Rng;
 use std::collections::BTreeSet;
 
 impl World {
-    pub fn status(&self, broker: usize, group: GroupId) -> Option<RaftStatus> {
+    pub fn status(&self, broker: usize, group: RaftGroupId) -> Option<RaftStatus> {
         self.brokers[broker].running.as_ref()?.worker.status(group)
     }
 
     /// Returns the highest index that any replica has ever applied.
-    fn last_applied(&self, group: GroupId) -> u64 {
+    fn last_applied(&self, group: RaftGroupId) -> u64 {
         let live = (0..self.brokers.len())
             .filter_map(|broker| self.status(broker, group))
             .map(|status| status.applied)
@@ -37,7 +37,7 @@ impl World {
     }
 
     /// Returns the leader, provided that it has applied every entry that any replica has applied.
-    pub fn leader(&self, group: GroupId) -> Option<(usize, RaftStatus)> {
+    pub fn leader(&self, group: RaftGroupId) -> Option<(usize, RaftStatus)> {
         let last = self.last_applied(group);
         (0..self.brokers.len())
             .filter_map(|broker| Some((broker, self.status(broker, group)?)))
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// Returns the latest applied membership, if a fully caught-up replica is running.
-    pub fn members(&self, group: GroupId) -> Option<ConfState> {
+    pub fn members(&self, group: RaftGroupId) -> Option<ConfState> {
         let last = self.last_applied(group);
         (0..self.brokers.len())
             .filter_map(|broker| self.status(broker, group))
@@ -54,12 +54,12 @@ impl World {
             .map(|status| status.membership)
     }
 
-    fn local_peer(&self, group: GroupId, broker: usize) -> Option<PeerId> {
+    fn local_peer(&self, group: RaftGroupId, broker: usize) -> Option<PeerId> {
         self.brokers[broker].local_replicas.get(&group).copied()
     }
 
     /// Returns whether the group has the desired membership and no change is in progress.
-    pub fn is_membership_stable(&self, group: GroupId) -> bool {
+    pub fn is_membership_stable(&self, group: RaftGroupId) -> bool {
         if self.plan.is_full_cluster {
             return self.matches_metadata(group);
         }
@@ -118,7 +118,7 @@ impl World {
         Ok(groups.iter().all(|group| self.is_membership_stable(*group)))
     }
 
-    pub fn transfer_leadership(&mut self, group: GroupId) -> CheckResult {
+    pub fn transfer_leadership(&mut self, group: RaftGroupId) -> CheckResult {
         let Some((broker, status)) = self.leader(group) else {
             return Ok(());
         };
@@ -132,7 +132,7 @@ impl World {
     }
 
     /// Reassigns one of the group's replicas to another broker.
-    pub fn relocate(&mut self, group: GroupId) {
+    pub fn relocate(&mut self, group: RaftGroupId) {
         let all: Vec<usize> = (0..self.brokers.len()).collect();
         let desired = self.desired[&group].clone();
         let free: Vec<usize> = all.into_iter().filter(|b| !desired.contains(b)).collect();
@@ -151,7 +151,7 @@ impl World {
     }
 
     /// Takes one step toward the desired membership.
-    pub fn reconcile(&mut self, group: GroupId) -> CheckResult {
+    pub fn reconcile(&mut self, group: RaftGroupId) -> CheckResult {
         let desired = self.desired[&group].clone();
         for broker in &desired {
             if self.brokers[*broker].is_up() && self.local_peer(group, *broker).is_none() {
@@ -231,7 +231,7 @@ impl World {
     /// Deletes a replica that is no longer a member, to release its disk space.
     fn delete_removed(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         desired: &BTreeSet<usize>,
         members: &BTreeSet<PeerId>,
     ) -> CheckResult {
@@ -251,7 +251,7 @@ impl World {
         Ok(())
     }
 
-    pub fn delete_replica(&mut self, broker: usize, group: GroupId) -> CheckResult {
+    pub fn delete_replica(&mut self, broker: usize, group: RaftGroupId) -> CheckResult {
         // Queued log writes may still refer to the group after the log directory has dropped it.
         self.record_applied(broker);
         // A later replica of this group must not be sealed with this replica's checkpoint.

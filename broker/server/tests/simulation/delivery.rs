@@ -3,14 +3,14 @@
 use crate::network::InFlightMessage;
 use crate::oracle::{CheckResult, violation};
 use crate::world::World;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
 use rand::Rng;
 use std::collections::BTreeSet;
 
 impl World {
-    pub fn send(&mut self, from: usize, group: GroupId, message: Message) -> CheckResult {
+    pub fn send(&mut self, from: usize, group: RaftGroupId, message: Message) -> CheckResult {
         if self.lost_peers.contains(&(group, message.from)) {
             return violation(format!(
                 "peer {} of group {group} was lost with its volume, but sent {:?}",
@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    fn report_unroutable(&mut self, from: usize, group: GroupId, message: &Message) -> CheckResult {
+    fn report_unroutable(&mut self, from: usize, group: RaftGroupId, message: &Message) -> CheckResult {
         if message.get_msg_type() == MessageType::MsgSnapshot {
             let worker = &mut self.running(from).worker;
             worker.report_snapshot(group, message.to, SnapshotStatus::Failure);
@@ -160,7 +160,7 @@ impl World {
                 && self.brokers[other].is_up()
                 && !links.iter().any(|link| self.network.blocked.contains(link))
         };
-        let visible: BTreeSet<(GroupId, PeerId)> = self
+        let visible: BTreeSet<(RaftGroupId, PeerId)> = self
             .peer_locations
             .iter()
             .filter(|(_, (_, destination))| is_visible(*destination))

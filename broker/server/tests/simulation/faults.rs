@@ -5,7 +5,7 @@ use crate::broker::OpenError;
 use crate::oracle::{CheckResult, violation};
 use crate::plan::InjectedBug;
 use crate::world::World;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::GROUP;
 use millrace_storage::Error;
 use millrace_storage::column_families;
@@ -168,7 +168,7 @@ impl World {
         self.stale_checkpoints.remove(&broker);
         self.record_applied(broker);
         let replicas = self.brokers[broker].local_replicas.clone();
-        let voters: BTreeMap<GroupId, Vec<PeerId>> = replicas
+        let voters: BTreeMap<RaftGroupId, Vec<PeerId>> = replicas
             .keys()
             .map(|group| (*group, self.members(*group).unwrap_or_default().voters))
             .collect();

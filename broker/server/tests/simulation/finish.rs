@@ -4,7 +4,7 @@
 use crate::oracle::{CheckResult, violation};
 use crate::world::World;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_raft::RaftRole;
 use rand::Rng;
 
@@ -143,7 +143,7 @@ impl World {
         Ok(())
     }
 
-    pub fn groups(&self) -> Vec<GroupId> {
+    pub fn groups(&self) -> Vec<RaftGroupId> {
         if self.plan.is_full_cluster {
             self.known_groups().into_iter().collect()
         } else {
@@ -163,7 +163,7 @@ impl World {
                 .all(|group| self.is_group_settled(group))
     }
 
-    fn is_group_settled(&self, group: GroupId) -> bool {
+    fn is_group_settled(&self, group: RaftGroupId) -> bool {
         let Some((_, leader)) = self.leader(group) else {
             return false;
         };

@@ -3,7 +3,7 @@
 use crate::oracle::CheckResult;
 use crate::plan::InjectedBug;
 use crate::world::World;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::cleaner::LastProducerBatch;
 use millrace_replica::compaction::{self, CompactionParams};
 use millrace_storage::Error;
@@ -56,7 +56,7 @@ impl World {
         let delays = self.rng.random_bool(0.2);
         let releases = self.rng.random_bool(0.8);
 
-        let mut groups: Vec<GroupId> = if all {
+        let mut groups: Vec<RaftGroupId> = if all {
             self.brokers[broker]
                 .local_replicas
                 .keys()

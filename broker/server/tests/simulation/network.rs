@@ -1,6 +1,6 @@
 //! The simulated network, which holds the messages in flight between brokers.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use raft::eraftpb::Message;
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -13,7 +13,7 @@ const MAX_IN_FLIGHT: usize = 400;
 pub struct InFlightMessage {
     pub from: usize,
     pub to: usize,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub message: Message,
 }
 
@@ -23,7 +23,7 @@ pub struct Network {
     /// Blocked one-way links, as `(from, to)`.
     pub blocked: BTreeSet<(usize, usize)>,
     /// A group whose messages are all lost.
-    pub blocked_group: Option<GroupId>,
+    pub blocked_group: Option<RaftGroupId>,
 }
 
 impl Network {

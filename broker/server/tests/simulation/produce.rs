@@ -5,7 +5,7 @@ use crate::oracle::{CheckResult, violation};
 use crate::state_machine::Command as SimCommand;
 use crate::world::World;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{
     Append, AppendOrigin, Command, Output, PartitionRejection, Role as ViewRole, SetLogStart,
     TopicConfig,
@@ -16,7 +16,7 @@ use rand::Rng;
 impl World {
     /// Picks a broker that believes it leads the group or, occasionally or if there is none, any
     /// running broker.
-    pub fn pick_broker(&mut self, group: GroupId) -> Option<usize> {
+    pub fn pick_broker(&mut self, group: RaftGroupId) -> Option<usize> {
         let leaders: Vec<usize> = (0..self.brokers.len())
             .filter(|broker| {
                 let running = self.brokers[*broker].running.as_ref();
@@ -143,7 +143,7 @@ impl World {
         self.drive_worker(broker)
     }
 
-    pub fn produce_plain(&mut self, group: GroupId) -> CheckResult {
+    pub fn produce_plain(&mut self, group: RaftGroupId) -> CheckResult {
         let Some(broker) = self.pick_broker(group) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@ use crate::oracle::{CheckResult, ReadResult, Violation};
 use crate::plan::InjectedBug;
 use crate::world::World;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage::{Error, read};
 use rand::Rng;
 
@@ -37,7 +37,7 @@ impl World {
 
     /// Returns the first offset that a replica must still have. A replica that is installing a
     /// snapshot may have dropped records before it learns the new log start offset.
-    pub fn first_retained_offset(&self, group: GroupId, local_start: Offset) -> Offset {
+    pub fn first_retained_offset(&self, group: RaftGroupId, local_start: Offset) -> Offset {
         local_start.max(Offset(self.oracle.model(group).log_start))
     }
 
@@ -45,7 +45,7 @@ impl World {
     /// must say so, and neither return later records nor count itself as corrupt.
     fn handle_read_error(
         &mut self,
-        (broker, group, from): (usize, GroupId, Offset),
+        (broker, group, from): (usize, RaftGroupId, Offset),
         error: &Error,
     ) -> CheckResult {
         if matches!(error, Error::Hole { .. }) && from.0 < self.oracle.model(group).local_start {
@@ -59,7 +59,7 @@ impl World {
     fn read_at(
         &mut self,
         broker: usize,
-        group: GroupId,
+        group: RaftGroupId,
         from: Offset,
         upto: Offset,
         max_bytes: u64,
@@ -88,7 +88,7 @@ impl World {
     fn consume(
         &mut self,
         broker: usize,
-        group: GroupId,
+        group: RaftGroupId,
         from: Offset,
         max_bytes: u64,
     ) -> CheckResult<Option<Offset>> {
@@ -130,7 +130,7 @@ impl World {
 
     /// Checks that the broker's replicas contain every committed record they should have.
     pub fn check_contents(&mut self, broker: usize) -> CheckResult {
-        let groups: Vec<GroupId> = self.brokers[broker]
+        let groups: Vec<RaftGroupId> = self.brokers[broker]
             .local_replicas
             .keys()
             .copied()

@@ -6,7 +6,7 @@ use crate::oracle::{CheckResult, violation};
 use crate::world::World;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_replica::compaction;
 use millrace_replica::prune::prune_and_import;
 use millrace_storage::Error;
@@ -111,7 +111,7 @@ impl World {
 /// part of that range has been deleted.
 fn collect_imports(
     log_dir: &LogDir,
-    group: GroupId,
+    group: RaftGroupId,
     from: Offset,
     upto: Offset,
 ) -> Result<Option<Vec<ImportBatch>>, Error> {

@@ -2,7 +2,7 @@
 //! leadership changes for the oracle.
 
 use bytes::Bytes;
-use millrace_common::ports::{GroupId, MergeResult, PeerId, PreparedCommand, StateMachine};
+use millrace_common::ports::{RaftGroupId, MergeResult, PeerId, PreparedCommand, StateMachine};
 use millrace_metadata as metadata;
 use millrace_partition::{self as partition, Partition};
 use millrace_raft::RaftError;
@@ -13,12 +13,12 @@ use std::rc::Rc;
 /// A raft event observed by one replica's state machine.
 pub enum Observation {
     Applied {
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         entry: Entry,
     },
     BecameLeader {
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         term: u64,
         unapplied: Vec<Entry>,
@@ -111,7 +111,7 @@ fn prepared<A, B>(prepared: PreparedCommand<A>, map: impl FnOnce(A) -> B) -> Pre
 
 pub struct ObservedStateMachine {
     pub state: State,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub peer: PeerId,
     pub observations: Observations,
 }

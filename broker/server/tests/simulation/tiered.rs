@@ -11,7 +11,7 @@ use crate::world::World;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{Command, Positions, TieredCommand};
 use millrace_raft::Reply;
 use millrace_tiered::{Footer, FooterSource, Manifest, ManifestEntry, ObjectName, ObjectWriter};
@@ -105,21 +105,21 @@ impl World {
     }
 
     /// Returns the positions and the manifest of a replica that believes that it is the leader.
-    fn leader_state(&self, broker: usize, group: GroupId) -> Option<(Positions, Manifest)> {
+    fn leader_state(&self, broker: usize, group: RaftGroupId) -> Option<(Positions, Manifest)> {
         let view = self.brokers[broker].running.as_ref()?.view(group)?;
         let positions = Some(view.positions()).filter(Positions::is_serving_leader)?;
         let manifest = Arc::unwrap_or_clone(view.manifest().unwrap_or_default());
         Some((positions, manifest))
     }
 
-    fn directory(&mut self, group: GroupId) -> &mut FakeDirectory {
+    fn directory(&mut self, group: RaftGroupId) -> &mut FakeDirectory {
         self.bucket.get_mut(&group).expect("the group is tiered")
     }
 
     fn begin_upload(
         &mut self,
         broker: usize,
-        group: GroupId,
+        group: RaftGroupId,
         (positions, manifest): (Positions, Manifest),
     ) -> CheckResult {
         let max_bytes = self.rng.random_range(1..1500);
@@ -166,7 +166,7 @@ impl World {
         Ok(())
     }
 
-    fn sweep(&mut self, group: GroupId, (positions, mut manifest): (Positions, Manifest)) {
+    fn sweep(&mut self, group: RaftGroupId, (positions, mut manifest): (Positions, Manifest)) {
         if self.plan.has_bug(InjectedBug::DeletedLiveObject) {
             // The newest object of an earlier leader then looks like an orphan.
             manifest.next_sequence = manifest.next_sequence.saturating_sub(1);
@@ -184,7 +184,7 @@ impl World {
     }
 
     /// Lets the store execute some of the requests that it has received, in any order.
-    fn complete_store_requests(&mut self, group: GroupId) -> CheckResult {
+    fn complete_store_requests(&mut self, group: RaftGroupId) -> CheckResult {
         for name in std::mem::take(&mut self.directory(group).deletions) {
             if self.is_healed || self.rng.random_bool(0.2) {
                 self.directory(group).objects.remove(&name.to_string());
@@ -219,7 +219,7 @@ impl World {
     fn submit_tiered(
         &mut self,
         broker: usize,
-        group: GroupId,
+        group: RaftGroupId,
         command: TieredCommand,
     ) -> CheckResult {
         let Some(running) = &mut self.brokers[broker].running else {
@@ -235,7 +235,7 @@ impl World {
     /// Reads `offsets` from the bucket as a `read_committed` consumer, and checks the records.
     fn check_objects(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         manifest: &Manifest,
         offsets: std::ops::Range<i64>,
     ) -> CheckResult {
@@ -272,7 +272,7 @@ impl World {
     }
 
     /// Checks that the newest object, committed or not, describes a log that the bucket has whole.
-    fn check_restore(&self, group: GroupId) -> CheckResult {
+    fn check_restore(&self, group: RaftGroupId) -> CheckResult {
         let directory = &self.bucket[&group];
         let newest = directory.list().into_iter().max_by_key(ObjectName::recency);
         let disabled_at = self.oracle.model(group).disabled_at_sequence;

@@ -4,7 +4,7 @@
 use crate::oracle::{CheckResult, violation};
 use crate::plan::InjectedBug;
 use crate::world::World;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage::log_dir::relocate;
 use millrace_storage::seal::{self, Checkpoint, SealScope};
 use millrace_storage::{Error, indexed};
@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Blocks the group's messages, and appends to its leader. Returns the leader's broker.
-    fn append_without_quorum(&mut self, group: GroupId) -> CheckResult<usize> {
+    fn append_without_quorum(&mut self, group: RaftGroupId) -> CheckResult<usize> {
         for _ in 0..MAX_ROUNDS {
             if let Some((leader, before)) = self.leader(group) {
                 self.network.blocked_group = Some(group);
@@ -81,7 +81,7 @@ impl World {
                 .collect();
             let sealed =
                 seal::throttled(&log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
-            let stuck: Vec<GroupId> = checkpoints
+            let stuck: Vec<RaftGroupId> = checkpoints
                 .iter()
                 .filter(|it| relocates && log_dir.groups.has_nothing_to_seal(it))
                 .map(|checkpoint| checkpoint.group)

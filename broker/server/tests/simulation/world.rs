@@ -11,7 +11,7 @@ use crate::plan::{Event, Plan, Scenario};
 use crate::state_machine::Observation;
 use crate::tiered::FakeDirectory;
 use crate::trace::Trace;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata as metadata;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
@@ -35,25 +35,25 @@ pub struct World {
     pub oracle: Oracle,
     pub clients: Clients,
     pub admin_clients: AdminClients,
-    pub configs: BTreeMap<GroupId, TopicConfig>,
+    pub configs: BTreeMap<RaftGroupId, TopicConfig>,
     /// The brokers to which each group is assigned.
-    pub desired: BTreeMap<GroupId, BTreeSet<usize>>,
+    pub desired: BTreeMap<RaftGroupId, BTreeSet<usize>>,
     /// The group and broker of every replica incarnation, past or present.
-    pub peer_locations: BTreeMap<PeerId, (GroupId, usize)>,
+    pub peer_locations: BTreeMap<PeerId, (RaftGroupId, usize)>,
     /// Replicas that were lost with their volume. In full-cluster mode, they must never send a
     /// message again.
-    pub lost_peers: BTreeSet<(GroupId, PeerId)>,
+    pub lost_peers: BTreeSet<(RaftGroupId, PeerId)>,
     /// Requests from brokers to the active controller.
     pub controller_requests: ControllerRequests,
     /// The base for simulated `Instant` values.
     pub start_time: Instant,
     next_peer: PeerId,
     /// The highest index applied by replicas that have since crashed or been deleted.
-    pub applied: BTreeMap<GroupId, u64>,
+    pub applied: BTreeMap<RaftGroupId, u64>,
     /// Checkpoints that were taken earlier and have not been sealed yet.
     pub stale_checkpoints: BTreeMap<usize, Vec<Checkpoint>>,
     /// The objects of each tiered partition.
-    pub bucket: BTreeMap<GroupId, FakeDirectory>,
+    pub bucket: BTreeMap<RaftGroupId, FakeDirectory>,
     /// Whether fault injection has stopped.
     pub is_healed: bool,
     pub step: usize,
@@ -65,7 +65,7 @@ impl World {
         let mut rng = SmallRng::seed_from_u64(seed);
         let plan = Plan::generate(&mut rng, scenario);
 
-        let groups: Vec<GroupId> = (1..=plan.groups).map(GroupId).collect();
+        let groups: Vec<RaftGroupId> = (1..=plan.groups).map(RaftGroupId).collect();
         let mut configs = BTreeMap::from([(metadata::GROUP, TopicConfig::default())]);
         let mut compacted = BTreeMap::new();
         let mut bucket = BTreeMap::new();
@@ -137,7 +137,7 @@ impl World {
         Ok(world)
     }
 
-    fn create_group(&mut self, group: GroupId) -> CheckResult {
+    fn create_group(&mut self, group: RaftGroupId) -> CheckResult {
         let mut brokers: BTreeSet<usize> = (0..self.plan.brokers).collect();
         while brokers.len() > self.plan.replicas {
             brokers.remove(&self.rng.random_range(0..self.plan.brokers));
@@ -154,7 +154,7 @@ impl World {
     }
 
     /// Allocates the peer ID for a new replica incarnation.
-    pub fn new_peer_id(&mut self, group: GroupId, broker: usize) -> PeerId {
+    pub fn new_peer_id(&mut self, group: RaftGroupId, broker: usize) -> PeerId {
         let peer = self.next_peer;
         self.next_peer += 1;
         self.peer_locations.insert(peer, (group, broker));
@@ -165,7 +165,7 @@ impl World {
     pub fn create_replica(
         &mut self,
         broker: usize,
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         voters: Vec<PeerId>,
     ) -> CheckResult {
@@ -229,12 +229,12 @@ impl World {
     }
 
     /// Picks a random group, which may be the metadata group.
-    fn random_group(&mut self) -> GroupId {
-        GroupId(self.rng.random_range(0..=self.plan.groups))
+    fn random_group(&mut self) -> RaftGroupId {
+        RaftGroupId(self.rng.random_range(0..=self.plan.groups))
     }
 
-    pub fn random_partition_group(&mut self) -> GroupId {
-        GroupId(self.rng.random_range(1..=self.plan.groups))
+    pub fn random_partition_group(&mut self) -> RaftGroupId {
+        RaftGroupId(self.rng.random_range(1..=self.plan.groups))
     }
 
     pub fn apply_event(&mut self, event: Event) -> CheckResult {

@@ -22,7 +22,7 @@ use crate::rows::{decode_number, encode_number};
 use crate::seal::Checkpoint;
 use crate::{import, keys};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use parking_lot::Mutex;
 use pass::{ErasurePass, PassProgress};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,11 +38,11 @@ const MAX_CHECK_AGE_MS: i64 = 10_000;
 /// The operations of a pass that need the running replicas or the real RocksDB.
 pub trait ErasureHost {
     /// Returns whether the group is a partition replica that is running.
-    fn is_running(&self, id: GroupId) -> bool;
+    fn is_running(&self, id: RaftGroupId) -> bool;
     /// Returns whether, since the last call, a running replica has moved its log start offset, or a
     /// replica has started with one above zero.
     fn take_log_start_moved(&self) -> bool;
-    fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint>;
+    fn checkpoints(&self, ids: Vec<RaftGroupId>) -> Vec<Checkpoint>;
     /// Copies the oldest segment's entries to the column families or relocates them, and releases
     /// unneeded segments. Returns whether any entries left the segment. Throttling must allow at
     /// least `bytes_per_second`, or the pass would be late.
@@ -84,7 +84,7 @@ pub struct ErasureSignals {
     /// The time of the oldest removal that a replica may have brought from another directory.
     inherited_ms: Mutex<Option<i64>>,
     /// The groups that may have an unfinished import.
-    importing: Mutex<BTreeSet<GroupId>>,
+    importing: Mutex<BTreeSet<RaftGroupId>>,
     status: Mutex<ErasureStatus>,
 }
 
@@ -98,7 +98,7 @@ impl ErasureSignals {
         self.removed.store(true, Ordering::SeqCst);
     }
 
-    pub(crate) fn note_import(&self, id: GroupId) {
+    pub(crate) fn note_import(&self, id: RaftGroupId) {
         self.importing.lock().insert(id);
     }
 
@@ -127,7 +127,7 @@ fn earlier(a_ms: Option<i64>, b_ms: Option<i64>) -> Option<i64> {
     a_ms.into_iter().chain(b_ms).min()
 }
 
-fn is_importing(log_dir: &LogDir, id: GroupId) -> bool {
+fn is_importing(log_dir: &LogDir, id: RaftGroupId) -> bool {
     import::is_unfinished(log_dir, id).unwrap_or(false)
 }
 
@@ -148,7 +148,7 @@ pub struct Eraser {
     checked_ms: i64,
     /// The last index of each partition replica at startup. A replica's log start offset may be
     /// outdated until it has applied that entry again.
-    replaying: BTreeMap<GroupId, u64>,
+    replaying: BTreeMap<RaftGroupId, Index>,
     /// The time of the oldest removal that the running pass does not cover.
     pending_ms: Option<i64>,
     /// The running pass, and the time of the oldest removal that it covers.

@@ -8,7 +8,7 @@ use super::{ErasureHost, sweep, trim};
 use crate::error::Error;
 use crate::log_dir::LogDir;
 use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::sync::atomic::Ordering;
 
 /// A pass abandons a segment or a group after this many consecutive steps without progress.
@@ -29,7 +29,7 @@ pub(super) enum ErasureError {
     #[error("log segment {0} has entries that can be neither sealed nor relocated")]
     SegmentPinned(u64),
     #[error("the sealed runs of group {0} cannot be changed because it is busy or moving")]
-    GroupBusy(GroupId),
+    GroupBusy(RaftGroupId),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -40,7 +40,7 @@ enum PassStage {
     /// Empties and deletes the segments below this one.
     Vacate(u64),
     /// Sweeps and trims the sealed records of this group and all later ones.
-    Runs(GroupId),
+    Runs(RaftGroupId),
     Purge,
 }
 
@@ -120,7 +120,7 @@ impl ErasurePass {
         }
         // This fails if a released segment could not be deleted, which poisons the log.
         log_dir.log.sync()?;
-        self.enter(PassStage::Runs(GroupId(0)));
+        self.enter(PassStage::Runs(RaftGroupId(0)));
         Ok(PassProgress::Advanced)
     }
 
@@ -128,7 +128,7 @@ impl ErasurePass {
         &mut self,
         log_dir: &LogDir,
         host: &dyn ErasureHost,
-        from: GroupId,
+        from: RaftGroupId,
     ) -> Result<PassProgress, Error> {
         let mut checkpoints = Vec::new();
         let mut bytes = 0;
@@ -140,7 +140,7 @@ impl ErasurePass {
             };
             let swept =
                 sweep::sweep_through_next_group(log_dir, at, &mut |error| self.fail(error.into()))?;
-            next = swept.map(|id| GroupId(id.0 + 1));
+            next = swept.map(|id| RaftGroupId(id.0 + 1));
             // A replica that is not running is exempt.
             let id = swept.filter(|id| host.is_running(*id));
             if let Some(checkpoint) = id.and_then(|id| log_dir.groups.stored_checkpoint(id)) {
@@ -156,14 +156,14 @@ impl ErasurePass {
             if self.may_retry(ErasureError::GroupBusy(busy)) {
                 return Ok(PassProgress::Waiting);
             }
-            next = Some(GroupId(busy.0 + 1));
+            next = Some(RaftGroupId(busy.0 + 1));
         }
         self.enter(next.map_or(PassStage::Purge, PassStage::Runs));
         Ok(PassProgress::Advanced)
     }
 
     /// Returns the busy groups. After a failure it tries each half, to isolate a bad group.
-    fn trim(&mut self, log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Vec<GroupId> {
+    fn trim(&mut self, log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Vec<RaftGroupId> {
         match trim::trim_runs(log_dir, checkpoints) {
             Ok(busy) => return busy,
             Err(error) => self.fail(error.into()),

@@ -9,16 +9,16 @@ use crate::error::Error;
 use crate::keys;
 use crate::log_dir::LogDir;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// Returns the first group at or after `from`. Drops its orphans, and the records of deleted
 /// groups before it. Calls `failed` for each column family that cannot be swept. The caller holds
 /// the update lock.
 pub(super) fn sweep_through_next_group(
     log_dir: &LogDir,
-    from: GroupId,
+    from: RaftGroupId,
     failed: &mut dyn FnMut(Error),
-) -> Result<Option<GroupId>, Error> {
+) -> Result<Option<RaftGroupId>, Error> {
     // No group is created, deleted or starts to arrive while the rows are locked.
     let _rows = log_dir.rows.lock()?;
     let existing = log_dir
@@ -30,7 +30,7 @@ pub(super) fn sweep_through_next_group(
     let next = existing.into_iter().chain(arriving).min();
     let records = (0..RECORD_FAMILIES).map(ColumnFamily::Records);
     let start = keys::record(from, 0, Offset(0));
-    let end = keys::record(next.unwrap_or(GroupId(u64::MAX)), 0, Offset(0));
+    let end = keys::record(next.unwrap_or(RaftGroupId(u64::MAX)), 0, Offset(0));
     for family in records.chain((0..PACKED_FAMILIES).map(ColumnFamily::Packed)) {
         if let Err(error) = log_dir.runs.drop_deleted_groups(family, &start, &end) {
             failed(error);

@@ -12,7 +12,7 @@ use crate::rows::SealedRun;
 use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
 
 /// A batch cannot be split, verified, decompressed, decoded or rebuilt.
@@ -37,7 +37,7 @@ pub(super) fn bytes_to_trim(log_dir: &LogDir, checkpoint: &Checkpoint) -> u64 {
 pub(super) fn trim_runs(
     log_dir: &LogDir,
     checkpoints: &[Checkpoint],
-) -> Result<Vec<GroupId>, Error> {
+) -> Result<Vec<RaftGroupId>, Error> {
     retention::expire_groups(log_dir, checkpoints, u64::MAX)?;
 
     let mut busy = Vec::new();
@@ -82,7 +82,7 @@ pub(super) fn trim_runs(
 /// Returns what remains of a run, or `None` if it has no records below `log_start`.
 fn trim_run(
     runs: &RunStore,
-    id: GroupId,
+    id: RaftGroupId,
     run: &SealedRun,
     log_start: Offset,
 ) -> Result<Option<Vec<RunEntry>>, Error> {
@@ -95,7 +95,7 @@ fn trim_run(
                 is_changed |= kept != data;
                 if !kept.is_empty() {
                     // The run keeps its timestamp, so that it expires when it would have.
-                    entries.push((base, Bytes::from(kept), run.max_timestamp_ms));
+                    entries.push(RunEntry { base, batches: Bytes::from(kept), max_timestamp_ms: run.max_timestamp_ms });
                 }
             }
             Err(error) => failure = Some(format!("cannot trim offset {base}: {error}")),

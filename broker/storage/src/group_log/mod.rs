@@ -66,31 +66,37 @@ pub(super) use tail::TailVersion;
 use self::slots::Slots;
 use super::error::Error;
 use super::log::{LogReader, Position, RecordLocation};
-use super::rows::GroupRow;
+use super::rows::{Applied, GroupRow};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use parking_lot::Mutex;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+/// Missing entries in a replayed log, given by the entries on either side of them.
+#[derive(Clone, Copy)]
+struct Gap {
+    before: Index,
+    after: Index,
+}
+
 struct Inner {
     slots: Slots,
-    /// A gap found during replay: the index of the entry after it and the last index before it.
-    /// Cleared if a later entry overwrites the log at or before the gap.
-    gap: Option<(u64, u64)>,
+    /// A gap found during replay. Cleared if a later entry overwrites the log at or before it.
+    gap: Option<Gap>,
     /// How often staged writes have replaced entries.
     rewinds: u64,
     hard_state: HardState,
     /// The position of the newest hard state in the log, or `None` if the group row holds it.
     hard_state_at: Option<Position>,
     conf_state: ConfState,
-    snapshot_requested: Option<u64>,
+    snapshot_requested: Option<Index>,
     snapshot: Option<Snapshot>,
 }
 
 struct Shared {
-    id: GroupId,
+    id: RaftGroupId,
     /// Set once the shared log is open, before any read.
     reader: Arc<OnceLock<LogReader>>,
     /// Lock-free copies of the values in `inner`, because raft queries both many times per entry.
@@ -109,7 +115,7 @@ pub struct GroupLog {
 
 impl GroupLog {
     pub(super) fn from_row(
-        id: GroupId,
+        id: RaftGroupId,
         row: &GroupRow,
         reader: Arc<OnceLock<LogReader>>,
     ) -> GroupLog {
@@ -134,7 +140,7 @@ impl GroupLog {
         }
     }
 
-    pub fn id(&self) -> GroupId {
+    pub fn id(&self) -> RaftGroupId {
         self.shared.id
     }
 
@@ -163,7 +169,7 @@ impl GroupLog {
             return Ok(());
         }
         if entry.index > slots.last_index() + 1 {
-            inner.gap = Some((entry.index, slots.last_index()));
+            inner.gap = Some(Gap { before: slots.last_index(), after: entry.index });
             return Ok(());
         }
         // The same index and term identify the same entry (Log Matching). This is a copy made by a
@@ -194,15 +200,15 @@ impl GroupLog {
     /// A crash can leave entries without the hard state that was to follow them. Neither was
     /// acknowledged, and this replica had not voted in their term, so the term is advanced with an
     /// empty vote.
-    pub(super) fn check_replayed(&self, applied: u64) -> Result<(), String> {
+    pub(super) fn check_replayed(&self, applied: Applied) -> Result<(), String> {
         let mut inner = self.shared.inner.lock();
         let last = inner.slots.last_index();
-        if applied == GroupRow::QUARANTINED {
+        let Applied::Through(applied) = applied else {
             return Err("it was quarantined because an entry was unreadable".to_owned());
-        }
-        if let Some((index, last)) = inner.gap {
+        };
+        if let Some(Gap { before, after }) = inner.gap {
             return Err(format!(
-                "entry {index} follows entry {last}: entries between them are missing"
+                "entry {after} follows entry {before}: entries between them are missing"
             ));
         }
         if applied > last {
@@ -234,7 +240,7 @@ impl GroupLog {
     }
 
     /// Evicts cached entries up to index `through`, if they can be read from disk.
-    pub(super) fn evict(&self, through: u64) {
+    pub(super) fn evict(&self, through: Index) {
         self.shared.inner.lock().slots.evict(through);
     }
 
@@ -265,11 +271,11 @@ impl GroupLog {
         }
     }
 
-    pub fn first_index(&self) -> u64 {
+    pub fn first_index(&self) -> Index {
         self.shared.truncated_index.load(Ordering::Acquire) + 1
     }
 
-    pub fn last_index(&self) -> u64 {
+    pub fn last_index(&self) -> Index {
         self.shared.last_index.load(Ordering::Acquire)
     }
 
@@ -279,7 +285,7 @@ impl GroupLog {
     }
 
     /// Returns the offset after entry `index`, which must be in the log or immediately precede it.
-    pub fn next_offset_at(&self, index: u64) -> Offset {
+    pub fn next_offset_at(&self, index: Index) -> Offset {
         self.shared.inner.lock().slots.next_offset_at(index)
     }
 

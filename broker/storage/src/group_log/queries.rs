@@ -1,6 +1,7 @@
 //! Lookups in a group's log for readers and the sealer: which entries hold which offsets, and where
 //! the log can be truncated.
 
+use millrace_common::ports::{Term, Index};
 use super::GroupLog;
 use super::slots::{Slot, Slots};
 use crate::log::{self, Position, RecordLocation};
@@ -16,7 +17,7 @@ const LARGE_ENTRY_BYTES: u64 = 8 << 10;
 pub(crate) enum EntryRef {
     Cached(Bytes),
     OnDisk {
-        index: u64,
+        index: Index,
         location: RecordLocation,
         data_len: u32,
     },
@@ -36,7 +37,7 @@ impl EntryRef {
     }
 
     /// Returns the entry's raft index and location, unless it refers to cached data.
-    pub(crate) fn on_disk(&self) -> Option<(u64, RecordLocation)> {
+    pub(crate) fn on_disk(&self) -> Option<(Index, RecordLocation)> {
         match self {
             EntryRef::Cached(_) => None,
             EntryRef::OnDisk {
@@ -82,7 +83,7 @@ pub(crate) struct EntryRefs {
 
 /// A range of committed, persisted entries that can be sealed.
 pub(crate) struct SealableEntries {
-    pub through_index: u64,
+    pub through_index: Index,
     pub refs: EntryRefs,
     pub bytes: u64,
 }
@@ -90,7 +91,7 @@ pub(crate) struct SealableEntries {
 /// The limits on the entries of one run.
 #[derive(Clone, Copy)]
 pub(crate) struct SealBounds {
-    pub applied: u64,
+    pub applied: Index,
     /// Entries entirely below this offset are skipped.
     pub log_start: Offset,
     pub last_segment: u64,
@@ -103,26 +104,30 @@ pub(crate) struct SealBounds {
 
 /// A point at which a group's log can be truncated, with the values for its group row.
 pub(crate) struct TruncationPoint {
-    pub through: u64,
-    pub term: u64,
+    pub through: Index,
+    pub term: Term,
     pub next_offset: Offset,
     pub first_kept_position: Option<Position>,
     pub hard_state: HardState,
 }
 
+/// A summary of the records in one unsealed entry.
+pub(crate) struct EntrySpan {
+    pub next_offset: Offset,
+    /// The size of the record batches alone.
+    pub bytes: u64,
+    pub max_timestamp_ms: i64,
+}
+
 impl GroupLog {
-    /// Returns the end offset, size and largest timestamp of each entry that holds records, oldest
-    /// first. The size counts only the record batches.
-    pub(crate) fn tail_spans(&self) -> Vec<(Offset, u64, i64)> {
+    /// Returns the span of each entry that holds records, oldest first.
+    pub(crate) fn tail_spans(&self) -> Vec<EntrySpan> {
         let inner = self.shared.inner.lock();
         inner
             .slots
             .iter_from(0)
             .filter(|(_, slot)| slot.has_records)
-            .map(|(_, slot)| {
-                let bytes = u64::from(slot.data_len);
-                (slot.next_offset, bytes, slot.max_timestamp_ms)
-            })
+            .map(|(_, slot)| EntrySpan { next_offset: slot.next_offset, bytes: u64::from(slot.data_len), max_timestamp_ms: slot.max_timestamp_ms })
             .collect()
     }
 
@@ -183,7 +188,7 @@ impl GroupLog {
 
     /// Returns the entries after index `after` that can be sealed, or `None` if there are none.
     /// They are committed, persisted and within `bounds`.
-    pub(crate) fn sealable(&self, after: u64, bounds: SealBounds) -> Option<SealableEntries> {
+    pub(crate) fn sealable(&self, after: Index, bounds: SealBounds) -> Option<SealableEntries> {
         let inner = self.shared.inner.lock();
         let slots = &inner.slots;
         let first = after.checked_sub(slots.truncated_index)? as usize;
@@ -215,7 +220,7 @@ impl GroupLog {
     /// covers only durable entries, which are those before `synced`.
     pub(crate) fn truncation_point(
         &self,
-        through: u64,
+        through: Index,
         synced: Position,
     ) -> Option<TruncationPoint> {
         let inner = self.shared.inner.lock();
@@ -254,7 +259,7 @@ impl GroupLog {
 
     /// Truncates the log through index `through`, after a group row with `row_hard_state` has
     /// become durable. Returns true if any entries were removed.
-    pub(crate) fn truncate_through(&self, through: u64, row_hard_state: &HardState) -> bool {
+    pub(crate) fn truncate_through(&self, through: Index, row_hard_state: &HardState) -> bool {
         let mut inner = self.shared.inner.lock();
         let removed_entries = through > inner.slots.truncated_index;
         inner.slots.truncate_through(through);
@@ -310,14 +315,14 @@ impl GroupLog {
 }
 
 /// Iterates over the entries with records that overlap `from..upto`.
-fn between(slots: &Slots, from: Offset, upto: Offset) -> impl Iterator<Item = (u64, &Slot)> {
+fn between(slots: &Slots, from: Offset, upto: Offset) -> impl Iterator<Item = (Index, &Slot)> {
     let reached = slots
         .iter_from(slots.count_ending_by(from))
         .take_while(move |(index, _)| slots.next_offset_at(index - 1) < upto);
     reached.filter(|(_, slot)| slot.has_records)
 }
 
-fn entry_ref(slots: &Slots, index: u64) -> Option<(Offset, EntryRef)> {
+fn entry_ref(slots: &Slots, index: Index) -> Option<(Offset, EntryRef)> {
     match slots.data(index) {
         Some(data) => Some((
             slots.next_offset_at(index - 1),
@@ -327,7 +332,7 @@ fn entry_ref(slots: &Slots, index: u64) -> Option<(Offset, EntryRef)> {
     }
 }
 
-fn location_ref(slots: &Slots, index: u64) -> Option<(Offset, EntryRef)> {
+fn location_ref(slots: &Slots, index: Index) -> Option<(Offset, EntryRef)> {
     let slot = slots.get(index)?;
     let entry = EntryRef::OnDisk {
         index,
@@ -341,8 +346,8 @@ fn collect(
     slots: &Slots,
     first: usize,
     max_bytes: u64,
-    to_ref: fn(&Slots, u64) -> Option<(Offset, EntryRef)>,
-    mut accept: impl FnMut(u64, &Slot) -> bool,
+    to_ref: fn(&Slots, Index) -> Option<(Offset, EntryRef)>,
+    mut accept: impl FnMut(Index, &Slot) -> bool,
 ) -> SealableEntries {
     let before = slots.truncated_index + first as u64;
     let mut found = SealableEntries {

@@ -1,6 +1,7 @@
 //! The in-memory index of a group's entries after its truncation point: the location of each, and
 //! the data of the newest.
 
+use millrace_common::ports::{Index, Term};
 use crate::log::{Position, RecordLocation};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
@@ -12,7 +13,7 @@ const MAX_SHORT_LOG_ENTRIES: usize = 32;
 
 /// The index record of one entry. There is one per entry in the log, so it must stay small.
 pub(super) struct Slot {
-    pub term: u64,
+    pub term: Term,
     /// The offset after this entry. An entry without records has the same value as its predecessor.
     pub next_offset: Offset,
     pub max_timestamp_ms: i64,
@@ -36,8 +37,8 @@ struct Payload {
 /// **Invariants:** indexes and offsets have no gaps. `payloads` covers a suffix of `slots`. Every
 /// entry that has not been written has a payload.
 pub(super) struct Slots {
-    pub truncated_index: u64,
-    pub truncated_term: u64,
+    pub truncated_index: Index,
+    pub truncated_term: Term,
     pub truncated_next_offset: Offset,
     slots: VecDeque<Slot>,
     payloads: VecDeque<Payload>,
@@ -69,8 +70,8 @@ impl Slot {
 
 impl Slots {
     pub fn after(
-        truncated_index: u64,
-        truncated_term: u64,
+        truncated_index: Index,
+        truncated_term: Term,
         truncated_next_offset: Offset,
     ) -> Slots {
         Slots {
@@ -82,12 +83,12 @@ impl Slots {
         }
     }
 
-    pub fn last_index(&self) -> u64 {
+    pub fn last_index(&self) -> Index {
         self.truncated_index + self.slots.len() as u64
     }
 
     /// Iterates over the slots with their raft indexes, skipping the first `at` slots.
-    pub fn iter_from(&self, at: usize) -> impl Iterator<Item = (u64, &Slot)> {
+    pub fn iter_from(&self, at: usize) -> impl Iterator<Item = (Index, &Slot)> {
         let first = self.truncated_index + 1 + at as u64;
         (first..).zip(self.slots.iter().skip(at))
     }
@@ -96,11 +97,11 @@ impl Slots {
         self.slots.front()
     }
 
-    pub fn get(&self, index: u64) -> Option<&Slot> {
+    pub fn get(&self, index: Index) -> Option<&Slot> {
         self.slots.get(self.slot_index(index)?)
     }
 
-    fn slot_index(&self, index: u64) -> Option<usize> {
+    fn slot_index(&self, index: Index) -> Option<usize> {
         usize::try_from(index.checked_sub(self.truncated_index + 1)?).ok()
     }
 
@@ -110,7 +111,7 @@ impl Slots {
             .partition_point(|slot| slot.next_offset <= offset)
     }
 
-    pub fn term_of(&self, index: u64) -> Option<u64> {
+    pub fn term_of(&self, index: Index) -> Option<Term> {
         if index == self.truncated_index {
             Some(self.truncated_term)
         } else {
@@ -119,14 +120,14 @@ impl Slots {
     }
 
     /// Returns the offset after entry `index`.
-    pub fn next_offset_at(&self, index: u64) -> Offset {
+    pub fn next_offset_at(&self, index: Index) -> Offset {
         self.get(index.min(self.last_index()))
             .map_or(self.truncated_next_offset, |slot| slot.next_offset)
     }
 
     /// Returns an entry's size on disk including its header, or its size in memory if it has not
     /// been written.
-    pub fn bytes(&self, index: u64) -> u64 {
+    pub fn bytes(&self, index: Index) -> u64 {
         match self.get(index).map(|slot| slot.len) {
             Some(0) | None => self.payload(index).map_or(0, |payload| {
                 (payload.data.len() + payload.context.len()) as u64
@@ -135,20 +136,20 @@ impl Slots {
         }
     }
 
-    fn first_payload(&self) -> u64 {
+    fn first_payload(&self) -> Index {
         self.last_index() + 1 - self.payloads.len() as u64
     }
 
-    fn payload(&self, index: u64) -> Option<&Payload> {
+    fn payload(&self, index: Index) -> Option<&Payload> {
         let at = index.checked_sub(self.first_payload())?;
         self.payloads.get(usize::try_from(at).ok()?)
     }
 
-    pub fn data(&self, index: u64) -> Option<&Bytes> {
+    pub fn data(&self, index: Index) -> Option<&Bytes> {
         self.payload(index).map(|payload| &payload.data)
     }
 
-    pub fn stored_entry(&self, index: u64) -> Option<StoredEntry> {
+    pub fn stored_entry(&self, index: Index) -> Option<StoredEntry> {
         let slot = self.get(index)?;
         match self.payload(index) {
             Some(payload) => Some(StoredEntry::InMemory(Entry {
@@ -172,7 +173,7 @@ impl Slots {
     }
 
     /// Removes the entries from `index` onward.
-    pub fn truncate_from(&mut self, index: u64) {
+    pub fn truncate_from(&mut self, index: Index) {
         let kept = index.saturating_sub(self.truncated_index + 1) as usize;
         let first_payload = self.first_payload();
         self.payloads
@@ -181,7 +182,7 @@ impl Slots {
     }
 
     /// Removes the entries up to and including `through`.
-    pub fn truncate_through(&mut self, through: u64) {
+    pub fn truncate_through(&mut self, through: Index) {
         while self.truncated_index < through {
             let Some(slot) = self.slots.pop_front() else {
                 break;
@@ -246,7 +247,7 @@ impl Slots {
         Ok(())
     }
 
-    pub fn set_location(&mut self, index: u64, term: u64, location: RecordLocation) {
+    pub fn set_location(&mut self, index: Index, term: Term, location: RecordLocation) {
         let slot = self.slot_index(index).and_then(|at| self.slots.get_mut(at));
         // If the entry has since been replaced by one with another term, ignore this write. The
         // replacement's location is reported later.
@@ -256,7 +257,7 @@ impl Slots {
     }
 
     /// Evicts the payloads up to index `through`, stopping at the first entry that is not on disk.
-    pub fn evict(&mut self, through: u64) {
+    pub fn evict(&mut self, through: Index) {
         let mut first = self.first_payload();
         while first <= through && self.get(first).is_some_and(|slot| slot.len > 0) {
             self.payloads.pop_front();

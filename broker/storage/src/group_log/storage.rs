@@ -3,7 +3,7 @@
 use super::GroupLog;
 use super::slots::StoredEntry;
 use crate::log::{self, LogReader, RecordLocation};
-use millrace_common::ports::{self, GroupWrite};
+use millrace_common::ports::{Index, Term, PeerId, self, GroupWrite};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 impl GroupLog {
     /// Looks up the entries in `low..high` that fit in `max_bytes`, and at least one. Does not read
     /// from disk.
-    fn lookup(&self, low: u64, high: u64, max_bytes: u64) -> raft::Result<Vec<(u64, StoredEntry)>> {
+    fn lookup(&self, low: Index, high: Index, max_bytes: u64) -> raft::Result<Vec<(Index, StoredEntry)>> {
         let slots = &self.shared.inner.lock().slots;
         if low <= slots.truncated_index {
             return Err(raft::Error::Store(StorageError::Compacted));
@@ -35,7 +35,7 @@ impl GroupLog {
         Ok(found)
     }
 
-    fn load_entry(&self, index: u64, stored: StoredEntry, can_retry: bool) -> raft::Result<Entry> {
+    fn load_entry(&self, index: Index, stored: StoredEntry, can_retry: bool) -> raft::Result<Entry> {
         let location = match stored {
             StoredEntry::InMemory(entry) => return Ok(entry),
             StoredEntry::OnDisk(location) => location,
@@ -56,7 +56,7 @@ impl GroupLog {
 
     /// Returns all entries after the truncation point, in order.
     pub(crate) fn tail_entries(&self) -> Result<Vec<Entry>, log::Error> {
-        let stored: Vec<(u64, StoredEntry)> = {
+        let stored: Vec<(Index, StoredEntry)> = {
             let slots = &self.shared.inner.lock().slots;
             let indexes = slots.truncated_index + 1..=slots.last_index();
             let look_up = |index| {
@@ -77,7 +77,7 @@ impl GroupLog {
 
     pub(super) fn read_entry(
         &self,
-        index: u64,
+        index: Index,
         location: RecordLocation,
     ) -> Result<Entry, log::Error> {
         let result = self.reader().read(location, self.id(), index);
@@ -107,8 +107,8 @@ impl raft::Storage for GroupLog {
 
     fn entries(
         &self,
-        low: u64,
-        high: u64,
+        low: Index,
+        high: Index,
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
@@ -119,7 +119,7 @@ impl raft::Storage for GroupLog {
             .collect()
     }
 
-    fn term(&self, index: u64) -> raft::Result<u64> {
+    fn term(&self, index: Index) -> raft::Result<Term> {
         let slots = &self.shared.inner.lock().slots;
         if index < slots.truncated_index {
             return Err(raft::Error::Store(StorageError::Compacted));
@@ -129,15 +129,15 @@ impl raft::Storage for GroupLog {
             .ok_or(raft::Error::Store(StorageError::Unavailable))
     }
 
-    fn first_index(&self) -> raft::Result<u64> {
+    fn first_index(&self) -> raft::Result<Index> {
         Ok(GroupLog::first_index(self))
     }
 
-    fn last_index(&self) -> raft::Result<u64> {
+    fn last_index(&self) -> raft::Result<Index> {
         Ok(GroupLog::last_index(self))
     }
 
-    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
+    fn snapshot(&self, request_index: Index, _to: PeerId) -> raft::Result<Snapshot> {
         let mut inner = self.shared.inner.lock();
         let needed = request_index.max(inner.slots.truncated_index);
         match inner.snapshot.take() {
@@ -191,13 +191,13 @@ impl ports::GroupLog for GroupLog {
         self.shared.inner.lock().hard_state = hard_state.clone();
     }
 
-    fn set_conf_state(&mut self, _index: u64, conf_state: &ConfState) {
+    fn set_conf_state(&mut self, _index: Index, conf_state: &ConfState) {
         // This becomes durable with the next checkpoint, together with the applied index from which
         // the log is reopened.
         self.shared.inner.lock().conf_state = conf_state.clone();
     }
 
-    fn take_snapshot_request(&mut self) -> Option<u64> {
+    fn take_snapshot_request(&mut self) -> Option<Index> {
         self.shared.inner.lock().snapshot_requested.take()
     }
 

@@ -1,5 +1,6 @@
 //! Access to the whole of a group's log, for relocating it or salvaging it.
 
+use millrace_common::ports::{Index};
 use super::slots::StoredEntry;
 use super::{GroupLog, Inner};
 use crate::log::{self, RecordLocation};
@@ -11,7 +12,7 @@ use std::sync::atomic::Ordering;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TailVersion {
     rewinds: u64,
-    commit: u64,
+    commit: Index,
 }
 
 impl Inner {
@@ -45,12 +46,12 @@ impl GroupLog {
         (inner.slots.truncated_index == row.truncated_index).then(|| (inner.tail_version(), bytes))
     }
 
-    pub(crate) fn location_of(&self, index: u64) -> Option<RecordLocation> {
+    pub(crate) fn location_of(&self, index: Index) -> Option<RecordLocation> {
         self.shared.inner.lock().slots.get(index)?.location()
     }
 
     /// Returns the index and location of every written entry.
-    pub(crate) fn locations(&self) -> Vec<(u64, RecordLocation)> {
+    pub(crate) fn locations(&self) -> Vec<(Index, RecordLocation)> {
         let inner = self.shared.inner.lock();
         let slots = inner.slots.iter_from(0);
         slots

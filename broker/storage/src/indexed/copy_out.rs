@@ -11,7 +11,7 @@ use crate::keys;
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{IndexLocation, Placement, SealedRun};
 use crate::seal::{self, MAX_SEAL_BATCH_GROUPS, PlannedRun, SealReport, SealScope, Throttle};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::sync::Arc;
 
 /// The change from an indexed run to its copy.
@@ -22,7 +22,7 @@ struct RunSwitch {
 }
 
 /// Returns the groups whose indexed runs need the oldest segment, and the size of those runs.
-pub fn pinning_oldest_segment(log_dir: &LogDir) -> (Vec<GroupId>, u64) {
+pub fn pinning_oldest_segment(log_dir: &LogDir) -> (Vec<RaftGroupId>, u64) {
     let runs = runs_starting_by(log_dir, log_dir.log.lock().oldest_segment());
     let mut ids = Vec::from_iter(runs.iter().map(|(group, _)| group.log.id()));
     ids.dedup();

@@ -25,7 +25,7 @@ use crate::seal::PlannedRun;
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use std::collections::BTreeMap;
 
 /// Each read of a run decodes its whole index, which this limit keeps at about 80 KiB.
@@ -72,7 +72,7 @@ fn first_segment(entries: &[(Offset, EntryRef)]) -> Option<u64> {
 /// Returns the entries that a run has in the shared log. Only an indexed run has any.
 pub(crate) fn entries(
     reader: &LogReader,
-    group: GroupId,
+    group: RaftGroupId,
     run: &SealedRun,
 ) -> Result<Vec<(Offset, EntryRef)>, Error> {
     let Some(index) = run.index_location() else {
@@ -97,9 +97,9 @@ pub(crate) fn entries(
 /// unreadable, it searches the run's segments for the entries.
 pub(crate) fn locate_for_salvage(
     reader: &LogReader,
-    id: GroupId,
+    id: RaftGroupId,
     run: &SealedRun,
-) -> Vec<(u64, RecordLocation)> {
+) -> Vec<(Index, RecordLocation)> {
     if let Ok(entries) = entries(reader, id, run) {
         return entries
             .iter()
@@ -132,7 +132,7 @@ pub(crate) fn locate_for_salvage(
 /// corrupt one. Returns the first error at the end.
 pub fn scan_intact(
     reader: &LogReader,
-    group: GroupId,
+    group: RaftGroupId,
     run: &SealedRun,
     visit: &mut dyn FnMut(Offset, Bytes) -> bool,
 ) -> Result<(), Error> {
@@ -157,7 +157,7 @@ pub fn scan_intact(
 /// that begins at or before `from`.
 pub(crate) fn scan(
     reader: &LogReader,
-    group: GroupId,
+    group: RaftGroupId,
     run: &SealedRun,
     from: Offset,
     visit: &mut dyn FnMut(Offset, &[u8]) -> bool,

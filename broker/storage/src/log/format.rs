@@ -23,7 +23,7 @@
 use super::{Record, RecordRef};
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::{crc32c, crc32c_append};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_common::varint;
 use raft::eraftpb::{Entry, EntryType, HardState};
 use std::ops::Range;
@@ -276,7 +276,7 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
         KIND_CONF_CHANGE_V2 => Some(EntryType::EntryConfChangeV2),
         KIND_HARD_STATE => None,
         KIND_RUN_INDEX => {
-            let group = GroupId(varint::get(&mut rest).ok_or(truncated)?);
+            let group = RaftGroupId(varint::get(&mut rest).ok_or(truncated)?);
             let data = bytes.slice(bytes.len() - rest.len()..);
             return Ok(Record::RunIndex { group, data });
         }
@@ -284,7 +284,7 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
     };
 
     let mut number = || varint::get(&mut rest).ok_or(truncated);
-    let group = GroupId(number()?);
+    let group = RaftGroupId(number()?);
     let first = number()?;
     let second = number()?;
     let third = number()?;

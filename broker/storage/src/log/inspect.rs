@@ -32,9 +32,15 @@ pub struct SegmentFile {
 pub struct SegmentFindings {
     /// The position and cause of each corruption.
     pub corruptions: Vec<Corruption>,
-    /// A torn tail, as the offset at which the valid blocks end and the number of partly written
-    /// bytes after it. The broker truncates it at its next start.
-    pub torn_tail: Option<(u64, u64)>,
+    pub torn_tail: Option<TornTail>,
+}
+
+/// Partly written bytes at the end of a segment. The broker truncates them at its next start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TornTail {
+    /// The position in the file at which the valid blocks end.
+    pub position: u64,
+    pub bytes: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -223,7 +229,7 @@ impl SegmentFile {
             return Ok(next);
         }
         if end > at {
-            findings.torn_tail = Some((at, end.min(self.segment.len) - at));
+            findings.torn_tail = Some(TornTail { position: at, bytes: end.min(self.segment.len) - at });
         }
         Ok(None)
     }

@@ -83,7 +83,7 @@ pub use recovery::ACCEPT_LOSS_FILE;
 pub use writer::{PendingSync, ReleasedSegment, SharedLog};
 
 use bytes::Bytes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use raft::eraftpb::{Entry, HardState};
 
 #[derive(Clone, Debug)]
@@ -131,16 +131,16 @@ pub enum Record {
     /// A raft entry. If its index is not above the group's last index, it replaces the entries from
     /// that index onward. The `sync_log` field, which raft 0.7 ignores, is not stored.
     Entry {
-        group: GroupId,
+        group: RaftGroupId,
         entry: Entry,
     },
     HardState {
-        group: GroupId,
+        group: RaftGroupId,
         state: HardState,
     },
     /// The locations of the entries of an [indexed run](crate::indexed). Replay ignores it.
     RunIndex {
-        group: GroupId,
+        group: RaftGroupId,
         data: Bytes,
     },
 }
@@ -149,21 +149,21 @@ pub enum Record {
 #[derive(Clone, Copy, Debug)]
 pub enum RecordRef<'a> {
     Entry {
-        group: GroupId,
+        group: RaftGroupId,
         entry: &'a Entry,
     },
     HardState {
-        group: GroupId,
+        group: RaftGroupId,
         state: &'a HardState,
     },
     RunIndex {
-        group: GroupId,
+        group: RaftGroupId,
         data: &'a [u8],
     },
 }
 
 impl Record {
-    pub fn group(&self) -> GroupId {
+    pub fn group(&self) -> RaftGroupId {
         match self {
             Record::Entry { group, .. }
             | Record::HardState { group, .. }

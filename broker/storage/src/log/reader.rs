@@ -6,7 +6,7 @@ use super::recovery::scan_block_headers;
 use super::segment::{LiveSegments, Segment};
 use super::{Error, Position, Record, RecordLocation};
 use bytes::{Bytes, BytesMut};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use raft::eraftpb::Entry;
 use rustix::io::Errno;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl LogReader {
     }
 
     /// Reads the data of the run index at `location`, which must belong to `group`.
-    pub fn read_run_index(&self, location: RecordLocation, group: GroupId) -> Result<Bytes, Error> {
+    pub fn read_run_index(&self, location: RecordLocation, group: RaftGroupId) -> Result<Bytes, Error> {
         let segment = self.segment(location)?;
         let bytes = self.bytes(&segment, u64::from(location.position.offset), location.len)?;
         self.record(&segment, location, &bytes, 0, |record| match record {
@@ -94,8 +94,8 @@ impl LogReader {
     pub fn read(
         &self,
         location: RecordLocation,
-        group: GroupId,
-        index: u64,
+        group: RaftGroupId,
+        index: Index,
     ) -> Result<Entry, Error> {
         let segment = self.segment(location)?;
         let offset = location.position.offset;
@@ -108,8 +108,8 @@ impl LogReader {
     pub fn read_cached(
         &self,
         location: RecordLocation,
-        group: GroupId,
-        index: u64,
+        group: RaftGroupId,
+        index: Index,
     ) -> Option<Entry> {
         let segment = self.segment(location).ok()?;
         let mut bytes = vec![0; location.len as usize];
@@ -133,8 +133,8 @@ impl LogReader {
     /// false. Entries that are close together are fetched in one read.
     pub fn read_entries(
         &self,
-        entries: &[(u64, RecordLocation)],
-        group: GroupId,
+        entries: &[(Index, RecordLocation)],
+        group: RaftGroupId,
         visit: &mut dyn FnMut(Bytes) -> bool,
     ) -> Result<(), Error> {
         let mut buffer = BytesMut::new();
@@ -217,8 +217,8 @@ impl LogReader {
         location: RecordLocation,
         bytes: &Bytes,
         at: usize,
-        group: GroupId,
-        index: u64,
+        group: RaftGroupId,
+        index: Index,
     ) -> Result<Entry, Error> {
         self.record(segment, location, bytes, at, |record| match record {
             Record::Entry { group: g, entry } if g == group && entry.index == index => Some(entry),
@@ -268,7 +268,7 @@ impl LogReader {
 
 /// Returns how many leading entries can be fetched in one read, and the offset at which the last of
 /// them ends.
-fn adjacent(entries: &[(u64, RecordLocation)]) -> (usize, u64) {
+fn adjacent(entries: &[(Index, RecordLocation)]) -> (usize, u64) {
     let span = |l: &RecordLocation| {
         let start = u64::from(l.position.offset);
         (l.position.segment, start, start + u64::from(l.len))
@@ -308,7 +308,7 @@ mod tests {
             data: Bytes::from(vec![index as u8; 3000]),
             ..Entry::default()
         };
-        let group = GroupId(1);
+        let group = RaftGroupId(1);
         Record::Entry { group, entry }
     }
 
@@ -336,7 +336,7 @@ mod tests {
         let offset = u64::from(location.position.offset);
         let bytes = reader.bytes(&segment, offset, location.len).unwrap();
         assert!(bytes.ends_with(&[7]), "the file was not recycled");
-        let read = reader.entry(&segment, location, &bytes, 0, GroupId(1), 1);
+        let read = reader.entry(&segment, location, &bytes, 0, RaftGroupId(1), 1);
         assert_eq!(read, Err(Error::SegmentReleased { segment: 1 }));
     }
 }

@@ -4,15 +4,15 @@ use super::{GroupStorage, LogDir};
 use crate::error::Error;
 use crate::keys;
 use crate::log::Position;
-use crate::rows::GroupRow;
+use crate::rows::{Applied, GroupRow};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupId, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupWrite};
 use raft::eraftpb::{HardState, Snapshot};
 
 impl LogDir {
     /// Writes a batch, which is durable after the next `DirectoryLog::sync`. Its entries must
     /// have been staged earlier, in the same order.
-    pub fn append(&self, batch: &[(GroupId, GroupWrite)]) -> Result<(), Error> {
+    pub fn append(&self, batch: &[(RaftGroupId, GroupWrite)]) -> Result<(), Error> {
         let mut log = self.log.lock();
         let groups = self.groups.of_writes(batch);
         let mut pending: Vec<(&GroupStorage, &GroupWrite)> = Vec::with_capacity(batch.len());
@@ -38,7 +38,7 @@ impl LogDir {
     }
 
     /// Adds the entries of a synced batch to the tail cache.
-    pub fn cache_entries(&self, batch: &[(GroupId, GroupWrite)]) {
+    pub fn cache_entries(&self, batch: &[(RaftGroupId, GroupWrite)]) {
         let groups = self.groups.of_writes(batch);
         let written = batch.iter().zip(&groups);
         self.cache
@@ -83,7 +83,7 @@ impl LogDir {
             next_offset,
             entries_from: position,
             conf_state: metadata.get_conf_state().clone(),
-            applied: metadata.index,
+            applied: Applied::from_index(metadata.index),
             state_machine: snapshot.data.clone(),
             ..sealed.row.clone()
         };

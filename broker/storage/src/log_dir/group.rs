@@ -5,11 +5,11 @@ use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::log::{Position, Record, RecordLocation};
 use crate::purge::PurgeState;
-use crate::rows::{GroupRow, SealedRun};
+use crate::rows::{Applied, GroupRow, SealedRun};
 use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{BOOTSTRAP_TERM, PeerId};
+use millrace_common::ports::{Index, BOOTSTRAP_TERM, PeerId};
 use parking_lot::{Mutex, MutexGuard};
 use raft::eraftpb::{ConfState, HardState};
 
@@ -43,7 +43,7 @@ pub(crate) struct SealedState {
 /// The state from which a group starts after [`LogDir::open`] or [`LogDir::create`].
 pub struct GroupStartState {
     pub log: GroupLog,
-    pub applied: u64,
+    pub applied: Index,
     /// The serialized state machine as of `applied`. Empty for a new group.
     pub state_machine: Bytes,
 }
@@ -120,7 +120,7 @@ impl GroupStorage {
         let row = &self.sealed.lock().row;
         Checkpoint {
             group: self.log.id(),
-            applied: row.applied,
+            applied: row.applied.index(),
             conf_state: row.conf_state.clone(),
             state_machine: row.state_machine.clone(),
             aborted: Vec::new(),
@@ -173,7 +173,7 @@ pub(super) fn initial_row(voters: &[PeerId], position: Position) -> GroupRow {
         },
         generation: 0,
         cleaned_to: Offset(0),
-        applied: start,
+        applied: Applied::Through(start),
         state_machine: Bytes::new(),
     }
 }

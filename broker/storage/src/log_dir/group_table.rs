@@ -3,32 +3,33 @@
 //! Nothing here reads or writes the disk. Callers change the table once the matching rows are
 //! durable.
 
+use super::labels::{ReplicaOrigin};
 use super::{GroupStartState, GroupStorage, ReplicaLabel};
 use crate::error::Error;
 use crate::moving::{CopyProgress, IncomingCopy};
 use crate::rows::SealedRun;
 use crate::seal::Checkpoint;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupWrite};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The groups that a log directory stores or is receiving.
 pub struct GroupTable {
-    online: RwLock<BTreeMap<GroupId, Arc<GroupStorage>>>,
+    online: RwLock<BTreeMap<RaftGroupId, Arc<GroupStorage>>>,
     /// Groups whose rows or entries are corrupt, with the error.
-    corrupt: Mutex<BTreeMap<GroupId, Error>>,
+    corrupt: Mutex<BTreeMap<RaftGroupId, Error>>,
     /// Groups being copied from other directories.
-    incoming: Mutex<BTreeMap<GroupId, IncomingCopy>>,
-    labels: RwLock<BTreeMap<GroupId, Arc<ReplicaLabel>>>,
+    incoming: Mutex<BTreeMap<RaftGroupId, IncomingCopy>>,
+    labels: RwLock<BTreeMap<RaftGroupId, Arc<ReplicaLabel>>>,
 }
 
 impl GroupTable {
     pub(super) fn new(
-        online: BTreeMap<GroupId, Arc<GroupStorage>>,
-        corrupt: BTreeMap<GroupId, Error>,
-        labels: BTreeMap<GroupId, Arc<ReplicaLabel>>,
+        online: BTreeMap<RaftGroupId, Arc<GroupStorage>>,
+        corrupt: BTreeMap<RaftGroupId, Error>,
+        labels: BTreeMap<RaftGroupId, Arc<ReplicaLabel>>,
     ) -> Self {
         GroupTable {
             online: RwLock::new(online),
@@ -38,35 +39,35 @@ impl GroupTable {
         }
     }
 
-    pub(crate) fn extend(&self, groups: impl IntoIterator<Item = (GroupId, Arc<GroupStorage>)>) {
+    pub(crate) fn extend(&self, groups: impl IntoIterator<Item = (RaftGroupId, Arc<GroupStorage>)>) {
         self.online.write().extend(groups);
     }
 
-    pub(super) fn remove_all(&self, ids: &BTreeSet<GroupId>) {
+    pub(super) fn remove_all(&self, ids: &BTreeSet<RaftGroupId>) {
         let mut online = self.online.write();
         for id in ids {
             online.remove(id);
         }
     }
 
-    pub(super) fn remove_corrupt(&self, id: GroupId) {
+    pub(super) fn remove_corrupt(&self, id: RaftGroupId) {
         self.corrupt.lock().remove(&id);
     }
 
-    pub(crate) fn insert_incoming(&self, id: GroupId, copy: IncomingCopy) {
+    pub(crate) fn insert_incoming(&self, id: RaftGroupId, copy: IncomingCopy) {
         self.incoming.lock().insert(id, copy);
     }
 
-    pub(crate) fn remove_incoming(&self, id: GroupId) {
+    pub(crate) fn remove_incoming(&self, id: RaftGroupId) {
         self.incoming.lock().remove(&id);
     }
 
     /// Returns true if the directory stores the group, even if the group is corrupt.
-    pub(crate) fn exists(&self, id: GroupId) -> bool {
+    pub(crate) fn exists(&self, id: RaftGroupId) -> bool {
         self.online.read().contains_key(&id) || self.is_corrupt(id)
     }
 
-    pub fn get(&self, id: GroupId) -> Result<Arc<GroupStorage>, Error> {
+    pub fn get(&self, id: RaftGroupId) -> Result<Arc<GroupStorage>, Error> {
         self.online
             .read()
             .get(&id)
@@ -79,7 +80,7 @@ impl GroupTable {
         self.online.read().len()
     }
 
-    pub fn ids(&self) -> Vec<GroupId> {
+    pub fn ids(&self) -> Vec<RaftGroupId> {
         self.online.read().keys().copied().collect()
     }
 
@@ -90,7 +91,7 @@ impl GroupTable {
     /// Looks up the group of each write. A deleted group gives `None`.
     pub(crate) fn of_writes(
         &self,
-        batch: &[(GroupId, GroupWrite)],
+        batch: &[(RaftGroupId, GroupWrite)],
     ) -> Vec<Option<Arc<GroupStorage>>> {
         let groups = self.online.read();
         batch
@@ -100,17 +101,17 @@ impl GroupTable {
     }
 
     /// Returns the groups that were found corrupt at startup and must stay offline, with the error.
-    pub fn corrupt(&self) -> BTreeMap<GroupId, Error> {
+    pub fn corrupt(&self) -> BTreeMap<RaftGroupId, Error> {
         self.corrupt.lock().clone()
     }
 
-    pub(crate) fn is_corrupt(&self, id: GroupId) -> bool {
+    pub(crate) fn is_corrupt(&self, id: RaftGroupId) -> bool {
         self.corrupt.lock().contains_key(&id)
     }
 
     /// Returns true if the group exists here or is being copied in. A caller that holds a deleted
     /// group with the same ID must not touch its data.
-    pub(crate) fn has_group_or_copy(&self, id: GroupId) -> bool {
+    pub(crate) fn has_group_or_copy(&self, id: RaftGroupId) -> bool {
         // Check the incoming copies first. A completed move adds the group before it removes the
         // copy, so this order cannot miss it.
         let is_arriving = self.incoming.lock().contains_key(&id);
@@ -118,17 +119,17 @@ impl GroupTable {
     }
 
     /// Returns a group's label. Never waits for the disk.
-    pub fn label(&self, id: GroupId) -> Option<Arc<ReplicaLabel>> {
+    pub fn label(&self, id: RaftGroupId) -> Option<Arc<ReplicaLabel>> {
         self.labels.read().get(&id).cloned()
     }
 
     /// Returns [`ReplicaLabel::origin`], which is zero for a group without a label.
-    pub fn origin(&self, id: GroupId) -> (u64, u64) {
+    pub fn origin(&self, id: RaftGroupId) -> ReplicaOrigin {
         self.label(id).unwrap_or_default().origin()
     }
 
     /// Updates the in-memory copy of a label whose row has changed.
-    pub(crate) fn cache_label(&self, id: GroupId, label: Option<Arc<ReplicaLabel>>) {
+    pub(crate) fn cache_label(&self, id: RaftGroupId, label: Option<Arc<ReplicaLabel>>) {
         let mut labels = self.labels.write();
         match label {
             Some(label) => labels.insert(id, label),
@@ -138,7 +139,7 @@ impl GroupTable {
 
     pub(crate) fn with_incoming<T>(
         &self,
-        id: GroupId,
+        id: RaftGroupId,
         access: impl FnOnce(&mut IncomingCopy) -> T,
     ) -> Result<T, Error> {
         let mut incoming = self.incoming.lock();
@@ -147,7 +148,7 @@ impl GroupTable {
     }
 
     /// Returns the progress of a group's incoming copy, or `None` if there is none.
-    pub fn copy_progress(&self, id: GroupId) -> Option<CopyProgress> {
+    pub fn copy_progress(&self, id: RaftGroupId) -> Option<CopyProgress> {
         let incoming = self.incoming.lock();
         incoming.get(&id).map(|arrival| CopyProgress {
             bytes: arrival.runs.iter().map(|run| run.bytes).sum(),
@@ -163,40 +164,40 @@ impl GroupTable {
             .collect()
     }
 
-    pub fn start_state(&self, id: GroupId) -> Result<GroupStartState, Error> {
+    pub fn start_state(&self, id: RaftGroupId) -> Result<GroupStartState, Error> {
         let group = self.get(id)?;
         let sealed = group.sealed.lock();
         Ok(GroupStartState {
             log: group.log.clone(),
-            applied: sealed.row.applied,
+            applied: sealed.row.applied.index(),
             state_machine: sealed.row.state_machine.clone(),
         })
     }
 
     /// Returns the checkpoint in a group's row. It stands in for a replica that is not running.
     /// Before sealing records with it, the caller must fill in [`Checkpoint::aborted`].
-    pub fn stored_checkpoint(&self, id: GroupId) -> Option<Checkpoint> {
+    pub fn stored_checkpoint(&self, id: RaftGroupId) -> Option<Checkpoint> {
         Some(self.get(id).ok()?.stored_checkpoint())
     }
 
     /// Returns a group's sealed runs, oldest first, and the offset up to which they are compacted.
-    pub fn sealed_runs(&self, group: GroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
+    pub fn sealed_runs(&self, group: RaftGroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
         let group = self.get(group)?;
         let sealed = group.sealed.lock();
         Ok((sealed.runs.clone(), sealed.row.cleaned_to))
     }
 
     /// Returns the offset after the group's last sealed run.
-    pub fn sealed_end_offset(&self, id: GroupId) -> Result<Offset, Error> {
+    pub fn sealed_end_offset(&self, id: RaftGroupId) -> Result<Offset, Error> {
         let group = self.get(id)?;
         let sealed = group.sealed.lock();
         Ok(sealed.sealed_end_offset())
     }
 
     /// Returns the approximate size of a group's unsealed records.
-    pub fn tail_bytes(&self, id: GroupId) -> Result<u64, Error> {
+    pub fn tail_bytes(&self, id: RaftGroupId) -> Result<u64, Error> {
         let spans = self.get(id)?.log.tail_spans();
-        Ok(spans.iter().map(|(_, bytes, _)| bytes).sum())
+        Ok(spans.iter().map(|span| span.bytes).sum())
     }
 
     /// Returns true if `checkpoint` covers no entry that is still in the log.
@@ -207,18 +208,18 @@ impl GroupTable {
 
     /// Returns true if an entry of this group was unreadable when it had to be copied. A replica
     /// that has since been deleted or rebuilt has none.
-    pub fn has_unreadable_tail(&self, id: GroupId) -> bool {
+    pub fn has_unreadable_tail(&self, id: RaftGroupId) -> bool {
         let group = self.get(id);
         group.is_ok_and(|group| group.sealed.lock().unreadable.is_some())
     }
 
-    pub fn has_indexed_runs(&self, id: GroupId) -> bool {
+    pub fn has_indexed_runs(&self, id: RaftGroupId) -> bool {
         self.get(id)
             .is_ok_and(|group| group.oldest_indexed_segment().is_some())
     }
 
     /// Returns true if the group has a run entirely below `log_start`.
-    pub fn has_expired_runs(&self, group: GroupId, log_start: Offset) -> bool {
+    pub fn has_expired_runs(&self, group: RaftGroupId, log_start: Offset) -> bool {
         self.get(group).is_ok_and(|group| {
             group
                 .sealed

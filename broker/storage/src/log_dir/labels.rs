@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::keys;
 use crate::rows::{self, RowError};
 use bytes::{BufMut, BytesMut};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{Index, RaftGroupId, PeerId};
 use millrace_wire::uuid::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,13 +22,33 @@ pub struct ReplicaLabel {
     pub partition: u32,
     pub peer: PeerId,
     /// A metadata log index at which `peer` was assigned to this broker. `None` marks a stray.
-    pub assigned_at: Option<u64>,
+    pub assigned_at: Option<Index>,
     /// The ID of the bootstrap or restore that started that metadata log, or 0 if none is recorded.
     pub history_id: u64,
     /// The metadata log index of the last rewind before that assignment, or 0.
-    pub rewind_index: u64,
-    /// The raft groups of the topic's partitions, as the first ID and the length of each range.
-    pub group_ranges: Vec<(u64, u32)>,
+    pub rewind_index: Index,
+    /// The raft groups of the topic's partitions.
+    pub group_ranges: Vec<GroupRange>,
+}
+
+/// Identifies the metadata log that assigned a replica. Copies with different origins were assigned
+/// by different logs, so neither is evidence against the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ReplicaOrigin {
+    pub history_id: u64,
+    pub rewind_index: Index,
+}
+
+/// Raft groups with consecutive IDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupRange {
+    pub first: RaftGroupId,
+    pub length: u32,
+}
+
+impl GroupRange {
+/// Returns the ID after the last one in the range.
+pub fn end(&self) -> RaftGroupId { RaftGroupId(self.first.0 + u64::from(self.length)) }
 }
 
 impl ReplicaLabel {
@@ -36,10 +56,7 @@ impl ReplicaLabel {
     /// assigned peer, and can run again only under a new peer ID.
     pub const RETIRED_PEER: PeerId = 1 << 63;
 
-    /// Returns the history ID and the rewind index. Copies with different origins were assigned by
-    /// different metadata logs, so neither is evidence against the other.
-    pub fn origin(&self) -> (u64, u64) {
-        (self.history_id, self.rewind_index)
+    pub fn origin(&self) -> ReplicaOrigin { ReplicaOrigin { history_id: self.history_id, rewind_index: self.rewind_index }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -52,9 +69,9 @@ impl ReplicaLabel {
         out.put_u64(self.assigned_at.unwrap_or(u64::MAX));
         out.put_u64(self.history_id);
         out.put_u64(self.rewind_index);
-        for (first, length) in &self.group_ranges {
-            out.put_u64(*first);
-            out.put_u32(*length);
+        for range in &self.group_ranges {
+            out.put_u64(range.first.0);
+            out.put_u32(range.length);
         }
         rows::append_checksum(out)
     }
@@ -73,7 +90,7 @@ impl ReplicaLabel {
             group_ranges: Vec::new(),
         };
         while !row.is_empty() {
-            let range = (rows::get_u64(row)?, rows::get_u32(row)?);
+            let range = GroupRange { first: RaftGroupId(rows::get_u64(row)?), length: rows::get_u32(row)? };
             label.group_ranges.push(range);
         }
         Ok(label)
@@ -82,7 +99,7 @@ impl ReplicaLabel {
 
 pub(super) fn read_labels(
     column_families: &dyn ColumnFamilies,
-) -> Result<BTreeMap<GroupId, Arc<ReplicaLabel>>, Error> {
+) -> Result<BTreeMap<RaftGroupId, Arc<ReplicaLabel>>, Error> {
     let mut labels = BTreeMap::new();
     let (from, to) = keys::labels();
     column_families.scan(

@@ -9,15 +9,15 @@ use crate::column_families::RowChange;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::keys;
-use crate::rows::GroupRow;
-use millrace_common::ports::{GroupId, PeerId};
+use crate::rows::{Applied, GroupRow};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl LogDir {
     /// Creates groups, durable on return. A group starts either with its initial voters, or with
     /// none if it is a replica that waits for a snapshot from the leader.
-    pub fn create(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
+    pub fn create(&self, new: &[(RaftGroupId, Vec<PeerId>)]) -> Result<(), Error> {
         let position = self.log.lock().position();
         let mut changes: Vec<RowChange> = Vec::with_capacity(new.len());
         let mut created = Vec::with_capacity(new.len());
@@ -41,7 +41,7 @@ impl LogDir {
     }
 
     /// Stores labels in one durable update. The groups must not be moving between directories.
-    pub fn set_labels(&self, labels: Vec<(GroupId, ReplicaLabel)>) -> Result<(), Error> {
+    pub fn set_labels(&self, labels: Vec<(RaftGroupId, ReplicaLabel)>) -> Result<(), Error> {
         let mut rows = self.rows.lock()?;
         let mut changes: Vec<RowChange> = Vec::with_capacity(labels.len());
         for (id, label) in &labels {
@@ -59,7 +59,7 @@ impl LogDir {
 
     /// Salvages the records of a group with an unreadable entry, durably marks the group as
     /// corrupt, and discards its entries in the log. The group must not be running.
-    pub fn quarantine(&self, id: GroupId) -> Result<(), Error> {
+    pub fn quarantine(&self, id: RaftGroupId) -> Result<(), Error> {
         let group = self.groups.get(id)?;
         self.salvage.write(id, &group.log.locations())?;
         let mut rows = self.rows.lock()?;
@@ -68,7 +68,7 @@ impl LogDir {
             return self.salvage.remove(id);
         }
         let row = GroupRow {
-            applied: GroupRow::QUARANTINED,
+            applied: Applied::Quarantined,
             ..sealed.row.clone()
         };
         rows.commit(&[(keys::group(id), Some(row.encode()))])?;
@@ -80,7 +80,7 @@ impl LogDir {
     /// Deletes a group, which may be corrupt. Its column family files are freed immediately, and
     /// its log space when the segments are recycled. If a crash interrupts the deletion, the next
     /// `open` finishes it.
-    pub fn delete(&self, id: GroupId) -> Result<(), Error> {
+    pub fn delete(&self, id: RaftGroupId) -> Result<(), Error> {
         if self.groups.is_corrupt(id) {
             self.salvage.remove(id)?;
             self.discard(id)?;
@@ -95,7 +95,7 @@ impl LogDir {
     }
 
     /// Deletes existing groups with a single durable row update.
-    pub fn delete_all(&self, ids: &BTreeSet<GroupId>) -> Result<(), Error> {
+    pub fn delete_all(&self, ids: &BTreeSet<RaftGroupId>) -> Result<(), Error> {
         let groups: Vec<Arc<GroupStorage>> = ids
             .iter()
             .map(|id| self.groups.get(*id))
@@ -135,7 +135,7 @@ impl LogDir {
 
     /// Drops all data of a group that another directory owns: a partial copy, or leftovers after a
     /// move. Discard a partial copy only once the source is known to have no *leaving* marker.
-    pub fn discard(&self, id: GroupId) -> Result<(), Error> {
+    pub fn discard(&self, id: RaftGroupId) -> Result<(), Error> {
         let mut rows = self.rows.lock()?;
         let mut changes = self.rows.run_removals(id)?;
         changes.extend([
@@ -160,12 +160,12 @@ impl LogDir {
     }
 
     /// Returns true if the group exists or is partly deleted.
-    pub fn has_data_of(&self, id: GroupId) -> bool {
+    pub fn has_data_of(&self, id: RaftGroupId) -> bool {
         self.groups.get(id).is_ok() || self.is_partly_deleted(id).unwrap_or(true)
     }
 
     /// Returns true if the group's rows were deleted but a failure left its records behind.
-    fn is_partly_deleted(&self, id: GroupId) -> Result<bool, Error> {
+    fn is_partly_deleted(&self, id: RaftGroupId) -> Result<bool, Error> {
         let marker = self.rows.get(&keys::deleting(id))?;
         Ok(marker.is_some() && !self.groups.has_group_or_copy(id))
     }
@@ -190,7 +190,7 @@ impl LogDir {
 
     /// Drops the records that were ingested for a group while it was being deleted. If the group
     /// has been created again, its next sweep drops them instead. The rows must be locked.
-    pub(crate) fn drop_late_ingest(&self, id: GroupId) -> Result<(), Error> {
+    pub(crate) fn drop_late_ingest(&self, id: RaftGroupId) -> Result<(), Error> {
         if !self.groups.has_group_or_copy(id) {
             self.runs.finish_deletion(id)?;
         } else if let Ok(recreated) = self.groups.get(id) {

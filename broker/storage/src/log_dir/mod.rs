@@ -40,7 +40,7 @@ pub use directory_log::{DirectoryLog, LogBounds};
 pub use free_space::DiskSpace;
 pub use group::{GroupStartState, GroupStorage};
 pub use group_table::GroupTable;
-pub use labels::ReplicaLabel;
+pub use labels::{GroupRange, ReplicaLabel, ReplicaOrigin};
 pub use release::NeededSegments;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
@@ -58,7 +58,7 @@ use super::log::{LogOptions, Position, Record, RecordLocation, SharedLog};
 use super::reserve::SpaceReserve;
 use super::rows::SealedRun;
 use super::stats::{Counters, LogDirStats};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use opening::{
     check_format, check_indexed_runs, finish_deletions, read_replay_start, read_rows, read_runs,
 };
@@ -176,7 +176,7 @@ impl LogDir {
             );
 
         let labels = labels::read_labels(&*column_families)?;
-        let mut groups: BTreeMap<GroupId, Arc<GroupStorage>> = BTreeMap::new();
+        let mut groups: BTreeMap<RaftGroupId, Arc<GroupStorage>> = BTreeMap::new();
         for (id, row) in rows {
             let log = GroupLog::from_row(id, &row, reader.clone());
             let runs = runs.get(&id).cloned().unwrap_or_default();
@@ -184,7 +184,7 @@ impl LogDir {
         }
 
         // The entries of corrupt groups that their logs have not accepted.
-        let mut rejected: BTreeMap<GroupId, Vec<(u64, RecordLocation)>> = BTreeMap::new();
+        let mut rejected: BTreeMap<RaftGroupId, Vec<(Index, RecordLocation)>> = BTreeMap::new();
         let log_options = LogOptions {
             // Removing many spares would delay the start. They are removed one by one afterward.
             max_retained_bytes: options

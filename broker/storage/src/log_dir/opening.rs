@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::keys;
 use crate::log::SharedLog;
 use crate::rows::{GroupRow, SealedRun, decode_replay_start};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
 
 /// The format version of the log directory as a whole.
@@ -59,8 +59,8 @@ pub(super) fn finish_deletions(
 
 pub(super) fn read_rows(
     column_families: &dyn ColumnFamilies,
-    corrupt: &mut BTreeMap<GroupId, Error>,
-) -> Result<BTreeMap<GroupId, GroupRow>, Error> {
+    corrupt: &mut BTreeMap<RaftGroupId, Error>,
+) -> Result<BTreeMap<RaftGroupId, GroupRow>, Error> {
     let mut rows = BTreeMap::new();
     let (from, to) = keys::groups();
     column_families.scan(
@@ -127,10 +127,10 @@ pub(super) fn check_indexed_runs(group: &GroupStorage, log: &SharedLog) -> Resul
 /// Reads the sealed runs of each group, oldest first, including those of corrupt groups.
 pub(super) fn read_runs(
     column_families: &dyn ColumnFamilies,
-    rows: &BTreeMap<GroupId, GroupRow>,
-    corrupt: &mut BTreeMap<GroupId, Error>,
-) -> Result<BTreeMap<GroupId, Vec<SealedRun>>, Error> {
-    let mut runs: BTreeMap<GroupId, Vec<SealedRun>> = BTreeMap::new();
+    rows: &BTreeMap<RaftGroupId, GroupRow>,
+    corrupt: &mut BTreeMap<RaftGroupId, Error>,
+) -> Result<BTreeMap<RaftGroupId, Vec<SealedRun>>, Error> {
+    let mut runs: BTreeMap<RaftGroupId, Vec<SealedRun>> = BTreeMap::new();
     let (from, to) = keys::runs();
     column_families.scan(
         ColumnFamily::Rows,
@@ -138,8 +138,8 @@ pub(super) fn read_runs(
         &to,
         READAHEAD_BYTES,
         &mut |key, value| {
-            let exists = |id: &GroupId| rows.contains_key(id) || corrupt.contains_key(id);
-            let Some((id, ..)) = keys::parse_run(key).filter(|(id, ..)| exists(id)) else {
+            let exists = |id: &RaftGroupId| rows.contains_key(id) || corrupt.contains_key(id);
+            let Some(id) = keys::parse_run(key).map(|key| key.group).filter(exists) else {
                 return true;
             };
             match SealedRun::decode(value) {

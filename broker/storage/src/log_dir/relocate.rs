@@ -21,7 +21,7 @@ use crate::error::Error;
 use crate::group_log::TailVersion;
 use crate::log::{self, RecordLocation, RecordRef};
 use crate::seal::{self, RowUpdate, SealReport};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 
 /// The approximate size of one append. It bounds the memory used and the delay of other writes.
 const MAX_CHUNK_BYTES: u64 = 1 << 20;
@@ -32,14 +32,14 @@ pub struct RelocationReport {
     pub groups: u64,
     pub bytes: u64,
     /// The groups with an unreadable entry. Only [`LogDir::quarantine`] frees their segments.
-    pub corrupt: Vec<(GroupId, Error)>,
+    pub corrupt: Vec<(RaftGroupId, Error)>,
 }
 
 /// Relocates the tails of those of `ids` that start at the replay start. A busy group is left
 /// for a later call. Calls `throttle`, which may block, with the size of each chunk.
 pub fn tails(
     log_dir: &LogDir,
-    ids: &[GroupId],
+    ids: &[RaftGroupId],
     throttle: &mut dyn FnMut(u64),
 ) -> Result<RelocationReport, Error> {
     let _updates = log_dir.runs.lock_updates();

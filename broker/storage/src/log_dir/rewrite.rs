@@ -5,20 +5,20 @@ use super::LogDir;
 use super::group::initial_row;
 use crate::error::Error;
 use crate::keys;
-use crate::rows::GroupRow;
+use crate::rows::{Applied, GroupRow};
 use bytes::Bytes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, Term, EntryId, RaftGroupId};
 use raft::Storage as _;
 use raft::eraftpb::{ConfState, HardState};
 
 /// A forced reconfiguration: the group's whole log becomes committed, with a later term and a new
 /// membership.
 pub struct GroupRewrite {
-    pub group: GroupId,
-    pub term: u64,
+    pub group: RaftGroupId,
+    pub term: Term,
     /// The index of the last log entry. `state_machine` is the state as of this index. With
     /// `discard_entries`, it may be higher, and the log then skips to it.
-    pub applied: u64,
+    pub applied: Index,
     pub conf_state: ConfState,
     pub state_machine: Bytes,
     /// Discards the log entries, because applying them would not produce `state_machine`. Allowed
@@ -55,7 +55,7 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
             // Supersede all hard states in the log.
             hard_state_from: position,
             conf_state: change.conf_state.clone(),
-            applied,
+applied: Applied::from_index(applied),
             state_machine: change.state_machine.clone(),
             ..group.sealed.lock().row.clone()
         };
@@ -77,7 +77,7 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
 
 /// Durably resets a group to an empty replica that waits for a leader to add it. Fails if the
 /// group has sealed runs. The directory must be reopened afterward.
-pub fn reset(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
+pub fn reset(log_dir: &LogDir, id: RaftGroupId) -> Result<(), Error> {
     let group = log_dir.groups.get(id)?;
     let position = log_dir.log.lock().position();
     let _rows = log_dir.rows.lock()?;
@@ -93,11 +93,11 @@ pub fn reset(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
 }
 
 /// Durably creates a group with membership `conf_state` and state `state_machine`, whose log
-/// starts after entry `applied`.
+/// starts after the entry `last_applied`.
 pub fn create_at(
     log_dir: &LogDir,
-    id: GroupId,
-    (term, applied): (u64, u64),
+    id: RaftGroupId,
+    last_applied: EntryId,
     conf_state: ConfState,
     state_machine: Bytes,
 ) -> Result<(), Error> {
@@ -105,7 +105,8 @@ pub fn create_at(
         return Err(Error::GroupExists(id));
     }
     let position = log_dir.log.lock().position();
-    let row = GroupRow {
+    let EntryId { term, index: applied } = last_applied;
+let row = GroupRow {
         hard_state: HardState {
             term,
             commit: applied,
@@ -114,7 +115,7 @@ pub fn create_at(
         truncated_index: applied,
         truncated_term: term,
         conf_state,
-        applied,
+applied: Applied::from_index(applied),
         state_machine,
         ..initial_row(&[], position)
     };

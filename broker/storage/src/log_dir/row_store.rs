@@ -9,7 +9,7 @@ use crate::erase::ErasureSignals;
 use crate::error::Error;
 use crate::keys;
 use bytes::Bytes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 
@@ -96,13 +96,13 @@ impl RowStore {
         Ok(changes)
     }
 
-    pub(crate) fn run_removals(&self, id: GroupId) -> Result<Vec<RowChange>, Error> {
+    pub(crate) fn run_removals(&self, id: RaftGroupId) -> Result<Vec<RowChange>, Error> {
         let mut changes = self.removals(keys::runs_of(id))?;
         changes.extend(self.removals(keys::aborted_of(id))?);
         Ok(changes)
     }
 
-    pub(crate) fn first_group_in(&self, from: &[u8], to: &[u8]) -> Result<Option<GroupId>, Error> {
+    pub(crate) fn first_group_in(&self, from: &[u8], to: &[u8]) -> Result<Option<RaftGroupId>, Error> {
         let mut first = None;
         self.scan(from, to, &mut |key, _| {
             first = keys::parse_group(key);

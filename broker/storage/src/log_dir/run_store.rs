@@ -15,7 +15,7 @@ use crate::stats::Counters;
 use crate::{indexed, keys};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -70,7 +70,7 @@ impl RunStore {
     /// Chooses a packed column family or a dedicated file for a run of `bytes` bytes.
     pub(crate) fn choose_placement(
         &self,
-        id: GroupId,
+        id: RaftGroupId,
         bytes: u64,
         excluded: &[ColumnFamily],
     ) -> Result<Placement, Error> {
@@ -115,7 +115,7 @@ impl RunStore {
     /// shares a file with others, so its rows are added to `packed`, for the caller to ingest.
     pub(crate) fn ingest_or_pack(
         &self,
-        (id, placement): (GroupId, Placement),
+        (id, placement): (RaftGroupId, Placement),
         rows: impl IntoIterator<Item = Row>,
         packed: &mut PackedRows,
         throttle: &mut dyn FnMut(u64),
@@ -146,7 +146,7 @@ impl RunStore {
     /// Visits the entries of one run in order, until `visit` returns false.
     pub fn scan(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         run: &SealedRun,
         visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
     ) -> Result<(), Error> {
@@ -156,7 +156,7 @@ impl RunStore {
     /// Like [`RunStore::scan`], but starts with the last entry that begins at or before `from`.
     pub(crate) fn scan_from(
         &self,
-        id: GroupId,
+        id: RaftGroupId,
         run: &SealedRun,
         from: Offset,
         readahead_bytes: usize,
@@ -173,7 +173,7 @@ impl RunStore {
             start = entry.map_or(at, |(key, _)| key);
         }
         families.scan(family, &start, &end, readahead_bytes, &mut |key, value| {
-            keys::parse_record(key).is_none_or(|(_, _, base)| visit(base, value))
+            keys::parse_record(key).is_none_or(|key| visit(key.base, value))
         })?;
         Ok(())
     }
@@ -184,9 +184,9 @@ impl RunStore {
     }
 
     /// Drops all records of a group.
-    pub(crate) fn drop_all(&self, id: GroupId) -> Result<(), Error> {
+    pub(crate) fn drop_all(&self, id: RaftGroupId) -> Result<(), Error> {
         let from = keys::record(id, 0, Offset(0));
-        let to = keys::record(GroupId(id.0 + 1), 0, Offset(0));
+        let to = keys::record(RaftGroupId(id.0 + 1), 0, Offset(0));
         for family in keys::column_families(id) {
             self.column_families.drop_range(family, &from, &to)?;
         }
@@ -194,13 +194,13 @@ impl RunStore {
     }
 
     /// Drops the records of a deleted group, and then its deletion marker.
-    pub(crate) fn finish_deletion(&self, id: GroupId) -> Result<(), Error> {
+    pub(crate) fn finish_deletion(&self, id: RaftGroupId) -> Result<(), Error> {
         self.drop_all(id)?;
         Ok(self.column_families.put(&[(keys::deleting(id), None)])?)
     }
 
     /// Drops the records of a run whose row was deleted.
-    pub(crate) fn drop_run(&self, id: GroupId, run: &SealedRun) -> Result<(), Error> {
+    pub(crate) fn drop_run(&self, id: RaftGroupId, run: &SealedRun) -> Result<(), Error> {
         let Some(family) = keys::column_family(id, run) else {
             return Ok(());
         };
@@ -209,7 +209,7 @@ impl RunStore {
     }
 
     /// Drops the files of runs whose rows were deleted, and all older files.
-    pub(crate) fn drop_runs(&self, id: GroupId, removed: &[SealedRun]) -> Result<(), Error> {
+    pub(crate) fn drop_runs(&self, id: RaftGroupId, removed: &[SealedRun]) -> Result<(), Error> {
         let mut ends: BTreeMap<(ColumnFamily, u32), Offset> = BTreeMap::new();
         for run in removed {
             let Some(family) = keys::column_family(id, run) else {
@@ -238,7 +238,7 @@ impl RunStore {
     /// this group may be added to them.
     pub(crate) fn drop_orphans(
         &self,
-        id: GroupId,
+        id: RaftGroupId,
         runs: &[SealedRun],
     ) -> Result<Vec<ColumnFamily>, Error> {
         let mut excluded = Vec::new();
@@ -264,10 +264,10 @@ impl RunStore {
     pub(crate) fn drop_orphans_in(
         &self,
         family: ColumnFamily,
-        id: GroupId,
+        id: RaftGroupId,
         runs: &[SealedRun],
     ) -> Result<(), Error> {
-        let end = keys::record(GroupId(id.0 + 1), 0, Offset(0));
+        let end = keys::record(RaftGroupId(id.0 + 1), 0, Offset(0));
         let is_in_family = |run: &&SealedRun| keys::column_family(id, run) == Some(family);
         let mut referenced: Vec<&SealedRun> = runs.iter().filter(is_in_family).collect();
         referenced.sort_by_key(|run| (run.generation, run.base_offset));

@@ -12,14 +12,14 @@ use crate::indexed;
 use crate::log::{self, LogReader, RecordLocation};
 use crate::rows::SealedRun;
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
 /// Returns the name of the file for a run, or else for the raft log, without its extension.
-fn file_stem(id: GroupId, run: Option<&SealedRun>) -> String {
+fn file_stem(id: RaftGroupId, run: Option<&SealedRun>) -> String {
     match run {
         Some(run) => format!("group-{}.{:020}", id.0, run.base_offset.0),
         None => format!("group-{}", id.0),
@@ -35,7 +35,7 @@ pub(crate) struct SalvageFiles {
     disk: Arc<dyn Disk>,
     reader: LogReader,
     /// The indexed runs of corrupt groups that have no file yet. Locked while one is written.
-    pending_runs: Mutex<BTreeMap<GroupId, Vec<SealedRun>>>,
+    pending_runs: Mutex<BTreeMap<RaftGroupId, Vec<SealedRun>>>,
 }
 
 impl SalvageFiles {
@@ -47,14 +47,14 @@ impl SalvageFiles {
         }
     }
 
-    fn exists(&self, id: GroupId, run: Option<&SealedRun>) -> bool {
+    fn exists(&self, id: RaftGroupId, run: Option<&SealedRun>) -> bool {
         self.disk
             .open(&format!("{}.salvaged", file_stem(id, run)))
             .is_ok()
     }
 
     /// Keeps the segments of a corrupt group's indexed runs, until each run has been salvaged.
-    pub(crate) fn keep_runs(&self, id: GroupId, mut runs: Vec<SealedRun>) {
+    pub(crate) fn keep_runs(&self, id: RaftGroupId, mut runs: Vec<SealedRun>) {
         runs.retain(|run| run.index_location().is_some() && !self.exists(id, Some(run)));
         self.pending_runs.lock().insert(id, runs);
     }
@@ -86,7 +86,7 @@ impl SalvageFiles {
 
     /// Salvages the entries of a group that was found corrupt at startup, unless an earlier
     /// salvage, which had at least as many entries, has done so.
-    pub(crate) fn write_once(&self, id: GroupId, entries: &[(u64, RecordLocation)]) {
+    pub(crate) fn write_once(&self, id: RaftGroupId, entries: &[(Index, RecordLocation)]) {
         if !self.exists(id, None)
             && let Err(error) = self.write(id, entries)
         {
@@ -96,8 +96,8 @@ impl SalvageFiles {
 
     pub(crate) fn write(
         &self,
-        id: GroupId,
-        entries: &[(u64, RecordLocation)],
+        id: RaftGroupId,
+        entries: &[(Index, RecordLocation)],
     ) -> Result<(), Error> {
         if entries.is_empty() {
             return Ok(());
@@ -107,9 +107,9 @@ impl SalvageFiles {
 
     fn write_file(
         &self,
-        id: GroupId,
+        id: RaftGroupId,
         run: Option<&SealedRun>,
-        entries: &[(u64, RecordLocation)],
+        entries: &[(Index, RecordLocation)],
     ) -> Result<(), Error> {
         let stem = file_stem(id, run);
         let name = format!("{stem}.salvaged");
@@ -157,7 +157,7 @@ impl SalvageFiles {
         Some(names.len() as u64)
     }
 
-    pub(crate) fn remove(&self, id: GroupId) -> Result<(), Error> {
+    pub(crate) fn remove(&self, id: RaftGroupId) -> Result<(), Error> {
         self.pending_runs.lock().remove(&id);
         let names = self
             .disk

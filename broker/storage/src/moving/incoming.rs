@@ -9,7 +9,7 @@ use crate::{aborted, keys};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::sync::Arc;
 
 /// The approximate amount that one step copies and holds in memory. A run is always copied whole.
@@ -47,7 +47,7 @@ pub enum CopyStep {
 }
 
 /// Starts an incoming copy of a group, and drops any leftovers of an earlier one.
-pub fn begin_incoming(log_dir: &LogDir, id: GroupId, move_id: MoveId) -> Result<(), Error> {
+pub fn begin_incoming(log_dir: &LogDir, id: RaftGroupId, move_id: MoveId) -> Result<(), Error> {
     let mut rows = log_dir.rows.lock()?;
     if log_dir.groups.exists(id) || log_dir.groups.copy_progress(id).is_some() {
         return Err(Error::GroupExists(id));
@@ -76,7 +76,7 @@ pub fn begin_incoming(log_dir: &LogDir, id: GroupId, move_id: MoveId) -> Result<
 pub fn copy_runs(
     log_dir: &LogDir,
     from: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     throttle: &mut dyn FnMut(u64),
 ) -> Result<CopyStep, Error> {
     let (source_runs, _) = from.groups.sealed_runs(id)?;
@@ -122,7 +122,7 @@ pub fn copy_runs(
 /// Reads all entries of a run. Returns `None` if the run no longer exists.
 fn read_whole_run(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     run: &SealedRun,
 ) -> Result<Option<Vec<(Offset, Bytes)>>, Error> {
     let mut entries = Vec::new();
@@ -156,7 +156,7 @@ fn read_whole_run(
 /// Ingests copied runs, then writes their rows.
 fn store_runs(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     step: Vec<(SealedRun, Vec<(Offset, Bytes)>)>,
     aborted: &[AbortedTransaction],
     throttle: &mut dyn FnMut(u64),
@@ -194,7 +194,7 @@ fn store_runs(
 }
 
 /// Drops copied runs: first their rows, then their files.
-fn drop_copied_runs(log_dir: &LogDir, id: GroupId, obsolete: &[SealedRun]) -> Result<(), Error> {
+fn drop_copied_runs(log_dir: &LogDir, id: RaftGroupId, obsolete: &[SealedRun]) -> Result<(), Error> {
     let _rows = log_dir.rows.lock()?;
     let mut changes = aborted::removals(log_dir, id, obsolete)?;
     changes.extend(obsolete.iter().map(|run| (keys::run(id, run), None)));
@@ -208,7 +208,7 @@ fn drop_copied_runs(log_dir: &LogDir, id: GroupId, obsolete: &[SealedRun]) -> Re
     sweep_incoming(log_dir, id)
 }
 
-fn sweep_incoming(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
+fn sweep_incoming(log_dir: &LogDir, id: RaftGroupId) -> Result<(), Error> {
     let runs = log_dir
         .groups
         .with_incoming(id, |arrival| (!arrival.swept).then(|| arrival.runs.clone()))?;

@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::log_dir::LogDir;
 use crate::rows::MoveId;
 use crate::{keys, moving};
-use millrace_common::ports::{GroupId, PeerId, all_members};
+use millrace_common::ports::{Index, Term, RaftGroupId, PeerId, all_members};
 use std::collections::{BTreeMap, BTreeSet};
 
 const MOVED_REASON: &str = "the replica has moved to another log directory";
@@ -15,7 +15,7 @@ const MOVED_REASON: &str = "the replica has moved to another log directory";
 #[derive(Clone, Debug)]
 pub struct OfflineReplica {
     pub log_dir: usize,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub reason: String,
 }
 
@@ -41,7 +41,7 @@ pub enum DuplicatePolicy {
     Keep,
     /// Run the newest copy and drop the others. This does not apply to the group `except`, whose
     /// peer IDs are random and so do not show which copy is newer.
-    DropOlder { except: GroupId },
+    DropOlder { except: RaftGroupId },
 }
 
 /// Completes or rolls back the moves that the last shutdown or crash interrupted, and returns the
@@ -59,22 +59,27 @@ pub fn resolve_moves(
     Ok(offline)
 }
 
+/// Sorts the copies of a replica from oldest to newest, by the fields in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CopyRank {
+    newest_member: PeerId,
+    term: Term,
+    last_index: Index,
+    dir_index: usize,
+}
+
 impl DuplicatePolicy {
     /// Returns the directory whose copy has the highest peer ID in its membership, provided that
     /// its term and log are also at least as recent as all others. Returns `None` if that does not
     /// hold or a copy cannot be inspected.
-    fn newest(self, log_dirs: &[&LogDir], group: GroupId, dir_indexes: &[usize]) -> Option<usize> {
+    fn newest(self, log_dirs: &[&LogDir], group: RaftGroupId, dir_indexes: &[usize]) -> Option<usize> {
         if !matches!(self, DuplicatePolicy::DropOlder { except } if group != except) {
             return None;
         }
         let rank = |at: &usize| {
             let log = log_dirs[*at].groups.start_state(group).ok()?.log;
             let newest_member = all_members(&log.conf_state()).max()?;
-            Some((
-                newest_member,
-                (log.hard_state().term, log.last_index()),
-                *at,
-            ))
+            Some(CopyRank { newest_member, term: log.hard_state().term, last_index: log.last_index(), dir_index: *at })
         };
         let mut found: Vec<_> = dir_indexes.iter().map(rank).collect::<Option<_>>()?;
         found.sort_unstable();
@@ -84,15 +89,15 @@ impl DuplicatePolicy {
             let label = log_dirs[at].groups.label(group);
             label.is_some_and(|label| label.assigned_at.is_none())
         };
-        let is_older = |other: &(PeerId, (u64, u64), usize)| {
-            other.0 < newest.0 && other.1 <= newest.1 && !may_be_stray(other.2)
+        let is_older = |other: &CopyRank| {
+            other.newest_member < newest.newest_member && (other.term, other.last_index) <= (newest.term, newest.last_index) && !may_be_stray(other.dir_index)
         };
-        others.iter().all(is_older).then_some(newest.2)
+        others.iter().all(is_older).then_some(newest.dir_index)
     }
 }
 
-fn presence(log_dirs: &[&LogDir]) -> Result<BTreeMap<GroupId, GroupPresence>, (usize, Error)> {
-    let mut found: BTreeMap<GroupId, GroupPresence> = BTreeMap::new();
+fn presence(log_dirs: &[&LogDir]) -> Result<BTreeMap<RaftGroupId, GroupPresence>, (usize, Error)> {
+    let mut found: BTreeMap<RaftGroupId, GroupPresence> = BTreeMap::new();
     for (at, log_dir) in log_dirs.iter().enumerate() {
         let read_markers = |range| read_markers(log_dir, range).map_err(|error| (at, error));
         let leaving = read_markers(keys::all_leaving())?;
@@ -119,7 +124,7 @@ fn presence(log_dirs: &[&LogDir]) -> Result<BTreeMap<GroupId, GroupPresence>, (u
 fn read_markers(
     log_dir: &LogDir,
     (from, to): (Vec<u8>, Vec<u8>),
-) -> Result<BTreeMap<GroupId, Marker>, Error> {
+) -> Result<BTreeMap<RaftGroupId, Marker>, Error> {
     let mut found = BTreeMap::new();
     log_dir.rows.scan(&from, &to, &mut |key, row| {
         if let Some(id) = keys::parse_group(key) {
@@ -132,7 +137,7 @@ fn read_markers(
 
 fn resolve_group(
     log_dirs: &[&LogDir],
-    group: GroupId,
+    group: RaftGroupId,
     presence: &GroupPresence,
     all_open: bool,
     policy: DuplicatePolicy,

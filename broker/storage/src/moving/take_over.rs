@@ -5,10 +5,10 @@ use super::incoming::runs_not_in;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::log_dir::{GroupStartState, GroupStorage, LogDir, ReplicaLabel};
-use crate::rows::{GroupRow, MoveId, SealedRun};
+use crate::rows::{Applied, GroupRow, MoveId, SealedRun};
 use crate::seal::Checkpoint;
 use crate::{column_families, keys};
-use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
 use std::sync::Arc;
 
 /// The reason why a takeover failed.
@@ -107,7 +107,7 @@ fn receive(
 
     let start = GroupStartState {
         log: group.log.clone(),
-        applied: row.applied,
+        applied: row.applied.index(),
         state_machine: row.state_machine,
     };
     log_dir.groups.extend([(id, group)]);
@@ -118,7 +118,7 @@ fn receive(
     Ok(start)
 }
 
-fn mark_leaving(log_dir: &LogDir, id: GroupId, move_id: MoveId) -> Result<(), Error> {
+fn mark_leaving(log_dir: &LogDir, id: RaftGroupId, move_id: MoveId) -> Result<(), Error> {
     let mut rows = log_dir.rows.lock()?;
     rows.commit(&[(keys::leaving(id), Some(move_id.encode()))])
 }
@@ -126,7 +126,7 @@ fn mark_leaving(log_dir: &LogDir, id: GroupId, move_id: MoveId) -> Result<(), Er
 /// Commits the move with one durable row update.
 fn commit_move(
     log_dir: &LogDir,
-    id: GroupId,
+    id: RaftGroupId,
     row: &GroupRow,
     label: Option<&ReplicaLabel>,
 ) -> Result<(), TakeOverError> {
@@ -152,7 +152,7 @@ fn commit_move(
 
 /// Durably removes the leaving marker of a group whose move was abandoned. The target must keep
 /// its copy until this returns.
-pub fn cancel_leaving(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
+pub fn cancel_leaving(log_dir: &LogDir, id: RaftGroupId) -> Result<(), Error> {
     let mut rows = log_dir.rows.lock()?;
     rows.commit(&[(keys::leaving(id), None)])
 }
@@ -177,7 +177,7 @@ fn freeze_source(
     // A snapshot that is staged but not yet installed also counts as a change.
     let same_truncation = source.log.first_index() == row.truncated_index + 1;
     let checkpoint_is_current =
-        checkpoint.applied >= row.applied && checkpoint.applied <= source.log.last_index();
+        checkpoint.applied >= row.applied.index() && checkpoint.applied <= source.log.last_index();
     if !same_runs || !same_truncation || !checkpoint_is_current {
         return Err(TakeOverError::CopyOutdated);
     }
@@ -190,7 +190,7 @@ fn freeze_source(
     let row = GroupRow {
         hard_state,
         conf_state: checkpoint.conf_state.clone(),
-        applied: checkpoint.applied,
+        applied: Applied::Through(checkpoint.applied),
         state_machine: checkpoint.state_machine.clone(),
         ..row.clone()
     };

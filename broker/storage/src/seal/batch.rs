@@ -1,6 +1,7 @@
 //! One batch of a sealing round: selects the entries of its groups, stores them as runs, and writes
 //! all rows in one update.
 
+use millrace_common::ports::{Index};
 use super::{
     Checkpoint, MAX_SEAL_BATCH_GROUPS, PlannedRun, RowUpdate, SealReport, Throttle, copy_runs,
     max_batch_bytes, write_rows,
@@ -71,7 +72,7 @@ impl<'a> SealBatch<'a> {
             return Ok(());
         }
         // Retention may have stored a newer checkpoint, so the row update would be rejected.
-        if group.sealed.lock().row.applied > checkpoint.applied {
+        if group.sealed.lock().row.applied.index() > checkpoint.applied {
             report.busy += 1;
             return Ok(());
         }
@@ -97,7 +98,7 @@ impl<'a> SealBatch<'a> {
         &self,
         group: &Arc<GroupStorage>,
         checkpoint: &Checkpoint,
-    ) -> Result<(u64, Vec<PlannedRun>), Error> {
+    ) -> Result<(Index, Vec<PlannedRun>), Error> {
         self.log_dir.sweep_orphans(group)?;
         let options = &self.log_dir.options;
         let (max_runs, max_entries) = match self.method {

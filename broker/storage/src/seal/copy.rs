@@ -11,7 +11,7 @@ use crate::log_dir::{GroupStorage, LogDir, Row};
 use crate::rows::{Placement, SealedRun};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub(crate) fn copy_runs(
     log_dir: &LogDir,
     runs: &[PlannedRun],
     throttle: Throttle<'_>,
-) -> Result<BTreeMap<GroupId, Error>, Error> {
+) -> Result<BTreeMap<RaftGroupId, Error>, Error> {
     for planned in runs {
         planned.group.sealed.lock().swept = false;
     }
@@ -115,7 +115,7 @@ fn plan_files(runs: &[PlannedRun]) -> Vec<PlannedFile<'_>> {
 /// Reads a run's entries chunk by chunk. An error ends the run, and is added to `unreadable`.
 fn stream_rows(
     planned: &PlannedRun,
-    unreadable: &Mutex<BTreeMap<GroupId, Error>>,
+    unreadable: &Mutex<BTreeMap<RaftGroupId, Error>>,
 ) -> impl Iterator<Item = Row> {
     let read = |chunk| match read_rows(&planned.group, chunk) {
         Ok(rows) => Some(rows),

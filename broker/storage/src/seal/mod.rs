@@ -29,7 +29,7 @@ use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use raft::eraftpb::ConfState;
 use std::sync::Arc;
 
@@ -42,8 +42,8 @@ pub(super) const MAX_SEAL_BATCH_GROUPS: usize = 4096;
 /// A point-in-time copy of a group's state machine, taken by the worker that owns the group.
 #[derive(Clone, Debug)]
 pub struct Checkpoint {
-    pub group: GroupId,
-    pub applied: u64,
+    pub group: RaftGroupId,
+    pub applied: Index,
     /// The membership as of `applied`.
     pub conf_state: ConfState,
     /// The state machine snapshot. It starts with a [`SnapshotHeader`].
@@ -82,11 +82,11 @@ pub struct SealReport {
     /// being written, or because their checkpoint is outdated.
     pub busy: u64,
     /// The groups whose records could not be sealed, with the error. Their records stay in the log.
-    pub corrupt: Vec<(GroupId, Error)>,
+    pub corrupt: Vec<(RaftGroupId, Error)>,
 }
 
 /// Returns the groups whose raft logs need the oldest segment that a restart would replay.
-pub fn groups_pinning_oldest_segment(log_dir: &LogDir) -> Vec<GroupId> {
+pub fn groups_pinning_oldest_segment(log_dir: &LogDir) -> Vec<RaftGroupId> {
     let oldest = log_dir.log.replay_start();
     let pins_oldest =
         |group: &Arc<GroupStorage>| group.oldest_needed().is_some_and(|at| at.segment <= oldest);

@@ -1,6 +1,7 @@
 //! Writes the result of sealing or retention to the metadata rows in RocksDB. One atomic update has
 //! each group's state machine checkpoint, its raft log's new start, and its added or removed runs.
 
+use millrace_common::ports::{Index};
 use super::{Checkpoint, SealReport};
 use crate::column_families::RowChange;
 use crate::error::Error;
@@ -8,7 +9,7 @@ use crate::group_log::TruncationPoint;
 use crate::keys;
 use crate::log::Position;
 use crate::log_dir::{GroupStorage, LogDir};
-use crate::rows::{GroupRow, SealedRun};
+use crate::rows::{Applied, GroupRow, SealedRun};
 use millrace_common::ids::Offset;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ pub(crate) struct RowUpdate<'a> {
     pub checkpoint: &'a Checkpoint,
     /// The log is truncated through this index. A value at or below the group's truncated index
     /// leaves the log unchanged.
-    pub through_index: u64,
+    pub through_index: Index,
     pub added: Vec<SealedRun>,
     pub removed: Vec<SealedRun>,
     /// Deletes the aborted transactions of `removed`.
@@ -107,7 +108,7 @@ impl<'a> RowUpdate<'a> {
             next_offset: cut.next_offset,
             entries_from: cut.first_kept_position.unwrap_or(position),
             conf_state: self.checkpoint.conf_state.clone(),
-            applied: self.checkpoint.applied,
+            applied: Applied::from_index(self.checkpoint.applied),
             state_machine: self.checkpoint.state_machine.clone(),
             // These fields keep their current values, which are filled in later under the group's
             // lock.
@@ -123,10 +124,10 @@ impl<'a> RowUpdate<'a> {
         let sealed = self.group.sealed.lock();
         if sealed.deleted
             || sealed.frozen
-            || row.truncated_index > row.applied
+            || row.truncated_index > row.applied.index()
             // The checkpoint is from a replica that has since been deleted and recreated.
-            || row.applied > self.group.log.last_index()
-            || sealed.row.applied > row.applied
+            || row.applied.index() > self.group.log.last_index()
+            || sealed.row.applied.index() > row.applied.index()
             || sealed.row.truncated_index > row.truncated_index
         {
             return false;

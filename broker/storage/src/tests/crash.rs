@@ -189,7 +189,7 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
         for run in &runs {
             let keep = &mut |base: Offset, data: &[u8]| {
                 if base.0 % 4 == 0 {
-                    kept.push((base, Bytes::copy_from_slice(data), base.0));
+                    kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 });
                 }
                 true
             };
@@ -216,7 +216,7 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
         if cleaned_to == upto {
             assert_eq!(
                 found,
-                kept.iter().map(|(base, ..)| base.0).collect::<Vec<_>>(),
+                kept.iter().map(|entry| entry.base.0).collect::<Vec<_>>(),
                 "after {ops} operations"
             );
             let kept = kept.clone();

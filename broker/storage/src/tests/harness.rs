@@ -14,7 +14,7 @@ use crate::{indexed, keys};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
 use millrace_wire::batch::BatchHeader;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
@@ -27,7 +27,7 @@ pub(super) struct Harness {
     pub disk: FakeDisk,
     pub column_families: FakeColumnFamilies,
     pub log_dir: Arc<LogDir>,
-    pub log_start: BTreeMap<GroupId, Offset>,
+    pub log_start: BTreeMap<RaftGroupId, Offset>,
     open_count: u64,
 }
 
@@ -48,8 +48,8 @@ pub(super) fn options() -> LogDirOptions {
     }
 }
 
-pub(super) fn group(id: u64) -> GroupId {
-    GroupId(id)
+pub(super) fn group(id: u64) -> RaftGroupId {
+    RaftGroupId(id)
 }
 
 /// Builds a batch of `records` records. Each value starts with the record's offset, and each
@@ -88,7 +88,7 @@ impl Harness {
         column_families: FakeColumnFamilies,
         options: LogDirOptions,
         open_count: u64,
-        log_start: BTreeMap<GroupId, Offset>,
+        log_start: BTreeMap<RaftGroupId, Offset>,
     ) -> Result<Harness, Error> {
         let log_dir = LogDir::open(
             Arc::new(disk.clone()),
@@ -144,7 +144,7 @@ impl Harness {
         id: u64,
         records: i64,
         bytes: usize,
-    ) -> Result<(Offset, Vec<(GroupId, GroupWrite)>), Error> {
+    ) -> Result<(Offset, Vec<(RaftGroupId, GroupWrite)>), Error> {
         let mut log = self.log_dir.groups.start_state(group(id))?.log;
         let base = log.log_end();
         let header = EntryHeader {
@@ -285,7 +285,7 @@ impl Harness {
         let to = keys::record(group(id + 1), 0, Offset(0));
         for family in keys::column_families(group(id)) {
             let check = &mut |key: &[u8], _: &[u8]| {
-                let (_, generation, base) = keys::parse_record(key).expect("a valid record key");
+                let keys::RecordKey { generation, base, .. } = keys::parse_record(key).expect("a valid record key");
                 let covers = |run: &SealedRun| {
                     run.generation == generation
                         && run.base_offset <= base

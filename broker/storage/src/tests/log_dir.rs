@@ -14,7 +14,7 @@ use crate::seal::{self, SealScope};
 use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use raft::Storage as _;
 
 #[test]
@@ -217,7 +217,7 @@ fn compacted_run_does_not_hide_later_runs() {
         }
         harness.seal(&[1]).expect("seal");
     }
-    let clean = |kept: Vec<(Offset, Bytes, i64)>| {
+    let clean = |kept: Vec<compact::RunEntry>| {
         let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
         let cleaned = compact::replace_runs(
             &harness.log_dir,
@@ -230,7 +230,7 @@ fn compacted_run_does_not_hide_later_runs() {
         assert!(cleaned.expect("clean"));
     };
     // The run's largest timestamp belongs to a removed record.
-    clean(vec![(Offset(0), batch(Offset(0), 1, 1000), 15)]);
+    clean(vec![compact::RunEntry { base: Offset(0), batches: batch(Offset(0), 1, 1000), max_timestamp_ms: 15 }]);
     let range = ReadRange {
         from: Offset(0),
         upto: Offset(20),
@@ -518,7 +518,7 @@ fn deletion_is_durable_and_keeps_other_groups() {
     harness.log_dir.delete(group(1)).expect("delete");
     assert!(matches!(
         harness.log_dir.groups.get(group(1)),
-        Err(Error::UnknownGroup(GroupId(1)))
+        Err(Error::UnknownGroup(RaftGroupId(1)))
     ));
     let harness = harness.crash(1).expect("reopen");
     assert_eq!(harness.log_dir.groups.ids(), [group(17)]);
@@ -549,7 +549,7 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
             .runs
             .scan(group(1), run, &mut |base, data| {
                 if base.0 % 4 == 2 {
-                    kept.push((base, Bytes::copy_from_slice(data), base.0 + 1));
+                    kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 + 1 });
                 }
                 true
             })

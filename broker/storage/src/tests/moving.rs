@@ -12,14 +12,14 @@ use crate::rows::MoveId;
 use crate::{compact, retention};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The group that moves. The other groups stay put, and share its log and column families.
 const MOVED: u64 = 1;
 
-const DUPLICATE_POLICY: DuplicatePolicy = DuplicatePolicy::DropOlder { except: GroupId(0) };
+const DUPLICATE_POLICY: DuplicatePolicy = DuplicatePolicy::DropOlder { except: RaftGroupId(0) };
 
 struct DirPair {
     a: Harness,
@@ -508,14 +508,14 @@ fn runs_compacted_during_a_move_reach_the_target() {
     for run in &runs {
         let keep = &mut |base: Offset, data: &[u8]| {
             if base.0 % 4 == 0 {
-                kept.push((base, Bytes::copy_from_slice(data), base.0));
+                kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 });
             }
             true
         };
         pair.a.log_dir.runs.scan(id, run, keep).expect("scan");
     }
     let upto = runs.last().expect("a run").next_offset;
-    let bases: Vec<i64> = kept.iter().map(|(base, ..)| base.0).collect();
+    let bases: Vec<i64> = kept.iter().map(|entry| entry.base.0).collect();
     assert!(compact::replace_runs(&pair.a.log_dir, id, &runs, kept, upto, None).expect("compact"));
     copy_all(&pair.a, &pair.b).expect("copy");
     moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &pair.a.checkpoint(MOVED))

@@ -18,7 +18,7 @@ use super::group_log::GroupLog;
 use super::log;
 use super::log_dir::LogDir;
 use millrace_common::injected;
-use millrace_common::ports::{GroupId, GroupWrite, LogStore};
+use millrace_common::ports::{RaftGroupId, GroupWrite, LogStore};
 use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -70,7 +70,7 @@ impl SubmitterFactory {
 
 struct Batch {
     token: u64,
-    writes: Vec<(GroupId, GroupWrite)>,
+    writes: Vec<(RaftGroupId, GroupWrite)>,
     bytes: usize,
     completion: Completion,
 }
@@ -110,7 +110,7 @@ struct Queue {
 /// Batches that are written and synced together.
 struct CommitGroup {
     tokens: Vec<(u64, Completion)>,
-    writes: Vec<(GroupId, GroupWrite)>,
+    writes: Vec<(RaftGroupId, GroupWrite)>,
     bytes: usize,
 }
 
@@ -241,7 +241,7 @@ impl Drop for LogThread {
 impl LogStore for Submitter {
     type Log = GroupLog;
 
-    fn submit(&mut self, token: u64, writes: Vec<(GroupId, GroupWrite)>) {
+    fn submit(&mut self, token: u64, writes: Vec<(RaftGroupId, GroupWrite)>) {
         let bytes = writes
             .iter()
             .flat_map(|(_, write)| &write.entries)
@@ -431,7 +431,7 @@ fn next_group(shared: &Shared, linger: &mut Linger) -> Option<CommitGroup> {
     })
 }
 
-fn write(shared: &Shared, writes: &[(GroupId, GroupWrite)]) -> Result<(), Error> {
+fn write(shared: &Shared, writes: &[(RaftGroupId, GroupWrite)]) -> Result<(), Error> {
     loop {
         match shared.log_dir.append(writes) {
             Ok(()) => return Ok(()),

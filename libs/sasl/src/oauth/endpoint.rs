@@ -2,21 +2,16 @@
 //! Redirects are not followed and proxies are not used.
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
-use hyper::{Request, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
+use millrace_http_client::http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
+use millrace_http_client::http::{self, Request, StatusCode, Uri};
+use millrace_http_client::{Error as HttpError, HttpClient};
 use millrace_tls::ClientTlsSettings;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
 use std::fmt;
-use std::io::Read as _;
+use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
 const MAX_BODY_BYTES: usize = 1024 * 1024;
 
@@ -55,6 +50,16 @@ impl FetchError {
     }
 }
 
+impl From<HttpError> for FetchError {
+    fn from(error: HttpError) -> FetchError {
+        match &error {
+            HttpError::Tls(cause) if cause.kind() == ErrorKind::InvalidData => Self::fatal(error),
+            HttpError::TooLarge { .. } => Self::fatal(error),
+            _ => Self::retriable(error),
+        }
+    }
+}
+
 /// The content of a POST request.
 pub(super) struct FormPost {
     pub authorization: String,
@@ -68,9 +73,7 @@ pub(super) enum Endpoint {
 
 pub(super) struct HttpEndpoint {
     uri: Uri,
-    host: String,
-    port: u16,
-    tls: Option<(TlsConnector, ServerName<'static>)>,
+    client: HttpClient,
 }
 
 impl Endpoint {
@@ -90,7 +93,7 @@ impl Endpoint {
         if authority.as_str().contains('@') {
             return Err("the URL must not contain a user name or password".to_owned());
         }
-        let host = authority.host().trim_matches(['[', ']']).to_owned();
+        let host = authority.host().trim_matches(['[', ']']);
         let port = match authority.port_u16() {
             _ if host.is_empty() => return Err(invalid().into()),
             Some(port) => port,
@@ -98,19 +101,14 @@ impl Endpoint {
             None if is_tls => 443,
             None => 80,
         };
-        let tls = if is_tls {
+
+        let mut client = HttpClient::new(host, port, MAX_BODY_BYTES);
+        if is_tls {
             let config = millrace_tls::client_config(tls).map_err(|error| error.to_string())?;
-            let name = ServerName::try_from(host.clone()).map_err(|_| invalid())?;
-            Some((TlsConnector::from(config), name))
-        } else {
-            None
-        };
-        Ok(Endpoint::Http(Box::new(HttpEndpoint {
-            uri,
-            host,
-            port,
-            tls,
-        })))
+            let name = ServerName::try_from(host.to_owned()).map_err(|_| invalid())?;
+            client.tls = Some((config, name));
+        }
+        Ok(Endpoint::Http(Box::new(HttpEndpoint { uri, client })))
     }
 
     /// Reads the file, or sends a GET or POST request.
@@ -177,22 +175,27 @@ async fn read_file(path: PathBuf) -> Result<Bytes, FetchError> {
 impl HttpEndpoint {
     async fn fetch(&self, post: Option<FormPost>) -> Result<Bytes, FetchError> {
         let request = self.request(post).map_err(FetchError::fatal)?;
-        let stream = TcpStream::connect((self.host.as_str(), self.port)).await;
-        let stream = stream.map_err(FetchError::retriable)?;
-        let (status, body) = match &self.tls {
-            None => exchange(stream, request).await?,
-            Some((connector, name)) => {
-                let stream = connector.connect(name.clone(), stream).await;
-                let stream = stream.map_err(|error| FetchError {
-                    message: format!("the TLS handshake failed: {error}"),
-                    is_retriable: error.kind() != std::io::ErrorKind::InvalidData,
-                })?;
-                exchange(stream, request).await?
+        let (status, body) = match self.client.send(request).await {
+            Ok(response) => response,
+            // Some servers end a body by closing the socket without TLS's close_notify. A JSON
+            // object shows by itself that it is complete.
+            Err(HttpError::Truncated { status, body, .. })
+                if serde_json::from_slice(&body).is_ok_and(|json: Value| json.is_object()) =>
+            {
+                (status, body)
             }
+            // An error status is reported even if its body cannot be read.
+            Err(HttpError::Truncated { status, .. } | HttpError::TooLarge { status, .. })
+                if !status.is_success() =>
+            {
+                (status, Vec::new())
+            }
+            Err(error) => return Err(error.into()),
         };
         if status.is_success() {
-            return Ok(body);
+            return Ok(body.into());
         }
+
         let document: Value = serde_json::from_slice(&body).unwrap_or_default();
         let detail = match OAUTH_ERRORS.iter().find(|&&code| document["error"] == code) {
             Some(code) => format!(" ({code})"),
@@ -209,7 +212,7 @@ impl HttpEndpoint {
         })
     }
 
-    fn request(&self, post: Option<FormPost>) -> hyper::http::Result<Request<Full<Bytes>>> {
+    fn request(&self, post: Option<FormPost>) -> http::Result<Request<String>> {
         let target = match self.uri.query() {
             Some(query) => format!("{}?{query}", self.uri.path()),
             None => self.uri.path().to_owned(),
@@ -220,66 +223,12 @@ impl HttpEndpoint {
             .header(ACCEPT, "application/json, application/jwk-set+json")
             .header(USER_AGENT, "millrace");
         match post {
-            None => request.body(Full::default()),
+            None => request.body(String::new()),
             Some(post) => request
                 .method("POST")
                 .header(AUTHORIZATION, post.authorization)
                 .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-                .body(Full::from(post.form)),
+                .body(post.form),
         }
     }
-}
-
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<Full<Bytes>>,
-) -> Result<(StatusCode, Bytes), FetchError> {
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-    let (mut sender, connection) = handshake.map_err(FetchError::retriable)?;
-    let response = async {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(FetchError::retriable)?;
-        let status = response.status();
-        let body = read_body(response.into_body()).await;
-        Ok((
-            status,
-            if status.is_success() {
-                body?
-            } else {
-                body.unwrap_or_default()
-            },
-        ))
-    };
-    // The connection is driven here instead of in a task, so that a timeout closes it. Its errors
-    // also reach `response`.
-    let drive = async {
-        connection.await.ok();
-        std::future::pending().await
-    };
-    tokio::select! {
-        result = response => result,
-        never = drive => never,
-    }
-}
-
-async fn read_body(mut body: Incoming) -> Result<Bytes, FetchError> {
-    let mut bytes = Vec::new();
-    while let Some(frame) = body.frame().await {
-        match frame {
-            Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
-            // Some servers end a body by closing the socket without TLS's close_notify. A JSON
-            // object shows by itself that it is complete.
-            Err(_) if serde_json::from_slice(&bytes).is_ok_and(|json: Value| json.is_object()) => {
-                break;
-            }
-            Err(error) => return Err(FetchError::retriable(error)),
-        }
-        if bytes.len() > MAX_BODY_BYTES {
-            let message = format!("the response is longer than {MAX_BODY_BYTES} bytes");
-            return Err(FetchError::fatal(message));
-        }
-    }
-    Ok(bytes.into())
 }

@@ -22,7 +22,7 @@ settings! {
         "The memory for all of the broker's caches, requests, responses and consumer group state. \
          With -1, it is half of the container's memory limit, between 64 MiB and 2 GiB, or 512 MiB \
          if there is no limit.";
-    "millrace.principal.share.percent", Int, "50", Between(1, 100), Medium, ReadOnly, Supported,
+    "millrace.principal.allowance.percent", Int, "50", Between(1, 100), Medium, ReadOnly, Supported,
         "How much of each shared pool, such as memory or connections, one principal may hold, as a \
          percentage of what other principals leave free. It does not apply to principals that may \
          alter the cluster, and an eighth of each pool is reserved for them.";

@@ -14,6 +14,7 @@ mod s3;
 mod search;
 
 use crate::definition::{COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS};
+use crate::file_access::FileAccess;
 use crate::settings::{Config, Setting, SettingError, fixed, simple_name};
 use crate::sink::Sink;
 use crate::source::Source;
@@ -67,8 +68,8 @@ pub struct Plugin {
 /// The direction of a plugin, with the constructor that creates an instance for one task.
 #[derive(Clone, Copy)]
 pub enum PluginKind {
-    Source(fn(&Config) -> Result<Box<dyn Source>, SettingError>),
-    Sink(fn(&Config) -> Result<Box<dyn Sink>, SettingError>),
+    Source(fn(&Config, &FileAccess) -> Result<Box<dyn Source>, SettingError>),
+    Sink(fn(&Config, &FileAccess) -> Result<Box<dyn Sink>, SettingError>),
 }
 
 impl PluginKind {
@@ -84,14 +85,14 @@ impl Plugin {
     fn source<S: Source + 'static>() -> Plugin {
         Plugin {
             description: S::describe(),
-            kind: PluginKind::Source(|config| Ok(Box::new(S::new(config)?))),
+            kind: PluginKind::Source(|config, files| Ok(Box::new(S::new(config, files)?))),
         }
     }
 
     fn sink<S: Sink + 'static>() -> Plugin {
         Plugin {
             description: S::describe(),
-            kind: PluginKind::Sink(|config| Ok(Box::new(S::new(config)?))),
+            kind: PluginKind::Sink(|config, files| Ok(Box::new(S::new(config, files)?))),
         }
     }
 

@@ -18,6 +18,7 @@ pub use session::{assigned_partitions, consumer_config, run};
 
 use crate::connectors::PluginDescription;
 use crate::error::Result;
+use crate::file_access::FileAccess;
 use crate::settings::{Config, SettingError};
 use async_trait::async_trait;
 use millrace_client::TopicPartition;
@@ -39,8 +40,9 @@ pub trait Sink {
     where
         Self: Sized;
 
-    /// Checks the settings. Must not do network I/O.
-    fn new(config: &Config) -> Result<Self, SettingError>
+    /// Checks the settings, which may name only the paths that `files` allows. Must not do network
+    /// I/O.
+    fn new(config: &Config, files: &FileAccess) -> Result<Self, SettingError>
     where
         Self: Sized;
 

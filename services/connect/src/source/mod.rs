@@ -9,6 +9,7 @@ mod writer;
 use crate::connectors::PluginDescription;
 use crate::data::Record;
 use crate::error::{Error, Result};
+use crate::file_access::FileAccess;
 use crate::offsets::{SourceOffset, SourceOffsetStore};
 use crate::settings::{Config, SettingError};
 use crate::task::{TaskContext, bounded};
@@ -32,8 +33,9 @@ pub trait Source {
     where
         Self: Sized;
 
-    /// Checks the settings. Must not do network I/O.
-    fn new(config: &Config) -> Result<Self, SettingError>
+    /// Checks the settings, which may name only the paths that `files` allows. Must not do network
+    /// I/O.
+    fn new(config: &Config, files: &FileAccess) -> Result<Self, SettingError>
     where
         Self: Sized;
 

@@ -80,7 +80,7 @@ impl Credentials {
 
     /// Returns the principal as the brokers name it, which for a token is the value of `claim`.
     /// Meaningful only after a broker has accepted the credentials. Tokens without the claim all
-    /// get the same name, so that a new token never yields a new share of a pool.
+    /// get the same name, so that a new token never yields a new allowance of a pool.
     pub fn principal(&self, claim: &str) -> String {
         let claims = self.claims();
         let user = match self {

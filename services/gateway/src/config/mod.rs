@@ -14,7 +14,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use millrace_client::ClientConfig;
 use millrace_client::properties::Properties;
 use millrace_client::security::{ScramMechanism, parse_tls_settings};
-use millrace_limits::ShareRule;
+use millrace_limits::AllowanceRule;
 use millrace_settings::service::split_list;
 use millrace_tls::{ClientTlsSettings, Password};
 use reqwest::Url;
@@ -55,7 +55,7 @@ pub struct Config {
     pub(crate) connect: Properties,
     /// `None` if the schema registry is disabled. The registry takes the value when it starts.
     pub(crate) store: Option<StoreConfig>,
-    pub(crate) share_rule: ShareRule,
+    pub(crate) allowance_rule: AllowanceRule,
     pub(crate) max_request_bytes: usize,
     pub(crate) max_instances: usize,
     pub(crate) instance_timeout: Duration,
@@ -98,7 +98,7 @@ impl Config {
         );
 
         let config = Config {
-            share_rule: ShareRule::new(values.number("principal.share.percent")),
+            allowance_rule: AllowanceRule::new(values.number("principal.allowance.percent")),
             kafka,
             requires_login,
             password_mechanism: password_mechanism(values.text("client.sasl.mechanism"))?,

@@ -70,11 +70,11 @@ pub const SETTINGS: &[Setting] = &[
       Stopped and cordoned brokers count. The registry waits until there are enough brokers for \
       their `default.replication.factor`."),
     text("schema.compatibility.level", "BACKWARD", "The level until one is set through the API."),
-    positive("principal.share.percent", "50", 100,
+    positive("principal.allowance.percent", "50", 100,
      "How much of a shared pool one principal may hold, as a percentage of what the others leave. \
       It does not apply to callers that may alter the cluster."),
     positive("schema.registry.max.bytes", "33554432", i64::MAX,
-     "The memory for all stored schemas. Each principal may fill its share. Schemas that are \
+     "The memory for all stored schemas. Each principal may fill its allowance. Schemas that are \
       already stored are loaded even if they exceed it."),
     positive("request.max.bytes", "8388608", MAX_U32,
      "The largest request body, or record in a v3 stream."),

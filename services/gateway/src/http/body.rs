@@ -1,4 +1,4 @@
-//! Reads a request's body within its caller's share of the memory.
+//! Reads a request's body within its caller's allowance of the memory.
 //!
 //! A body is charged as it arrives, so announcing one takes nothing from other clients, even if all
 //! of them are the same principal. Bodies that wait for each other's memory would deadlock. A body

@@ -129,7 +129,7 @@ pub struct Scan {
 async fn admit(caller: &Caller) -> Result<Reservation> {
     let pool = &caller.gateway.pools.scans;
     let permit = timeout(PERMIT_WAIT, pool.reserve(caller.holder(), 1)).await;
-    let message = "the caller's share of the scans in progress (scans.max) is used up";
+    let message = "the caller's allowance of the scans in progress (scans.max) is used up";
     permit.map_err(|_| ApiError::TooManyRequests(message.into()))
 }
 

@@ -30,7 +30,7 @@ pub use writer::execute_forwarded;
 
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use millrace_limits::{Ledger, Pool, ShareRule, WorkBudget};
+use millrace_limits::{Ledger, Pool, AllowanceRule, WorkBudget};
 use millrace_schema::{Format, Schema};
 use model::{Command, Registration, SchemaCache, SchemaParser, State, VersionRef, context};
 use std::sync::{Arc, LazyLock};
@@ -108,11 +108,11 @@ pub struct Registry {
     cache: Arc<SchemaCache>,
     writer: writer::Writer,
     pending_changes: Pool,
-    rule: ShareRule,
+    rule: AllowanceRule,
 }
 
 impl Registry {
-    pub fn start(config: StoreConfig, rule: ShareRule) -> Arc<Registry> {
+    pub fn start(config: StoreConfig, rule: AllowanceRule) -> Arc<Registry> {
         Arc::new(Registry {
             store: Store::start(config),
             cache: Arc::new(SchemaCache::new(CACHE_BYTES, rule)),

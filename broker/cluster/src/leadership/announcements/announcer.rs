@@ -4,7 +4,7 @@
 use crate::leadership::leaders::SUCCESSOR_TIMEOUT;
 use crate::leadership::{LeaderAndIsr, Leadership};
 use crate::statuses::leader_statuses;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{Term, RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::RaftStatus;
@@ -52,15 +52,19 @@ impl Leadership {
         });
     }
 
-    /// Records the current roles of local replicas. Returns instead, with their terms, the leaders
-    /// whose ISR depends on raft's progress: a replica on a live broker was not in the previous
-    /// leader's ISR, or the replicas have been reassigned and some may still be learners.
+    /// Records the current roles of local replicas.
+    ///
+    /// A leader whose ISR depends on raft's progress is not recorded, but returned with its term.
+    /// That happens in two cases:
+    ///
+    /// - A replica on a live broker was not in the previous leader's ISR.
+    /// - The replicas have been reassigned and some may still be learners.
     fn record_roles(
         &self,
         engine: &Engine,
         image: &MetadataImage,
-        groups: &[GroupId],
-    ) -> Vec<(PartitionHandle, u64)> {
+        groups: &[RaftGroupId],
+    ) -> Vec<(PartitionHandle, Term)> {
         let mut led = Vec::new();
         let mut uncertain = Vec::new();
         for handle in groups.iter().filter_map(|group| engine.partition(*group)) {
@@ -94,7 +98,7 @@ impl Leadership {
 
     /// Records the leaderships that `record_roles` has returned, after asking raft for their
     /// voters and progress.
-    async fn record_from_progress(&self, engine: &Engine, replicas: Vec<(PartitionHandle, u64)>) {
+    async fn record_from_progress(&self, engine: &Engine, replicas: Vec<(PartitionHandle, Term)>) {
         let groups = replicas.iter().map(|(handle, _)| handle.group()).collect();
         let statuses = leader_statuses(engine, groups).await;
         let led = replicas.iter().filter_map(|(handle, term)| {
@@ -116,9 +120,9 @@ impl Leadership {
     fn new_leadership(
         &self,
         handle: &PartitionHandle,
-        term: u64,
+        term: Term,
         is_in_sync: impl Fn(PeerId, BrokerId) -> bool,
-    ) -> Option<(GroupId, LeaderAndIsr)> {
+    ) -> Option<(RaftGroupId, LeaderAndIsr)> {
         let group = handle.group();
         let me = self.context.me;
         let known = self.leaders.get(group);
@@ -148,7 +152,7 @@ impl Leadership {
     }
 
     /// Updates the ISR of partitions led by this broker and announces any changes.
-    pub(crate) fn update_isr(&self, updates: Vec<(GroupId, LeaderAndIsr)>) {
+    pub(crate) fn update_isr(&self, updates: Vec<(RaftGroupId, LeaderAndIsr)>) {
         self.leaders.store_own(updates);
     }
 }

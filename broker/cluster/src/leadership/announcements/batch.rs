@@ -1,37 +1,33 @@
-//! A batch of announcements, and its two encodings.
+//! A batch of announcements, and its encoding.
 //!
-//! The binary encoding is a sequence of varints, with the announcements sorted by group:
+//! The encoding is a sequence of varints, with the announcements sorted by group:
 //!
 //! ```text
 //! batch        = incarnation, metadata version, after, upto, announcement ...
 //! announcement = group minus the previous group, term, 2 * ISR size + has ended, broker ID ...
 //! ```
-//!
-//! The JSON encoding is for brokers of the previous release. It has no positions.
 
-use crate::connections::dispatcher::{decode, encode};
 use crate::leadership::LeaderAndIsr;
 use bytes::Bytes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_common::varint;
 use millrace_metadata::BrokerId;
-use serde::{Deserialize, Serialize};
 
 /// Bounds how long one batch occupies the connection and the recipient's leader cache. Recipients
-/// reject a larger binary batch, so the limit is part of the protocol.
+/// reject a larger batch, so the limit is part of the protocol.
 pub(super) const MAX_BATCH_ANNOUNCEMENTS: usize = 2_000;
 
 /// The state of one leadership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Announcement {
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub leader: LeaderAndIsr,
     pub has_ended: bool,
 }
 
 impl Announcement {
     /// Returns the announcement of a leadership that has not ended.
-    pub fn current(group: GroupId, leader: LeaderAndIsr) -> Announcement {
+    pub fn current(group: RaftGroupId, leader: LeaderAndIsr) -> Announcement {
         Announcement {
             group,
             leader,
@@ -51,21 +47,6 @@ pub struct AnnouncementBatch {
     pub after: u64,
     pub upto: u64,
     pub announcements: Vec<Announcement>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct JsonBatch {
-    led: Vec<JsonAnnouncement>,
-    incarnation: u64,
-}
-
-#[derive(Serialize, Deserialize)]
-struct JsonAnnouncement {
-    group: GroupId,
-    term: u64,
-    in_sync: Vec<BrokerId>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    has_ended: bool,
 }
 
 impl AnnouncementBatch {
@@ -125,7 +106,7 @@ impl AnnouncementBatch {
                 in_sync.push(u32::try_from(varint::get(&mut body)?).ok()?.cast_signed());
             }
             batch.announcements.push(Announcement {
-                group: GroupId(group),
+                group: RaftGroupId(group),
                 leader: LeaderAndIsr {
                     term,
                     broker: from,
@@ -135,40 +116,6 @@ impl AnnouncementBatch {
             });
         }
         Some(batch)
-    }
-
-    pub fn into_json(self) -> Bytes {
-        let led = self
-            .announcements
-            .into_iter()
-            .map(|announcement| JsonAnnouncement {
-                group: announcement.group,
-                term: announcement.leader.term,
-                in_sync: announcement.leader.in_sync.to_vec(),
-                has_ended: announcement.has_ended,
-            });
-        encode(&JsonBatch {
-            led: led.collect(),
-            incarnation: self.incarnation,
-        })
-    }
-
-    pub fn from_json(from: BrokerId, body: &[u8]) -> Option<AnnouncementBatch> {
-        let batch: JsonBatch = decode(from, body)?;
-        let announcements = batch.led.into_iter().map(|led| Announcement {
-            group: led.group,
-            leader: LeaderAndIsr {
-                term: led.term,
-                broker: from,
-                in_sync: led.in_sync.into(),
-            },
-            has_ended: led.has_ended,
-        });
-        Some(AnnouncementBatch {
-            incarnation: batch.incarnation,
-            announcements: announcements.collect(),
-            ..AnnouncementBatch::default()
-        })
     }
 }
 
@@ -182,7 +129,7 @@ mod tests {
 
     fn announcement(group: u64, term: u64, in_sync: &[BrokerId], has_ended: bool) -> Announcement {
         Announcement {
-            group: GroupId(group),
+            group: RaftGroupId(group),
             leader: LeaderAndIsr {
                 term,
                 broker: FROM,
@@ -224,26 +171,5 @@ mod tests {
         let decode = |count: usize| AnnouncementBatch::from_binary(FROM, &vec![0; 4 + 3 * count]);
         assert!(decode(MAX_BATCH_ANNOUNCEMENTS).is_some());
         assert_eq!(decode(MAX_BATCH_ANNOUNCEMENTS + 1), None);
-    }
-
-    #[test]
-    fn json_batch_has_the_format_of_the_previous_release() {
-        let json = concat!(
-            r#"{"led":[{"group":4,"term":3,"in_sync":[5,6]},"#,
-            r#"{"group":7,"term":2,"in_sync":[5],"has_ended":true}],"incarnation":9}"#
-        );
-        let batch = AnnouncementBatch {
-            incarnation: 9,
-            announcements: vec![
-                announcement(4, 3, &[5, 6], false),
-                announcement(7, 2, &[5], true),
-            ],
-            ..AnnouncementBatch::default()
-        };
-        assert_eq!(batch.clone().into_json(), json);
-        assert_eq!(
-            AnnouncementBatch::from_json(FROM, json.as_bytes()),
-            Some(batch)
-        );
     }
 }

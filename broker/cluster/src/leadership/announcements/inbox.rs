@@ -2,7 +2,7 @@
 
 use super::batch::{Announcement, AnnouncementBatch};
 use crate::leadership::LeaderCache;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::HashMap;
 use std::time::Duration;
@@ -35,7 +35,7 @@ struct UnconfirmedAnnouncement {
 #[derive(Debug, Default)]
 pub(in crate::leadership) struct AnnouncementInbox {
     senders: HashMap<BrokerId, SenderProgress>,
-    unconfirmed: HashMap<(GroupId, BrokerId), UnconfirmedAnnouncement>,
+    unconfirmed: HashMap<(RaftGroupId, BrokerId), UnconfirmedAnnouncement>,
 }
 
 impl AnnouncementInbox {
@@ -136,7 +136,7 @@ impl AnnouncementInbox {
     }
 }
 
-fn has_replica(image: &MetadataImage, group: GroupId, broker: BrokerId) -> bool {
+fn has_replica(image: &MetadataImage, group: RaftGroupId, broker: BrokerId) -> bool {
     let partition = image.partition_of(group);
     partition.is_some_and(|partition| partition.replicas.contains(&broker))
 }

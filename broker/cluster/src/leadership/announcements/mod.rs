@@ -20,11 +20,10 @@ mod inbox;
 mod tests;
 
 pub use batch::{Announcement, AnnouncementBatch};
-pub(super) use delivery::AnnouncementProtocol;
 pub(super) use inbox::AnnouncementInbox;
 
 use super::Leadership;
-use crate::connections::dispatcher::{ANNOUNCE_LEADERS, BrokerInfo, LEADER_CHANGES, decode};
+use crate::connections::dispatcher::{BrokerInfo, LEADER_CHANGES, decode};
 use delivery::Recipient;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::hash_map::Entry;
@@ -42,31 +41,19 @@ impl Recipient for RemoteBroker {
         self.leadership.context.is_up(self.id)
     }
 
-    async fn send(
-        &self,
-        protocol: AnnouncementProtocol,
-        batch: AnnouncementBatch,
-        timeout: Duration,
-    ) -> Option<u64> {
+    async fn send(&self, batch: AnnouncementBatch, timeout: Duration) -> Option<u64> {
         let context = &self.leadership.context;
         let batch = AnnouncementBatch {
             incarnation: self.leadership.incarnation,
             metadata_version: context.metadata.get()?.image().version,
             ..batch
         };
-        let (peers, upto) = (context.peers(), batch.upto);
-        match protocol {
-            AnnouncementProtocol::Acknowledged => {
-                let body = batch.into_binary();
-                let response = peers.request(self.id, LEADER_CHANGES, body, timeout);
-                decode::<Option<u64>>(self.id, &response.await.ok()?)?
-            }
-            AnnouncementProtocol::Notifications => {
-                let is_queued = peers.notify(self.id, ANNOUNCE_LEADERS, batch.into_json());
-                tokio::task::yield_now().await;
-                is_queued.then_some(upto)
-            }
-        }
+
+        let body = batch.into_binary();
+        let response = context
+            .peers()
+            .request(self.id, LEADER_CHANGES, body, timeout);
+        decode::<Option<u64>>(self.id, &response.await.ok()?)?
     }
 }
 
@@ -86,17 +73,12 @@ impl Leadership {
 
     /// Starts or resumes the announcements to a broker after a connection to it was established.
     pub(crate) fn announce_leaders_to(self: &Arc<Self>, broker: BrokerId) {
-        let protocol = if self.context.reads_compact_messages(broker) {
-            AnnouncementProtocol::Acknowledged
-        } else {
-            AnnouncementProtocol::Notifications
-        };
         let connections = match self.recipients.lock().entry(broker) {
             Entry::Occupied(known) => {
-                known.get().send_replace(protocol);
+                known.get().send_replace(());
                 return;
             }
-            Entry::Vacant(new) => new.insert(watch::Sender::new(protocol)).subscribe(),
+            Entry::Vacant(new) => new.insert(watch::Sender::new(())).subscribe(),
         };
         let recipient = RemoteBroker {
             leadership: self.clone(),
@@ -124,18 +106,6 @@ impl Leadership {
         let mut inbox = self.inbox.lock();
         let image = self.context.metadata.get()?.image();
         inbox.on_batch(&self.leaders, &image, from, batch)
-    }
-
-    /// Handles an `ANNOUNCE_LEADERS` notification, which only the previous release sends.
-    pub(crate) fn on_announcement_notification(&self, from: BrokerId, body: &[u8]) {
-        if let Some(metadata) = self.context.metadata.get()
-            && let Some(batch) = AnnouncementBatch::from_json(from, body)
-        {
-            let mut inbox = self.inbox.lock();
-            // The notifications of a new process may arrive before its handshake is reported.
-            inbox.on_process(&self.leaders, from, batch.incarnation);
-            inbox.accept(&self.leaders, &metadata.image(), from, batch);
-        }
     }
 
     /// Accepts the announcements that had to wait for the metadata in `image`.

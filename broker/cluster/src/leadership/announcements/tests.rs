@@ -6,7 +6,7 @@ use super::inbox::UNCONFIRMED_TTL;
 use super::*;
 use crate::leadership::{LeaderAndIsr, LeaderCache};
 use crate::test_metadata::image_with_groups;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::ops::Range;
 
@@ -30,7 +30,7 @@ fn batch(positions: Range<u64>, leader: LeaderAndIsr) -> AnnouncementBatch {
         metadata_version: 0,
         after: positions.start,
         upto: positions.end,
-        announcements: vec![Announcement::current(GroupId(1), leader)],
+        announcements: vec![Announcement::current(RaftGroupId(1), leader)],
     }
 }
 
@@ -76,7 +76,7 @@ impl ReceivingBroker {
     }
 
     fn first_leader(&self) -> Option<LeaderAndIsr> {
-        self.leaders.get(GroupId(1))
+        self.leaders.get(RaftGroupId(1))
     }
 }
 
@@ -135,7 +135,7 @@ impl Harness {
     }
 
     fn lead(&self, groups: Range<u64>, in_sync: &[BrokerId]) {
-        let led = groups.map(|group| (GroupId(group), leader(1, in_sync)));
+        let led = groups.map(|group| (RaftGroupId(group), leader(1, in_sync)));
         self.leaders.store_own(led.collect());
     }
 
@@ -148,7 +148,7 @@ impl Harness {
     async fn converge(&self) -> Vec<usize> {
         tokio::time::sleep(Duration::from_secs(60)).await;
         let mut recipient = self.recipient.lock();
-        for group in GROUPS.map(GroupId) {
+        for group in GROUPS.map(RaftGroupId) {
             assert_eq!(
                 recipient.leaders.get(group),
                 self.leaders.get(group),
@@ -239,7 +239,7 @@ fn leadership_ends_with_the_process_that_announced_it() {
         "a late batch"
     );
     assert_eq!(broker.first_leader(), None);
-    assert_eq!(broker.leaders.last_term(GroupId(1)), Some(3));
+    assert_eq!(broker.leaders.last_term(RaftGroupId(1)), Some(3));
 
     broker.receive(AnnouncementBatch {
         incarnation,

@@ -4,13 +4,13 @@
 //! the latest change of each partition, so its size is bounded by the broker's leaderships. A
 //! reader remembers one position, and finds what has changed since without visiting anything else.
 
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use std::collections::{BTreeMap, HashMap};
 
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {
-    groups: BTreeMap<u64, GroupId>,
-    positions: HashMap<GroupId, u64>,
+    groups: BTreeMap<u64, RaftGroupId>,
+    positions: HashMap<RaftGroupId, u64>,
     end: u64,
 }
 
@@ -21,7 +21,7 @@ impl ChangeLog {
     }
 
     /// Adds `group` at the end of the log, or moves it there.
-    pub fn push(&mut self, group: GroupId) {
+    pub fn push(&mut self, group: RaftGroupId) {
         self.remove(group);
         self.end += 1;
         self.groups.insert(self.end, group);
@@ -29,14 +29,14 @@ impl ChangeLog {
     }
 
     /// Returns true if the log had `group`.
-    pub fn remove(&mut self, group: GroupId) -> bool {
+    pub fn remove(&mut self, group: RaftGroupId) -> bool {
         let position = self.positions.remove(&group);
         position.is_some_and(|position| self.groups.remove(&position).is_some())
     }
 
     /// Returns up to `limit` groups that follow `position`, and the position from which to
     /// continue.
-    pub fn after(&self, position: u64, limit: usize) -> (Vec<GroupId>, u64) {
+    pub fn after(&self, position: u64, limit: usize) -> (Vec<RaftGroupId>, u64) {
         let mut later = self.groups.range(position.saturating_add(1)..);
         let groups = later
             .by_ref()

@@ -5,7 +5,7 @@
 use super::change_log::ChangeLog;
 use super::{LeaderAndIsr, SUCCESSOR_TIMEOUT};
 use crate::leadership::announcements::Announcement;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Term, RaftGroupId};
 use millrace_metadata::BrokerId;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ enum LeadershipState {
 /// A partition's latest leadership. It is kept after its end, so that older terms stay rejected.
 #[derive(Debug, PartialEq, Eq)]
 struct CachedLeader {
-    term: u64,
+    term: Term,
     in_sync: Arc<[BrokerId]>,
     broker: BrokerId,
     state: LeadershipState,
@@ -43,14 +43,14 @@ impl CachedLeader {
 
 #[derive(Debug, Default)]
 pub(super) struct LeaderTable {
-    known: HashMap<GroupId, CachedLeader>,
+    known: HashMap<RaftGroupId, CachedLeader>,
     /// Recently stored ISRs. Partitions with the same ISR share one allocation.
     isrs: HashSet<Arc<[BrokerId]>>,
     /// The partitions whose last known leader is this broker.
     pub own: ChangeLog,
     /// When this broker was seen to have stepped down, for each partition whose next leader is not
     /// known yet.
-    pub stepped_down: HashMap<GroupId, Instant>,
+    pub stepped_down: HashMap<RaftGroupId, Instant>,
     /// Increases whenever a leader or an ISR changes.
     pub version: u64,
 }
@@ -61,7 +61,7 @@ impl LeaderTable {
     }
 
     /// Returns the partition's latest leadership, even if it has ended.
-    pub fn get(&self, group: GroupId) -> Option<Announcement> {
+    pub fn get(&self, group: RaftGroupId) -> Option<Announcement> {
         let cached = self.known.get(&group)?;
         Some(Announcement {
             group,
@@ -74,7 +74,7 @@ impl LeaderTable {
         })
     }
 
-    pub fn is_led_by(&self, group: GroupId, broker: BrokerId) -> bool {
+    pub fn is_led_by(&self, group: RaftGroupId, broker: BrokerId) -> bool {
         let cached = self.known.get(&group);
         cached.is_some_and(|cached| {
             (cached.broker, cached.state) == (broker, LeadershipState::Current)
@@ -130,7 +130,7 @@ impl LeaderTable {
     }
 
     /// Ends and returns the leaderships in `stepped_down` whose successor is overdue.
-    pub fn end_stepped_down(&mut self, now: Instant) -> Vec<GroupId> {
+    pub fn end_stepped_down(&mut self, now: Instant) -> Vec<RaftGroupId> {
         let overdue = self
             .stepped_down
             .extract_if(|_, since| now - *since >= SUCCESSOR_TIMEOUT);
@@ -148,7 +148,7 @@ impl LeaderTable {
     }
 
     /// Removes the partitions for which `exists` returns false.
-    pub fn retain(&mut self, exists: impl Fn(GroupId) -> bool) {
+    pub fn retain(&mut self, exists: impl Fn(RaftGroupId) -> bool) {
         for (group, _) in self.known.extract_if(|group, _| !exists(*group)) {
             self.own.remove(group);
             self.stepped_down.remove(&group);
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn partition_takes_forty_bytes_and_shares_its_isr() {
-        assert_eq!(size_of::<(GroupId, CachedLeader)>(), 40);
+        assert_eq!(size_of::<(RaftGroupId, CachedLeader)>(), 40);
         let mut table = LeaderTable::default();
         let [first, second] = [1, 2].map(|group| {
             let leader = LeaderAndIsr {
@@ -171,8 +171,8 @@ mod tests {
                 broker: 1,
                 in_sync: [1, 2, 3].into(),
             };
-            table.update(Announcement::current(GroupId(group), leader));
-            table.known[&GroupId(group)].in_sync.clone()
+            table.update(Announcement::current(RaftGroupId(group), leader));
+            table.known[&RaftGroupId(group)].in_sync.clone()
         });
         assert!(Arc::ptr_eq(&first, &second));
     }

@@ -3,7 +3,7 @@
 use super::*;
 
 const ME: BrokerId = 1;
-const GROUP: GroupId = GroupId(4);
+const GROUP: RaftGroupId = RaftGroupId(4);
 
 fn leader(term: u64, broker: BrokerId) -> LeaderAndIsr {
     LeaderAndIsr {
@@ -13,7 +13,7 @@ fn leader(term: u64, broker: BrokerId) -> LeaderAndIsr {
     }
 }
 
-fn store_remote(leaders: &LeaderCache, group: GroupId, leader: LeaderAndIsr) {
+fn store_remote(leaders: &LeaderCache, group: RaftGroupId, leader: LeaderAndIsr) {
     leaders.store_remote(vec![Announcement::current(group, leader)]);
 }
 
@@ -38,9 +38,9 @@ fn older_term_does_not_replace_the_leader() {
 fn own_changes_list_each_partition_once_in_its_latest_state() {
     let leaders = LeaderCache::default();
     for (group, term) in [(1, 1), (2, 1), (3, 1), (1, 2)] {
-        leaders.store_own(vec![(GroupId(group), leader(term, ME))]);
+        leaders.store_own(vec![(RaftGroupId(group), leader(term, ME))]);
     }
-    let change = |group, term| Announcement::current(GroupId(group), leader(term, ME));
+    let change = |group, term| Announcement::current(RaftGroupId(group), leader(term, ME));
     assert_eq!(
         leaders.own_changes(0, 2),
         (vec![change(2, 1), change(3, 1)], 3)
@@ -52,7 +52,7 @@ fn own_changes_list_each_partition_once_in_its_latest_state() {
 #[tokio::test(start_paused = true)]
 async fn leadership_without_a_successor_ends() {
     let leaders = LeaderCache::default();
-    let deleted = GroupId(5);
+    let deleted = RaftGroupId(5);
     for group in [GROUP, deleted] {
         leaders.store_own(vec![(group, leader(3, ME))]);
         leaders.record_step_down(group, ME);
@@ -76,7 +76,7 @@ async fn leadership_without_a_successor_ends() {
 #[test]
 fn deleted_partitions_are_no_longer_announced() {
     let leaders = LeaderCache::default();
-    let groups = (0..=MIN_PRUNED_PARTITIONS as u64).map(GroupId);
+    let groups = (0..=MIN_PRUNED_PARTITIONS as u64).map(RaftGroupId);
     leaders.store_own(groups.map(|group| (group, leader(1, ME))).collect());
     leaders.prune_deleted(&MetadataImage::default());
     let (changes, next) = leaders.own_changes(0, 1);

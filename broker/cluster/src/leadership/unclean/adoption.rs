@@ -2,7 +2,7 @@
 
 use super::choice::choose_survivor;
 use super::{Leadership, SKIPPED_TERMS, UncleanElectionError};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Term, RaftGroupId};
 use millrace_metadata::MetadataImage;
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_replica::StoredLog;
@@ -13,9 +13,9 @@ impl Leadership {
     pub(crate) async fn assess_adoption(
         &self,
         image: &MetadataImage,
-        group: GroupId,
+        group: RaftGroupId,
         stray: StoredLog,
-    ) -> Result<(u64, Option<String>), UncleanElectionError> {
+    ) -> Result<(Term, Option<String>), UncleanElectionError> {
         let mut terms = vec![stray.term, image.last_rewind.term];
         terms.extend(self.leaders.last_term(group));
         let mut risk = None;

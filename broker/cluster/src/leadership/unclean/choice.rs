@@ -2,7 +2,7 @@
 //! replica survives it.
 
 use super::UncleanElectionError;
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, Term, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_replica::LogSummary;
 use serde::{Deserialize, Serialize};
@@ -13,9 +13,9 @@ use std::cmp::Reverse;
 pub(crate) struct ReplicaReport {
     pub broker: BrokerId,
     pub peer: PeerId,
-    pub term: u64,
-    pub last_term: u64,
-    pub last_index: u64,
+    pub term: Term,
+    pub last_term: Term,
+    pub last_index: Index,
     pub committed_offset: i64,
     pub log_end_offset: i64,
     /// The voters, and the outgoing voters during a membership change.

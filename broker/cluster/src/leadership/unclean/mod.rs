@@ -9,7 +9,7 @@ use super::Leadership;
 use crate::connections::dispatcher::{SURVEY_REPLICA, decode, encode};
 use crate::reconcile::evidence;
 use choice::{ReplicaReport, choose_survivor};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{Term, RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataError, Partition, Topic};
 use millrace_partition::epochs::leader_epoch_of;
 use serde::{Deserialize, Serialize};
@@ -96,7 +96,7 @@ impl Leadership {
         index: u32,
         partition: &Partition,
         on_start: impl FnOnce(),
-    ) -> Result<u64, UncleanElectionError> {
+    ) -> Result<Term, UncleanElectionError> {
         // The semaphore is never closed.
         let _permit = self.unclean_election_permits.acquire().await;
         let reports = self.survey(partition).await?;
@@ -178,7 +178,7 @@ impl Leadership {
     }
 
     /// Reports the local replica of `group`, which the metadata knows as `peer`.
-    pub(crate) async fn survey_replica(&self, group: GroupId, peer: PeerId) -> SurveyResponse {
+    pub(crate) async fn survey_replica(&self, group: RaftGroupId, peer: PeerId) -> SurveyResponse {
         let (Some(engine), me) = (self.context.engine(), self.context.me) else {
             return SurveyResponse::Starting;
         };

@@ -7,7 +7,7 @@ use crate::snapshot::{
 };
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, PeerId, Transport};
+use millrace_common::ports::{RaftGroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_partition::{FetchIsolation, TopicConfig};
 use millrace_replica::test_util::{append, batch, contents, is_leader, options, wait_until};
@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub const BROKERS: [BrokerId; 3] = [0, 1, 2];
-pub const GROUP: GroupId = GroupId(1);
+pub const GROUP: RaftGroupId = RaftGroupId(1);
 
 /// A fault injected into a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ impl TestNetwork {
     }
 
     /// Delivers a snapshot immediately and reports the result to the sender.
-    fn post(&self, from: BrokerId, to: BrokerId, group: GroupId, message: Message) {
+    fn post(&self, from: BrokerId, to: BrokerId, group: RaftGroupId, message: Message) {
         let peer = message.to;
         let mode = *self.mode.lock();
         let node = self.node(to);
@@ -172,7 +172,7 @@ impl SnapshotTransport for InProcessSnapshotTransport {
         })
     }
 
-    fn send_raft_message(&self, to: BrokerId, group: GroupId, message: Message) {
+    fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message) {
         self.net.post(self.me, to, group, message);
     }
 }
@@ -181,11 +181,11 @@ impl SnapshotTransport for InProcessSnapshotTransport {
 struct InProcessRaftTransport {
     net: Arc<TestNetwork>,
     me: BrokerId,
-    routes: HashMap<(GroupId, PeerId), BrokerId>,
+    routes: HashMap<(RaftGroupId, PeerId), BrokerId>,
 }
 
 impl Transport for InProcessRaftTransport {
-    fn send(&mut self, group: GroupId, messages: Vec<Message>) {
+    fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
             let Some(to) = self.routes.get(&(group, message.to)).copied() else {
                 continue;
@@ -218,7 +218,7 @@ impl Transport for InProcessRaftTransport {
 }
 
 impl RaftTransport for InProcessRaftTransport {
-    fn set_route(&mut self, group: GroupId, members: &[(PeerId, BrokerId)]) {
+    fn set_route(&mut self, group: RaftGroupId, members: &[(PeerId, BrokerId)]) {
         self.routes.extend(
             members
                 .iter()
@@ -226,7 +226,7 @@ impl RaftTransport for InProcessRaftTransport {
         );
     }
 
-    fn remove_route(&mut self, group: GroupId) {
+    fn remove_route(&mut self, group: RaftGroupId) {
         self.routes.retain(|(id, _), _| *id != group);
     }
 }

@@ -6,7 +6,7 @@ use crate::compaction::{self, CompactionParams};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{
-    BOOTSTRAP_TERM, GroupId, GroupLog as _, GroupWrite, PreparedCommand, StateMachine as _,
+    BOOTSTRAP_TERM, RaftGroupId, GroupLog as _, GroupWrite, PreparedCommand, StateMachine as _,
 };
 use millrace_partition::{
     Append, AppendOrigin, Command, Partition, Positions, SetLogStart, TopicConfig,
@@ -23,7 +23,7 @@ use raft::eraftpb::{Entry, HardState};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-pub const GROUP: GroupId = GroupId(1);
+pub const GROUP: RaftGroupId = RaftGroupId(1);
 const MAX_ENTRY_BYTES: usize = 32 << 10;
 
 /// A batch as a consumer finds it.

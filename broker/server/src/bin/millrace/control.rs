@@ -1,15 +1,17 @@
 //! Sends a request to a running broker's control port; see `admin/request_file.rs`.
 
+use axum::BoxError;
+use axum::http::{Request, StatusCode, header};
 use millrace_config::{BrokerConfig, HostPort};
+use millrace_http_client::{HttpClient, Response};
 use millrace_server::admin::request_file::Endpoint;
 use millrace_wire::meta_properties::{self, MetaProperties};
 use serde::Serialize;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 /// A response takes a few hundred bytes for each stray or restored topic.
-const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 /// Has the broker execute `request`, and returns the body of its response.
 pub fn send(
@@ -29,39 +31,36 @@ pub fn send(
         "millrace.control.listener is empty, but this command needs it: set it, and restart the \
          broker",
     )?;
+
     let id = Uuid::new_v4();
     let path = endpoint.request_path(&config.log_dirs[0], id);
     let bytes = serde_json::to_vec(request).map_err(|error| error.to_string())?;
     std::fs::write(&path, bytes).map_err(|error| format!("{}: {error}", path.display()))?;
-    let response = post(address, endpoint, &id.to_string());
+    let response = post(address, endpoint, id.to_string());
     std::fs::remove_file(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let response = response.map_err(|error| {
+
+    let (status, body) = response.map_err(|error| {
         format!("no response from the control port {address}: {error}; the broker must be running")
     })?;
-    match response.split_once("\r\n\r\n") {
-        Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
-        Some((_, reason)) => Err(reason.trim().to_owned()),
-        None => Err(format!("{address} did not send an HTTP response")),
+    let body = String::from_utf8(body).map_err(|error| format!("{address}: {error}"))?;
+    if status != StatusCode::OK {
+        return Err(body.trim().to_owned());
     }
+    Ok(body)
 }
 
-fn post(address: &HostPort, endpoint: Endpoint, body: &str) -> std::io::Result<String> {
+fn post(address: &HostPort, endpoint: Endpoint, body: String) -> Result<Response, BoxError> {
     let host = match address.host.as_str() {
         "" => "localhost",
         host => host,
     };
-    let mut stream = TcpStream::connect((host, address.port))?;
-    stream.set_read_timeout(Some(endpoint.timeout * 2))?;
-    let request = format!(
-        "POST /{} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        endpoint.name,
-        body.len()
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut response = String::new();
-    stream
-        .take(MAX_RESPONSE_BYTES)
-        .read_to_string(&mut response)?;
-    Ok(response)
+    let client = HttpClient::new(host, address.port, MAX_RESPONSE_BYTES);
+    let request = Request::post(format!("/{}", endpoint.name))
+        .header(header::HOST, "localhost")
+        .body(body)?;
+
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    runtime.block_on(async { Ok(timeout(endpoint.timeout * 2, client.send(request)).await??) })
 }

@@ -1,10 +1,10 @@
 //! TLS, SASL and ACLs.
 
 mod acls;
-mod coordinator_shares;
-mod metadata_shares;
+mod coordinator_allowances;
+mod metadata_allowances;
 mod sasl;
-mod shares;
+mod allowances;
 mod tls;
 mod work;
 

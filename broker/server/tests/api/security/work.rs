@@ -1,6 +1,6 @@
 //! Limits on the CPU time that a tenant can use. See docs/design/work.md.
 
-use super::shares::{held, wait_until};
+use super::allowances::{held, wait_until};
 use super::{connect_as, start};
 use crate::harness::{Broker, Client, batch_with, error, list_offsets, text, wait_for_coordinator};
 use millrace_metadata::acls::Operation::Read;

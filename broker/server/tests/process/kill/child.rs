@@ -4,7 +4,7 @@
 use super::plan::{self, ACKS_ALL, FIRST_SHORT_LIVED, PRODUCERS, SHORT_LIVED_PRODUCER};
 use super::wait::wait_until;
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::Role;
 use millrace_replica::{Engine, PartitionHandle};
 use rand::rngs::SmallRng;
@@ -113,13 +113,13 @@ pub fn run(
 ) {
     let engine = Engine::open(&plan::options(dir), &plan::config_of).expect("the engine opens");
     let missing: Vec<_> = plan::PARTITIONS
-        .map(GroupId)
+        .map(RaftGroupId)
         .filter(|id| engine.partition(*id).is_none())
         .map(|id| (id, plan::config_of(id)))
         .collect();
     engine.create(&missing).expect("partitions are created");
     let handles: Vec<PartitionHandle> = plan::PARTITIONS
-        .map(|id| engine.partition(GroupId(id)).expect("the partition exists"))
+        .map(|id| engine.partition(RaftGroupId(id)).expect("the partition exists"))
         .collect();
     for handle in &handles {
         wait_until("a leader", || handle.positions().role == Role::Leader);
@@ -209,13 +209,13 @@ fn delete_records(
 fn churn_topics(engine: &Engine, round: u64, stop: &AtomicBool, report: &(dyn Fn(Event) + Sync)) {
     let mut rng = SmallRng::seed_from_u64(!round);
     let runtime = runtime();
-    let old: Vec<GroupId> = engine
+    let old: Vec<RaftGroupId> = engine
         .partitions()
         .iter()
         .map(PartitionHandle::group)
         .collect();
     let mut old = old.into_iter().filter(|id| id.0 >= FIRST_SHORT_LIVED);
-    let delete = |id: GroupId| {
+    let delete = |id: RaftGroupId| {
         report(Event::DeleteRequested(id.0));
         engine.delete(id).expect("a topic is deleted");
         report(Event::Deleted(id.0));
@@ -224,7 +224,7 @@ fn churn_topics(engine: &Engine, round: u64, stop: &AtomicBool, report: &(dyn Fn
         if stop.load(Ordering::Relaxed) {
             return;
         }
-        let id = GroupId(FIRST_SHORT_LIVED * (round + 1) + n);
+        let id = RaftGroupId(FIRST_SHORT_LIVED * (round + 1) + n);
         let created = engine.create(&[(id, plan::config_of(id))]);
         let handle = created.expect("a topic is created").remove(0);
         report(Event::Created(id.0));

@@ -6,7 +6,7 @@ use super::harness::{Harness, RECORDS_PER_ENTRY, is_kept};
 use super::ports::CrashInjector;
 use super::{is_full_test, seed};
 use millrace_common::ids::Offset;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage::Error;
 use millrace_storage::retention;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ fn script(harness: &Harness) -> Result<(), Error> {
             }
             3 => {
                 println!("\n!deleting 3 0");
-                harness.log_dir.delete(GroupId(3))?;
+                harness.log_dir.delete(RaftGroupId(3))?;
                 println!("\n!deleted 3 0");
                 harness.create(4)?;
                 println!("\n!end 4 0");
@@ -117,7 +117,7 @@ impl Acknowledged {
         );
         for (id, end) in &self.end {
             if *id == 3 && self.reported("deleting") {
-                if harness.log_dir.groups.get(GroupId(3)).is_err() {
+                if harness.log_dir.groups.get(RaftGroupId(3)).is_err() {
                     continue;
                 }
                 assert!(!self.reported("deleted"), "deleted group 3 reappeared");
@@ -139,7 +139,7 @@ impl Acknowledged {
 
     /// Checks that compaction was atomic: either the old run or the new one is present in full.
     fn check_halved(&self, offsets: &[i64], end: i64, harness: &Harness) -> Result<(), Error> {
-        let (_, cleaned_to) = harness.log_dir.groups.sealed_runs(GroupId(2))?;
+        let (_, cleaned_to) = harness.log_dir.groups.sealed_runs(RaftGroupId(2))?;
         assert!(
             cleaned_to > Offset(0) || !self.reported("halved"),
             "the uncompacted run reappeared"
@@ -229,15 +229,15 @@ fn check_crash(prepared: &Path, at: usize, torn: bool) -> Result<(), Error> {
     let mut acked = Acknowledged::parse(&output);
     let harness = Harness::open(dir.path(), &CrashInjector::default(), 3)?;
     acked.check(&harness)?;
-    if acked.reported("deleting") && harness.log_dir.groups.get(GroupId(3)).is_ok() {
-        harness.log_dir.delete(GroupId(3))?;
+    if acked.reported("deleting") && harness.log_dir.groups.get(RaftGroupId(3)).is_ok() {
+        harness.log_dir.delete(RaftGroupId(3))?;
     }
     if acked.reported("deleting") {
         acked.events.push("deleted".to_owned());
     }
     // Leftovers of the crash must not block further work.
     for (id, end) in &mut acked.end {
-        if harness.log_dir.groups.get(GroupId(*id)).is_ok() {
+        if harness.log_dir.groups.get(RaftGroupId(*id)).is_ok() {
             let appended = harness.append(&[(*id, 100)])?;
             *end = appended[0].1.0 + RECORDS_PER_ENTRY;
         }

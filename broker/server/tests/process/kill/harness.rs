@@ -5,7 +5,7 @@ use super::ports::{CrashInjector, CrashingColumnFamilies, CrashingDisk};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::Error;
 use millrace_storage::compact;
@@ -71,7 +71,7 @@ impl Harness {
     }
 
     pub fn create(&self, id: u64) -> Result<(), Error> {
-        self.log_dir.create(&[(GroupId(id), vec![1])])
+        self.log_dir.create(&[(RaftGroupId(id), vec![1])])
     }
 
     /// Appends one entry to each group, given as ID and value size, in a single batch. Durable on
@@ -80,7 +80,7 @@ impl Harness {
         let mut writes = Vec::new();
         let mut staged = Vec::new();
         for (id, value_bytes) in groups {
-            let mut log = self.log_dir.groups.start_state(GroupId(*id))?.log;
+            let mut log = self.log_dir.groups.start_state(RaftGroupId(*id))?.log;
             let base = log.log_end();
             let header = EntryHeader {
                 kind: EntryKind::Batches,
@@ -102,7 +102,7 @@ impl Harness {
                 ..GroupWrite::default()
             };
             log.stage(&write);
-            writes.push((GroupId(*id), write));
+            writes.push((RaftGroupId(*id), write));
         }
         self.log_dir.append(&writes)?;
         self.log_dir.log.sync()?;
@@ -111,7 +111,7 @@ impl Harness {
             // A single voter commits its entries immediately. Update the hard state in memory.
             self.log_dir
                 .groups
-                .start_state(GroupId(*id))?
+                .start_state(RaftGroupId(*id))?
                 .log
                 .note_commit(&HardState {
                     term: 1,
@@ -124,14 +124,14 @@ impl Harness {
     }
 
     pub fn checkpoint(&self, id: u64, log_start: Offset) -> Result<Checkpoint, Error> {
-        let log = self.log_dir.groups.start_state(GroupId(id))?.log;
+        let log = self.log_dir.groups.start_state(RaftGroupId(id))?.log;
         let header = SnapshotHeader {
             next_offset: log.log_end(),
             log_start,
         };
         Ok(Checkpoint {
             aborted: Vec::new(),
-            group: GroupId(id),
+            group: RaftGroupId(id),
             applied: log.last_index(),
             conf_state: log.conf_state(),
             state_machine: Bytes::copy_from_slice(&header.encode()),
@@ -152,26 +152,26 @@ impl Harness {
 
     /// Compacts all sealed runs of a group, keeping every other entry.
     pub fn halve(&self, id: u64) -> Result<(), Error> {
-        let (runs, _) = self.log_dir.groups.sealed_runs(GroupId(id))?;
+        let (runs, _) = self.log_dir.groups.sealed_runs(RaftGroupId(id))?;
         let mut kept = Vec::new();
         for run in &runs {
             self.log_dir
                 .runs
-                .scan(GroupId(id), run, &mut |base, data| {
+                .scan(RaftGroupId(id), run, &mut |base, data| {
                     if is_kept(base) {
-                        kept.push((base, Bytes::copy_from_slice(data), base.0));
+                        kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 });
                     }
                     true
                 })?;
         }
         let upto = runs.last().expect("something is sealed").next_offset;
-        let replaced = compact::replace_runs(&self.log_dir, GroupId(id), &runs, kept, upto, None)?;
+        let replaced = compact::replace_runs(&self.log_dir, RaftGroupId(id), &runs, kept, upto, None)?;
         assert!(replaced, "the runs are not modified concurrently");
         Ok(())
     }
 
     pub fn log_end(&self, id: u64) -> Result<Offset, Error> {
-        Ok(self.log_dir.groups.start_state(GroupId(id))?.log.log_end())
+        Ok(self.log_dir.groups.start_state(RaftGroupId(id))?.log.log_end())
     }
 
     /// Returns the offsets of all records from `from` onward, and verifies each record's value.
@@ -185,7 +185,7 @@ impl Harness {
                 upto,
                 max_bytes: 3_000,
             };
-            let read = read::records(&self.log_dir, GroupId(id), range)?;
+            let read = read::records(&self.log_dir, RaftGroupId(id), range)?;
             if read.is_empty() {
                 // The caller checks whether records are missing.
                 break;

@@ -4,7 +4,7 @@ use super::child::Event;
 use super::contents::{ConsumedRecord, contents};
 use super::plan::{self, FIRST_SHORT_LIVED, PRODUCERS, RETENTION_BYTES};
 use super::wait::wait_until;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::Role;
 use millrace_replica::{Engine, PartitionHandle};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -106,13 +106,13 @@ impl Model {
     pub fn check(&mut self, engine: &Engine) {
         for id in &self.deleted {
             assert!(
-                engine.partition(GroupId(*id)).is_none(),
+                engine.partition(RaftGroupId(*id)).is_none(),
                 "topic {id} was deleted but still exists"
             );
         }
         let acked: Vec<u64> = self.partitions.keys().copied().collect();
         for id in acked {
-            match engine.partition(GroupId(id)) {
+            match engine.partition(RaftGroupId(id)) {
                 Some(handle) => self.check_partition(id, &handle),
                 None if self.deleting.remove(&id) => {
                     self.deleted.insert(id);

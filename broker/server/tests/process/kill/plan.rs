@@ -2,7 +2,7 @@
 //! write, and the parent to verify.
 
 use bytes::Bytes;
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
 use millrace_replica::EngineOptions;
@@ -53,7 +53,7 @@ pub const PRODUCERS: [Producer; 10] = [
 pub const RETENTION_BYTES: u64 = 100_000;
 
 /// Partitions 1 to 4 are trimmed by DeleteRecords, 5 and 6 by retention, and 7 and 8 are compacted.
-pub fn config_of(group: GroupId) -> TopicConfig {
+pub fn config_of(group: RaftGroupId) -> TopicConfig {
     let forever = TopicConfig {
         retention_ms: None,
         ..TopicConfig::default()
@@ -73,7 +73,7 @@ pub fn config_of(group: GroupId) -> TopicConfig {
 }
 
 pub fn is_compacted(partition: u64) -> bool {
-    config_of(GroupId(partition)).cleanup_policy.is_compact()
+    config_of(RaftGroupId(partition)).cleanup_policy.is_compact()
 }
 
 /// Returns limits so small that sealing, recycling, retention and compaction run constantly.

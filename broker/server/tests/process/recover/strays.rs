@@ -8,7 +8,7 @@ use crate::support::ports::free_port;
 use millrace_client::TopicPartition;
 use millrace_client::admin::TopicRef;
 use millrace_cluster::reconcile::Stray;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::column_families::ColumnFamilies as _;
 use millrace_storage::keys;
@@ -125,7 +125,7 @@ async fn second_bootstrap_keeps_a_replica_that_has_lost_its_label() {
     drop(running);
     let families = RocksColumnFamilies::open(second.join("families")).expect("open RocksDB");
     families
-        .put(&[(keys::label(GroupId(1)), None)])
+        .put(&[(keys::label(RaftGroupId(1)), None)])
         .expect("remove the label");
     families.flush().expect("flush");
     drop(families);

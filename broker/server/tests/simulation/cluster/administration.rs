@@ -9,7 +9,7 @@
 use super::{StartupStage, World};
 use crate::oracle::{CheckResult, violation};
 use millrace_cluster::isr::members::delays_shutdown;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{
     BrokerId, BrokerState, GROUP, MetadataCommand, MetadataLimits, Partition, preview,
 };
@@ -27,9 +27,9 @@ const MAX_UNEXPLAINED_ROUNDS: usize = 600;
 struct Administrator<'a> {
     world: &'a mut World,
     /// The latest membership that any replica of each group has applied, with its applied index.
-    memberships: BTreeMap<GroupId, (u64, ConfState)>,
+    memberships: BTreeMap<RaftGroupId, (u64, ConfState)>,
     /// The groups that had a live majority at the previous check, and so must still have one.
-    available: BTreeSet<GroupId>,
+    available: BTreeSet<RaftGroupId>,
 }
 
 impl World {
@@ -161,7 +161,7 @@ impl Administrator<'_> {
     }
 
     /// Returns the broker on which a replica is running.
-    fn host(&self, group: GroupId, peer: PeerId) -> Option<usize> {
+    fn host(&self, group: RaftGroupId, peer: PeerId) -> Option<usize> {
         self.world.brokers.iter().position(|broker| {
             let running = broker.running.as_ref();
             running.is_some_and(|running| running.worker.contains(group))
@@ -169,7 +169,7 @@ impl Administrator<'_> {
         })
     }
 
-    fn has_majority_without(&self, group: GroupId, stopped: Option<usize>) -> bool {
+    fn has_majority_without(&self, group: RaftGroupId, stopped: Option<usize>) -> bool {
         let is_live = |peer: &&PeerId| {
             self.host(group, **peer)
                 .is_some_and(|host| Some(host) != stopped)

@@ -10,7 +10,7 @@ use crate::plan::BalancerPlan;
 use millrace_balancer::{
     self as planner, BrokerStatus, Mobility, PartitionStatus, Plan, PlannerInput,
 };
-use millrace_common::ports::{GroupId, all_members};
+use millrace_common::ports::{RaftGroupId, all_members};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand, MetadataImage};
 use millrace_raft::RaftRole;
 use rand::Rng;
@@ -138,12 +138,12 @@ impl World {
         };
         let brokers = (0..self.brokers.len()).map(|broker| (broker as BrokerId, status(broker)));
         let is_down = |broker: &BrokerId| down_since.contains_key(&(*broker as usize));
-        let mobility = |group: GroupId| match self.leader(group).and(image.partition_of(group)) {
+        let mobility = |group: RaftGroupId| match self.leader(group).and(image.partition_of(group)) {
             None => Mobility::Offline,
             Some(partition) if partition.replicas.iter().any(is_down) => Mobility::EvacuationOnly,
             Some(_) => Mobility::Free,
         };
-        let wait = |group: GroupId| {
+        let wait = |group: RaftGroupId| {
             let (leader, _) = self.leader(group)?;
             self.brokers[leader].running().process.led.get(&group)?.wait
         };

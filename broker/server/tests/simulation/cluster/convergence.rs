@@ -3,7 +3,7 @@
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
 use millrace_cluster::isr::members;
-use millrace_common::ports::{GroupId, PeerId, all_members};
+use millrace_common::ports::{RaftGroupId, PeerId, all_members};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataImage};
 use millrace_raft::RaftStatus;
 use rand::Rng;
@@ -18,8 +18,8 @@ impl World {
     }
 
     /// Returns the groups of all topic partitions, and the metadata group.
-    pub fn known_groups(&self) -> BTreeSet<GroupId> {
-        let mut groups: BTreeSet<GroupId> = self.configs.keys().copied().collect();
+    pub fn known_groups(&self) -> BTreeSet<RaftGroupId> {
+        let mut groups: BTreeSet<RaftGroupId> = self.configs.keys().copied().collect();
         if let Some(image) = self.newest_image() {
             let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
             groups.extend(partitions.map(|partition| partition.group));
@@ -29,7 +29,7 @@ impl World {
 
     /// Returns whether the group's members match the metadata, are all voters, and run on their
     /// assigned brokers.
-    pub fn matches_metadata(&self, group: GroupId) -> bool {
+    pub fn matches_metadata(&self, group: RaftGroupId) -> bool {
         let (Some((_, status)), Some(image)) = (self.leader(group), self.newest_image()) else {
             return false;
         };

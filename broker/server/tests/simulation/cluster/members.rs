@@ -9,7 +9,7 @@ use millrace_cluster::isr::members::{change, is_caught_up};
 use millrace_cluster::isr::planner::{MembershipPlanner, MembershipStep};
 use millrace_cluster::leadership::election_slots::is_own_slot;
 use millrace_cluster::quorum::voters::{VoteHandover, plan_handover, plan_voter_changes};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand};
 use millrace_raft::{PeerProgress, RaftRole, Reply};
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl World {
         let Some(image) = self.image(broker) else {
             return Ok(());
         };
-        let groups: Vec<GroupId> = self.process(broker).members.keys().copied().collect();
+        let groups: Vec<RaftGroupId> = self.process(broker).members.keys().copied().collect();
         for group in groups {
             let Some(running) = self.brokers[broker].running.as_ref() else {
                 return Ok(());
@@ -193,7 +193,7 @@ impl World {
         }
         let slot = ELECTION_SLOTS - process.election_slots_left;
         process.election_slots_left -= 1;
-        let groups: Vec<GroupId> = self.brokers[broker]
+        let groups: Vec<RaftGroupId> = self.brokers[broker]
             .local_replicas
             .keys()
             .copied()
@@ -206,7 +206,7 @@ impl World {
         self.drive_worker(broker)
     }
 
-    fn should_campaign(&self, broker: usize, group: GroupId, slot: usize) -> bool {
+    fn should_campaign(&self, broker: usize, group: RaftGroupId, slot: usize) -> bool {
         let Some(status) = self.status(broker, group) else {
             return false;
         };

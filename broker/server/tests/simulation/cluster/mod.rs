@@ -19,7 +19,7 @@ use crate::oracle::CheckResult;
 use crate::world::World;
 use balancing::BalancerState;
 use controller_requests::PendingRequest;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, GROUP, MetadataImage};
 use replicas::Reconciliation;
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ pub struct ProcessState {
     /// The brokers it considers alive, with the peer IDs of their metadata replicas.
     pub up: BTreeMap<usize, PeerId>,
     /// The peer ID and broker of every replica of the partitions hosted here.
-    pub members: BTreeMap<GroupId, Vec<(PeerId, BrokerId)>>,
+    pub members: BTreeMap<RaftGroupId, Vec<(PeerId, BrokerId)>>,
     pending_request: Option<PendingRequest>,
     reconciliation: Option<Reconciliation>,
     /// The number of election slots left in which to start elections.
@@ -54,7 +54,7 @@ pub struct ProcessState {
     has_bootstrapped_features: bool,
     balancer: BalancerState,
     /// The state of the partitions that it leads or has led.
-    led: BTreeMap<GroupId, members::LedPartition>,
+    led: BTreeMap<RaftGroupId, members::LedPartition>,
 }
 
 impl World {
@@ -97,7 +97,7 @@ impl World {
     }
 
     /// Returns the broker that hosts a replica, according to broker `from`.
-    pub fn locate_peer(&self, from: usize, group: GroupId, peer: PeerId) -> Option<usize> {
+    pub fn locate_peer(&self, from: usize, group: RaftGroupId, peer: PeerId) -> Option<usize> {
         let process = &self.brokers[from].running.as_ref()?.process;
         if group != GROUP {
             return process
@@ -120,7 +120,7 @@ impl World {
     }
 
     /// Returns whether a replica is on broker `from` or on a broker that `from` considers alive.
-    fn is_peer_alive(&self, from: usize, group: GroupId, peer: PeerId) -> bool {
+    fn is_peer_alive(&self, from: usize, group: RaftGroupId, peer: PeerId) -> bool {
         let process = &self.brokers[from].running().process;
         match group {
             GROUP => {
@@ -157,7 +157,7 @@ impl World {
         }
 
         self.update_visible_peers(broker);
-        let groups: Vec<GroupId> = self.brokers[broker]
+        let groups: Vec<RaftGroupId> = self.brokers[broker]
             .local_replicas
             .keys()
             .copied()

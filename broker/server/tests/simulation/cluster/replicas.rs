@@ -8,7 +8,7 @@ use crate::plan::InjectedBug;
 use millrace_cluster::reconcile::action::{
     LocalReplicas, ReplicaAction, replica_action, unassigned,
 };
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata::{BrokerId, GROUP, MetadataCommand, MetadataImage, Partition};
 use millrace_partition::TopicConfig;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,12 +41,12 @@ struct PartitionAction<'a> {
 /// The partition replicas stored on a broker.
 struct StoredReplicas<'a> {
     broker: &'a Broker,
-    groups: BTreeSet<GroupId>,
+    groups: BTreeSet<RaftGroupId>,
 }
 
 impl StoredReplicas<'_> {
     fn of(broker: &Broker) -> StoredReplicas<'_> {
-        let mut groups: BTreeSet<GroupId> =
+        let mut groups: BTreeSet<RaftGroupId> =
             broker.running().log_dir.groups.ids().into_iter().collect();
         groups.remove(&GROUP);
         StoredReplicas { broker, groups }
@@ -54,11 +54,11 @@ impl StoredReplicas<'_> {
 }
 
 impl LocalReplicas for StoredReplicas<'_> {
-    fn has_replica(&self, group: GroupId) -> bool {
+    fn has_replica(&self, group: RaftGroupId) -> bool {
         self.groups.contains(&group)
     }
 
-    fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool {
+    fn belongs_to_another_peer(&self, group: RaftGroupId, peer: PeerId) -> bool {
         if let Some(running_peer) = self.broker.local_replicas.get(&group) {
             return *running_peer != peer;
         }
@@ -214,7 +214,7 @@ impl World {
     pub(super) fn create_replicas(
         &mut self,
         broker: usize,
-        new: &[(GroupId, PeerId, Vec<PeerId>)],
+        new: &[(RaftGroupId, PeerId, Vec<PeerId>)],
     ) -> CheckResult<bool> {
         if new.is_empty() {
             return Ok(true);
@@ -271,7 +271,7 @@ impl World {
     /// The real reconciler waits only briefly for `MarkCreated`, and then continues with a newer
     /// image. The simulated wait is unbounded, so the balancer may meanwhile remove the replica and
     /// add it again with another peer ID. That counts as a timeout.
-    fn is_marked_in_time(&self, broker: usize, group: GroupId, peer: Option<PeerId>) -> bool {
+    fn is_marked_in_time(&self, broker: usize, group: RaftGroupId, peer: Option<PeerId>) -> bool {
         let current_peer = || {
             let image = self.image(broker)?;
             image.partition_of(group)?.peer_of(broker as BrokerId)
@@ -283,7 +283,7 @@ impl World {
     pub(super) fn start_replica(
         &mut self,
         broker: usize,
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         config: &TopicConfig,
     ) -> CheckResult {
@@ -299,7 +299,7 @@ impl World {
         }
     }
 
-    fn delete(&mut self, broker: usize, group: GroupId) -> CheckResult {
+    fn delete(&mut self, broker: usize, group: RaftGroupId) -> CheckResult {
         self.trace_event(format!(
             "broker {broker} deletes its replica of group {group}"
         ));
@@ -316,7 +316,7 @@ impl World {
 
     /// Returns whether the newest image on any broker still assigns this peer to the broker. A
     /// retired peer ID is never reused.
-    fn is_still_assigned(&self, broker: usize, group: GroupId, peer: PeerId) -> bool {
+    fn is_still_assigned(&self, broker: usize, group: RaftGroupId, peer: PeerId) -> bool {
         let images = (0..self.brokers.len()).filter_map(|broker| self.image(broker));
         let Some(newest) = images.max_by_key(|image| image.version) else {
             return false;

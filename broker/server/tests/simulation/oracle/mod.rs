@@ -8,7 +8,7 @@ use crate::state_machine::Observation;
 use bytes::Bytes;
 use history::History;
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::{RaftGroupId, PeerId};
 use millrace_metadata as metadata;
 use millrace_tiered::Manifest;
 use millrace_wire::{Batch as WireBatch, BatchHeader};
@@ -93,9 +93,9 @@ impl GroupModel {
 }
 
 pub struct Oracle {
-    groups: BTreeMap<GroupId, GroupModel>,
+    groups: BTreeMap<RaftGroupId, GroupModel>,
     /// The compacted partitions and their `delete.retention.ms`.
-    pub compacted: BTreeMap<GroupId, i64>,
+    pub compacted: BTreeMap<RaftGroupId, i64>,
     /// Returned for groups that have no events yet.
     empty_model: GroupModel,
 }
@@ -128,7 +128,7 @@ pub fn checksum(batch: &[u8]) -> CheckResult<u32> {
 }
 
 impl Oracle {
-    pub fn new(groups: impl Iterator<Item = GroupId>, compacted: BTreeMap<GroupId, i64>) -> Oracle {
+    pub fn new(groups: impl Iterator<Item = RaftGroupId>, compacted: BTreeMap<RaftGroupId, i64>) -> Oracle {
         Oracle {
             groups: groups.map(|group| (group, GroupModel::default())).collect(),
             compacted,
@@ -136,11 +136,11 @@ impl Oracle {
         }
     }
 
-    pub fn model(&self, group: GroupId) -> &GroupModel {
+    pub fn model(&self, group: RaftGroupId) -> &GroupModel {
         self.groups.get(&group).unwrap_or(&self.empty_model)
     }
 
-    fn model_mut(&mut self, group: GroupId) -> &mut GroupModel {
+    fn model_mut(&mut self, group: RaftGroupId) -> &mut GroupModel {
         self.groups.entry(group).or_default()
     }
 
@@ -156,7 +156,7 @@ impl Oracle {
         }
     }
 
-    fn on_applied(&mut self, group: GroupId, peer: PeerId, entry: &Entry) -> CheckResult {
+    fn on_applied(&mut self, group: RaftGroupId, peer: PeerId, entry: &Entry) -> CheckResult {
         let model = self.model_mut(group);
         let crc = crc32c::crc32c_append(crc32c::crc32c(&entry.context), &entry.data);
         if let Some(known) = model.entries.get(&entry.index) {
@@ -189,7 +189,7 @@ impl Oracle {
 
     fn on_became_leader(
         &mut self,
-        group: GroupId,
+        group: RaftGroupId,
         peer: PeerId,
         term: u64,
         unapplied: &[Entry],
@@ -235,7 +235,7 @@ impl Oracle {
     }
 
     /// Observes an outgoing message and checks that each replica votes at most once per term.
-    pub fn on_message_sent(&mut self, group: GroupId, message: &Message) -> CheckResult {
+    pub fn on_message_sent(&mut self, group: RaftGroupId, message: &Message) -> CheckResult {
         let candidate = match message.get_msg_type() {
             MessageType::MsgRequestVoteResponse if !message.reject => message.to,
             MessageType::MsgRequestVote => message.from,
@@ -253,7 +253,7 @@ impl Oracle {
     }
 
     /// Checks that a batch acknowledged with acks=all is committed at the reported offset.
-    pub fn check_acknowledged(&mut self, group: GroupId, base: i64, crc: u32) -> CheckResult {
+    pub fn check_acknowledged(&mut self, group: RaftGroupId, base: i64, crc: u32) -> CheckResult {
         match self.model(group).batches.get(&base) {
             Some(batch) if batch.crc == crc => Ok(()),
             other => violation(format!(
@@ -264,12 +264,12 @@ impl Oracle {
     }
 
     /// Records that a replica compacted, or may have compacted, its log up to `to`.
-    pub fn record_compaction(&mut self, group: GroupId, to: i64, now_ms: i64) {
+    pub fn record_compaction(&mut self, group: RaftGroupId, to: i64, now_ms: i64) {
         self.model_mut(group).history.record_compaction(to, now_ms);
     }
 
     /// Records a batch acknowledged with acks=1, if `peer` is the latest leader.
-    pub fn record_leader_ack(&mut self, group: GroupId, peer: PeerId, base: i64, crc: u32) {
+    pub fn record_leader_ack(&mut self, group: RaftGroupId, peer: PeerId, base: i64, crc: u32) {
         let model = self.model_mut(group);
         if model.leaders.last_key_value().map(|(_, peer)| *peer) == Some(peer) {
             model.acked_by_leader.insert(base, crc);
@@ -278,7 +278,7 @@ impl Oracle {
 }
 
 impl GroupModel {
-    fn commit(&mut self, group: GroupId, entry: &Entry) -> CheckResult {
+    fn commit(&mut self, group: RaftGroupId, entry: &Entry) -> CheckResult {
         for (batch, crc) in batches(&entry.data)? {
             let header = *batch.header();
             let (base, next) = (header.base_offset, header.next_offset());
@@ -306,7 +306,7 @@ impl GroupModel {
     }
 
     /// Checks that each producer's batches are committed exactly once and in order.
-    fn check_producer_sequence(&mut self, group: GroupId, header: &BatchHeader) -> CheckResult {
+    fn check_producer_sequence(&mut self, group: RaftGroupId, header: &BatchHeader) -> CheckResult {
         let id = header.producer_id;
         let base = header.base_offset;
         let (epoch, sequence) = self

@@ -4,7 +4,7 @@
 use super::history::{self, AbortedRange, Record};
 use super::{CheckResult, Oracle, checksum, violation};
 use bytes::Bytes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::Positions;
 use millrace_partition::aborted::AbortedTransaction;
 use millrace_wire::batch::Attributes;
@@ -41,7 +41,7 @@ impl Oracle {
     /// Checks the batches returned by a read that starts at `from` and is limited to `upto`.
     pub fn check_read(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         from: i64,
         upto: i64,
         records: &Bytes,
@@ -125,7 +125,7 @@ impl Oracle {
     /// none may be wrongly missing.
     fn check_compacted_records(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         from: i64,
         records: &[(i64, Record)],
         to: i64,
@@ -150,7 +150,7 @@ impl Oracle {
     /// `read_committed` consumer does. The consumer must see all committed records and no others.
     pub fn check_read_committed(
         &self,
-        group: GroupId,
+        group: RaftGroupId,
         from: i64,
         fetched: &ReadResult,
         aborted: &[AbortedTransaction],

@@ -3,7 +3,7 @@
 use super::leader::Produce;
 use super::{Message, POSITIONS_GROUP, Request, RequestId, Workload};
 use crate::oracle::{CheckResult, violation};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_transaction::{ProducerEpoch, Protocol};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use rand::Rng;
@@ -16,9 +16,9 @@ const RETRY_ROUNDS: usize = 5;
 #[derive(Clone, Copy)]
 enum Operation {
     Init,
-    Add(GroupId),
+    Add(RaftGroupId),
     /// Writes a copied number or, with the key "position", the next number to copy.
-    Write(GroupId, &'static str, u64),
+    Write(RaftGroupId, &'static str, u64),
     End(bool),
 }
 
@@ -34,7 +34,7 @@ pub struct Copier {
     pub protocol: Protocol,
     producer: Option<ProducerEpoch>,
     producer_ids: BTreeSet<i64>,
-    sequences: BTreeMap<GroupId, i32>,
+    sequences: BTreeMap<RaftGroupId, i32>,
     /// The first operation is in flight.
     operations: VecDeque<Operation>,
     request: u64,

@@ -4,7 +4,7 @@ use super::leader::MarkerWrite;
 use super::{Continuation, Message, Request, RequestId, STATE_GROUP, Workload};
 use crate::oracle::CheckResult;
 use crate::plan::InjectedBug;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::{AppendOrigin, Positions, TransactionGuard};
 use millrace_transaction::{
     Marker, Name, Partitions, Protocol, Rejection, Step, TransactionStateMachine,
@@ -24,11 +24,11 @@ pub struct Coordinator {
     positions: Positions,
     transactions: TransactionStateMachine,
     /// The prepared transactions, each with the partitions that still lack its marker.
-    completing: Vec<(Name, Marker, Vec<GroupId>)>,
+    completing: Vec<(Name, Marker, Vec<RaftGroupId>)>,
 }
 
 impl Workload<'_> {
-    fn leader_positions(&self, broker: usize, group: GroupId) -> Option<Positions> {
+    fn leader_positions(&self, broker: usize, group: RaftGroupId) -> Option<Positions> {
         let positions = self.world.brokers[broker]
             .running
             .as_ref()?
@@ -164,7 +164,7 @@ impl Workload<'_> {
             let groups = partitions
                 .values()
                 .flatten()
-                .map(|index| GroupId(*index as u64));
+                .map(|index| RaftGroupId(*index as u64));
             coordinator.completing.push((id, marker, groups.collect()));
         }
         if let Some(message) = message {
@@ -180,7 +180,7 @@ impl Workload<'_> {
         let protocol = self.clients[request_id.0].protocol;
         let skips_bump = self.world.plan.has_bug(InjectedBug::SkipEpochBump);
         let partitions =
-            |group: GroupId| Partitions::from([(TOPIC.into(), [group.0 as i32].into())]);
+            |group: RaftGroupId| Partitions::from([(TOPIC.into(), [group.0 as i32].into())]);
 
         self.step(broker, |transactions, step| {
             let result = match request {

@@ -5,7 +5,7 @@ use crate::clients::Response;
 use crate::oracle::CheckResult;
 use crate::plan::InjectedBug;
 use bytes::Bytes;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::{AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard};
 use millrace_raft::RaftError;
 use millrace_transaction::{Marker, ProducerEpoch, Protocol};
@@ -14,14 +14,14 @@ use millrace_transaction::{Marker, ProducerEpoch, Protocol};
 pub struct Produce {
     pub request_id: RequestId,
     pub producer: ProducerEpoch,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub batch: Bytes,
 }
 
 #[derive(Clone, Copy)]
 pub struct MarkerWrite {
     pub marker: Marker,
-    pub group: GroupId,
+    pub group: RaftGroupId,
     pub coordinator_epoch: i32,
     pub leader_epoch: i32,
 }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use client::Copier;
 use coordinator::Coordinator;
 use leader::{MarkerWrite, Produce};
-use millrace_common::ports::{Ack, GroupId};
+use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::verification::PendingVerification;
 use millrace_partition::{Append, AppendOrigin, TopicConfig, TransactionGuard};
 use millrace_raft::Reply;
@@ -29,9 +29,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The group that holds `__transaction_state`. The following groups hold the output.
-const STATE_GROUP: GroupId = GroupId(1);
+const STATE_GROUP: RaftGroupId = RaftGroupId(1);
 /// The group that also holds the clients' positions.
-const POSITIONS_GROUP: GroupId = GroupId(2);
+const POSITIONS_GROUP: RaftGroupId = RaftGroupId(2);
 
 const ROUNDS: usize = 400;
 const EVENTS_PER_ROUND: usize = 2;
@@ -43,7 +43,7 @@ type RequestId = (usize, u64);
 #[derive(Clone)]
 enum Request {
     Init(Option<ProducerEpoch>),
-    Add(ProducerEpoch, GroupId),
+    Add(ProducerEpoch, RaftGroupId),
     End(ProducerEpoch, bool),
     /// A leader's verification of a batch, by its key in `Workload::verifications`.
     Verify(u64, Produce),
@@ -200,7 +200,7 @@ impl Workload<'_> {
 
     fn append(
         &mut self,
-        (broker, group): (usize, GroupId),
+        (broker, group): (usize, RaftGroupId),
         batch: Bytes,
         (origin, guard): (AppendOrigin, TransactionGuard),
         continuation: Continuation,
@@ -222,8 +222,8 @@ impl Workload<'_> {
         self.world.drive_worker(broker)
     }
 
-    fn output_groups(&self) -> impl Iterator<Item = GroupId> + use<> {
-        (POSITIONS_GROUP.0..=self.world.plan.groups.min(3)).map(GroupId)
+    fn output_groups(&self) -> impl Iterator<Item = RaftGroupId> + use<> {
+        (POSITIONS_GROUP.0..=self.world.plan.groups.min(3)).map(RaftGroupId)
     }
 
     fn is_finished(&self) -> bool {

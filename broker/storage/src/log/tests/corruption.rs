@@ -16,7 +16,7 @@ fn synced_log() -> (FakeDisk, Vec<Vec<RecordLocation>>) {
     let (mut log, _) = open(&disk).unwrap();
     let mut blocks = Vec::new();
     for i in 0..12 {
-        let group = GroupId(9);
+        let group = RaftGroupId(9);
         let records = [entry(i, 2876), vote(group), entry(100 + i, 3 + i as usize)];
         blocks.push(log.append(&records).unwrap());
         log.sync().unwrap();
@@ -93,12 +93,12 @@ fn a_reader_finds_a_flipped_bit() {
     let (mut log, _) = open(&disk).unwrap();
     let located = log.append(&[entry(1, 100)]).unwrap()[0];
     let reader = log.reader();
-    reader.read(located, GroupId(1), 1).unwrap();
+    reader.read(located, RaftGroupId(1), 1).unwrap();
     let offset = u64::from(located.position.offset);
     disk.flip_bit(FIRST, offset + 60, 3);
     let reason = "the record's checksum does not match";
     let expected = Error::corrupt(FIRST, offset, reason);
-    assert_eq!(reader.read(located, GroupId(1), 1), Err(expected));
+    assert_eq!(reader.read(located, RaftGroupId(1), 1), Err(expected));
 }
 
 #[test]

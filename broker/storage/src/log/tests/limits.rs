@@ -2,7 +2,7 @@
 
 use super::*;
 
-const GROUP: GroupId = GroupId(1);
+const GROUP: RaftGroupId = RaftGroupId(1);
 
 /// The largest entry data: a segment minus the segment, block and record headers and the entry's
 /// context.

@@ -56,7 +56,7 @@ fn records(replayed: &Replayed) -> Vec<Record> {
 }
 
 /// Returns a hard state, as a small record to put between entries.
-fn vote(group: GroupId) -> Record {
+fn vote(group: RaftGroupId) -> Record {
     let state = HardState {
         term: 3,
         vote: 1,
@@ -75,13 +75,13 @@ fn entry(index: u64, data_len: usize) -> Record {
         data: Bytes::from(vec![index as u8; data_len]),
         ..Entry::default()
     };
-    let group = GroupId(1);
+    let group = RaftGroupId(1);
     Record::Entry { group, entry }
 }
 
 /// Returns a random record that is identified by `serial`.
 fn random_record(rng: &mut SmallRng, serial: u64) -> Record {
-    let group = GroupId(rng.random_range(1..5));
+    let group = RaftGroupId(rng.random_range(1..5));
     match rng.random_range(0..10) {
         0..3 => {
             let state = HardState {

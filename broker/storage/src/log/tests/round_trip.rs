@@ -86,7 +86,7 @@ fn batched_read_matches_single_reads() {
     for first in [1, 4, 7, 10] {
         let own: Vec<Record> = (first..first + 3).map(|i| entry(i, 1500)).collect();
         located.extend(log.append(&own).unwrap());
-        let group = GroupId(2);
+        let group = RaftGroupId(2);
         log.append(&[vote(group)]).unwrap();
     }
     assert!(log.active_segment() > 1);
@@ -94,14 +94,14 @@ fn batched_read_matches_single_reads() {
     let entries: Vec<(u64, RecordLocation)> = (1..).zip(located).collect();
     let run = |entries: &[(u64, RecordLocation)], limit: usize| {
         let mut found = Vec::new();
-        let read = reader.read_entries(entries, GroupId(1), &mut |data| {
+        let read = reader.read_entries(entries, RaftGroupId(1), &mut |data| {
             found.push(data);
             found.len() < limit
         });
         read.map(|()| found)
     };
     let single = |(index, located): &(u64, RecordLocation)| {
-        let entry = reader.read(*located, GroupId(1), *index);
+        let entry = reader.read(*located, RaftGroupId(1), *index);
         entry.unwrap().data
     };
     let singles: Vec<Bytes> = entries[1..].iter().map(single).collect();
@@ -115,16 +115,16 @@ fn read_verifies_group_index_and_length() {
     let (mut log, _) = open(&FakeDisk::new()).unwrap();
     let first = entry(1, 100);
     let state = HardState::default();
-    let group = GroupId(1);
+    let group = RaftGroupId(1);
     let located = log
         .append(&[first, Record::HardState { group, state }])
         .unwrap();
     let reader = log.reader();
     let corrupt = |located, group, index| {
-        let read = reader.read(located, GroupId(group), index);
+        let read = reader.read(located, RaftGroupId(group), index);
         assert!(matches!(read, Err(Error::Corrupt { .. })), "{read:?}");
     };
-    reader.read(located[0], GroupId(1), 1).unwrap();
+    reader.read(located[0], RaftGroupId(1), 1).unwrap();
     corrupt(located[0], 2, 1);
     corrupt(located[0], 1, 2);
     corrupt(located[1], 1, 1);

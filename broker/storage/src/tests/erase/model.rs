@@ -13,7 +13,7 @@ use crate::tests::harness::{Harness, group, options};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
@@ -32,12 +32,12 @@ pub const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
 
 pub struct FakeHost {
     pub harness: Harness,
-    pub stopped: BTreeSet<GroupId>,
+    pub stopped: BTreeSet<RaftGroupId>,
     /// How often the eraser has asked about a replica.
     pub lookups: Cell<usize>,
     /// The rate of each call to vacate a segment, in bytes per second.
     pub requested_rates: RefCell<Vec<u64>>,
-    reported_starts: RefCell<BTreeSet<(GroupId, Offset)>>,
+    reported_starts: RefCell<BTreeSet<(RaftGroupId, Offset)>>,
 }
 
 impl FakeHost {
@@ -48,7 +48,7 @@ impl FakeHost {
         }
         let checkpoints = self.checkpoints(seal::groups_pinning_oldest_segment(log_dir));
         let sealed = seal::throttled(log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
-        let stuck: Vec<GroupId> = checkpoints
+        let stuck: Vec<RaftGroupId> = checkpoints
             .iter()
             .filter(|checkpoint| log_dir.groups.has_nothing_to_seal(checkpoint))
             .map(|checkpoint| checkpoint.group)
@@ -60,7 +60,7 @@ impl FakeHost {
 }
 
 impl ErasureHost for FakeHost {
-    fn is_running(&self, id: GroupId) -> bool {
+    fn is_running(&self, id: RaftGroupId) -> bool {
         self.lookups.set(self.lookups.get() + 1);
         self.harness.log_dir.groups.get(id).is_ok() && !self.stopped.contains(&id)
     }
@@ -80,8 +80,8 @@ impl ErasureHost for FakeHost {
         !starts.is_subset(&before)
     }
 
-    fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
-        let checkpoint = |id: GroupId| {
+    fn checkpoints(&self, ids: Vec<RaftGroupId>) -> Vec<Checkpoint> {
+        let checkpoint = |id: RaftGroupId| {
             if self.stopped.contains(&id) {
                 self.harness
                     .log_dir

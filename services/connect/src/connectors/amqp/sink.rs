@@ -11,6 +11,7 @@ use super::{
 use crate::connectors::{PluginDescription, render};
 use crate::data::{Record, Value};
 use crate::error::Result;
+use crate::file_access::FileAccess;
 use crate::settings::{Config, Kind, Setting, SettingError, fixed};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
@@ -66,7 +67,7 @@ impl Sink for AmqpSink {
         }
     }
 
-    fn new(config: &Config) -> Result<AmqpSink, SettingError> {
+    fn new(config: &Config, _files: &FileAccess) -> Result<AmqpSink, SettingError> {
         super::parse_url(config)?;
         config.forbid_unless(
             config.boolean("jms.forward.kafka.headers"),

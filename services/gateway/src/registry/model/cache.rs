@@ -5,7 +5,7 @@
 //! A tenant therefore cannot flush the few schemas of another.
 
 use crate::error::Result;
-use millrace_limits::{Holder, Ledger, ShareRule};
+use millrace_limits::{Holder, Ledger, AllowanceRule};
 use millrace_schema::Schema;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
@@ -29,7 +29,7 @@ struct Entries {
 }
 
 impl SchemaCache {
-    pub fn new(capacity_bytes: usize, rule: ShareRule) -> SchemaCache {
+    pub fn new(capacity_bytes: usize, rule: AllowanceRule) -> SchemaCache {
         SchemaCache(Mutex::new(Entries {
             schemas: HashMap::new(),
             queues: HashMap::new(),
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn tenant_evicts_its_own_schemas() {
-        let cache = SchemaCache::new(1_000_000, ShareRule::DEFAULT);
+        let cache = SchemaCache::new(1_000_000, AllowanceRule::DEFAULT);
         let insert = |name: &str, offset, bytes| {
             cache.insert(
                 &Holder::tenant(name),

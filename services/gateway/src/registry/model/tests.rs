@@ -1,7 +1,7 @@
 //! Tests the rules of the registry by planning commands and replaying their encoded records.
 
 use super::*;
-use millrace_limits::{Holder, ShareRule};
+use millrace_limits::{Holder, AllowanceRule};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ impl Fixture {
 }
 
 fn parser() -> SchemaParser {
-    let cache = Arc::new(SchemaCache::new(1 << 20, ShareRule::DEFAULT));
+    let cache = Arc::new(SchemaCache::new(1 << 20, AllowanceRule::DEFAULT));
     SchemaParser::new(
         cache,
         Holder::tenant("alice"),
@@ -316,7 +316,7 @@ fn draft_survives_only_changes_to_other_subjects() -> Result<()> {
 }
 
 #[test]
-fn tenant_fills_only_its_share_until_it_deletes_permanently() -> Result<()> {
+fn tenant_fills_only_its_allowance_until_it_deletes_permanently() -> Result<()> {
     let mut registry = Fixture::default();
     registry.register("a", INT).expect("valid");
     let changes = registration("b", INT)
@@ -326,7 +326,7 @@ fn tenant_fills_only_its_share_until_it_deletes_permanently() -> Result<()> {
         registry
             .state()
             .usage
-            .check(&changes, &Holder::tenant(name), 3200, ShareRule::DEFAULT)
+            .check(&changes, &Holder::tenant(name), 3200, AllowanceRule::DEFAULT)
             .is_ok()
     };
     assert!(!fits(&registry, "alice") && fits(&registry, "bob"));
@@ -352,7 +352,8 @@ fn each_context_counts_its_own_ids_until_it_is_deleted() {
     registry.compact();
     let state = registry.state();
     assert_eq!((state.max_id("."), state.max_id(".x")), (1, 2));
-    // An empty context still uses memory, so it counts toward its creator's share until deleted.
+    // An empty context still uses memory, so it counts toward its creator's allowance until
+    // deleted.
     let with_context = state.usage.holdings.total();
     registry.run(delete_context()).expect("empty");
     assert!(registry.state().usage.holdings.total() < with_context);

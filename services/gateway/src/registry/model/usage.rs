@@ -6,7 +6,7 @@
 
 use super::{Change, context};
 use crate::error::{ApiError, Result};
-use millrace_limits::{Holder, Holdings, ShareRule};
+use millrace_limits::{Holder, Holdings, AllowanceRule};
 use rpds::RedBlackTreeMapSync as Map;
 use std::sync::Arc;
 
@@ -62,13 +62,13 @@ impl Usage {
         entry.is_some_and(|(owner, _)| **owner == *name)
     }
 
-    /// Checks that the new entries fit into the holder's share. Deletions always pass.
+    /// Checks that the new entries fit into the holder's allowance. Deletions always pass.
     pub fn check(
         &self,
         changes: &[Change],
         holder: &Holder,
         capacity_bytes: usize,
-        rule: ShareRule,
+        rule: AllowanceRule,
     ) -> Result<()> {
         // A permanent deletion can add a context's entry, which is smaller than the version was.
         if let [Change::RemoveVersion(..), ..] = changes {

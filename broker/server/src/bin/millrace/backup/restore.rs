@@ -5,7 +5,7 @@
 //! brokers keep the replicas that the backup does not account for as strays.
 
 use crate::recover::OfflineLogDirs;
-use millrace_common::ports::{GroupId, StateMachine as _};
+use millrace_common::ports::{EntryId, RaftGroupId, StateMachine as _};
 use millrace_metadata::backup::Backup;
 use millrace_metadata::{GROUP, MetadataImage, RewindMode};
 use millrace_process::clock;
@@ -38,7 +38,7 @@ pub fn restore(
     }
 
     let mut state_machine = backup.state_machine()?;
-    let local: BTreeSet<GroupId> = log_dirs
+    let local: BTreeSet<RaftGroupId> = log_dirs
         .dirs
         .iter()
         .flat_map(|(_, log_dir)| {
@@ -67,10 +67,7 @@ pub fn restore(
         voters: vec![meta.metadata_replica],
         ..ConfState::default()
     };
-    let last_entry = (
-        image.last_rewind.term.max(header.term),
-        image.last_rewind.index,
-    );
+    let last_entry = EntryId { term: image.last_rewind.term.max(header.term), index: image.last_rewind.index };
 
     if has_empty_replica {
         let deleted = first.delete(GROUP);
@@ -125,7 +122,7 @@ fn ensure_no_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     }
 }
 
-fn groups(image: &MetadataImage) -> impl Iterator<Item = GroupId> + '_ {
+fn groups(image: &MetadataImage) -> impl Iterator<Item = RaftGroupId> + '_ {
     image
         .topics
         .values()

@@ -1,7 +1,7 @@
 //! Reads the metadata from a broker's first log directory. It is read-only, and works while the
 //! broker is running.
 
-use millrace_common::ports::StateMachine as _;
+use millrace_common::ports::{Index, EntryId, StateMachine as _};
 use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::{GROUP, MetadataStateMachine};
 use millrace_rocksdb::directory::{ReadOnlyLogDir, SegmentFile};
@@ -44,7 +44,7 @@ pub fn take(directory: &Path, at_s: u64) -> Result<Backup, String> {
 }
 
 /// Replays the metadata log. Returns the resulting state, and the term and index of the last entry.
-fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
+fn read(path: &Path) -> Result<(MetadataStateMachine, EntryId), String> {
     let directory = ReadOnlyLogDir::open(path).map_err(|error| error.to_string())?;
     let row = directory
         .groups
@@ -61,7 +61,7 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
             .map_err(|fault| fault.to_string())?
     };
 
-    let mut last = (row.truncated_term, row.truncated_index);
+    let mut last = EntryId { term: row.truncated_term, index: row.truncated_index };
     let entries = entries(&directory, row)?;
     for (next, (index, entry)) in (row.truncated_index + 1..).zip(entries) {
         if index != next {
@@ -70,28 +70,28 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
                  the broker first"
             ));
         }
-        last = (entry.term, index);
-        if index > row.applied && entry.get_entry_type() == EntryType::EntryNormal {
+        last = EntryId { term: entry.term, index };
+        if index > row.applied.index() && entry.get_entry_type() == EntryType::EntryNormal {
             state_machine
                 .apply(&entry)
                 .map_err(|fault| fault.to_string())?;
         }
     }
 
-    if last.1 >= row.applied {
+    if last.index >= row.applied.index() {
         Ok((state_machine, last))
     } else {
         Err(format!(
             "the metadata log ends before entry {}",
-            row.applied
+            row.applied.index()
         ))
     }
 }
 
 /// Collects the metadata log's entries. As in raft, a repeated index replaces that entry and all
 /// later ones.
-fn entries(directory: &ReadOnlyLogDir, row: &GroupRow) -> Result<BTreeMap<u64, Entry>, String> {
-    let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
+fn entries(directory: &ReadOnlyLogDir, row: &GroupRow) -> Result<BTreeMap<Index, Entry>, String> {
+    let mut entries: BTreeMap<Index, Entry> = BTreeMap::new();
     for path in directory
         .replayed_segments()
         .map_err(|error| error.to_string())?

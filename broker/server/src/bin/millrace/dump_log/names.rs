@@ -1,7 +1,7 @@
 //! Maps raft group IDs to partition names, using the metadata. Deleted topics are included.
 
 use super::metadata;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::GROUP;
 use millrace_metadata::change::{ChangeKind, MetadataSnapshot, PartitionRecord, TopicRecord};
 use millrace_rocksdb::directory::{ReadOnlyLogDir, SegmentFile};
@@ -14,7 +14,7 @@ const METADATA_PARTITION: &str = "__cluster_metadata-0";
 
 #[derive(Debug, Default)]
 pub struct PartitionNames {
-    partitions: BTreeMap<GroupId, (String, usize)>,
+    partitions: BTreeMap<RaftGroupId, (String, usize)>,
     /// Each topic's name and number of known partitions, by topic ID.
     topics: HashMap<Vec<u8>, (String, usize)>,
 }
@@ -22,7 +22,7 @@ pub struct PartitionNames {
 impl PartitionNames {
     /// Returns the group's partition name, or `None` if the metadata read so far does not mention
     /// it.
-    pub fn get(&self, group: GroupId) -> Option<String> {
+    pub fn get(&self, group: RaftGroupId) -> Option<String> {
         if group == GROUP {
             return Some(METADATA_PARTITION.to_owned());
         }
@@ -31,7 +31,7 @@ impl PartitionNames {
     }
 
     /// Returns a sort key that puts unknown groups last.
-    pub fn sort_key(&self, group: GroupId) -> (bool, Option<&(String, usize)>, GroupId) {
+    pub fn sort_key(&self, group: RaftGroupId) -> (bool, Option<&(String, usize)>, RaftGroupId) {
         let known = self.partitions.get(&group);
         (known.is_none() && group != GROUP, known, group)
     }
@@ -86,7 +86,7 @@ impl PartitionNames {
         };
         for partition in partitions {
             // A partition can appear in both the snapshot and the log.
-            if let Entry::Vacant(unknown) = self.partitions.entry(GroupId(partition.group)) {
+            if let Entry::Vacant(unknown) = self.partitions.entry(RaftGroupId(partition.group)) {
                 unknown.insert((name.clone(), *count));
                 *count += 1;
             }
@@ -149,7 +149,7 @@ mod tests {
         names.load_record(&record(ChangeKind::TopicCreated(created(&[1, 2]))));
         names.load_record(&added(&[5]));
         names.load_record(&added(&[9]));
-        let named = [1, 2, 5, 9, 10].map(|group| names.get(GroupId(group)));
+        let named = [1, 2, 5, 9, 10].map(|group| names.get(RaftGroupId(group)));
         let expected = ["t-0", "t-1", "t-2", "t-3"].map(|name| Some(name.to_owned()));
         assert_eq!(named[..4], expected);
         assert_eq!(named[4], None);

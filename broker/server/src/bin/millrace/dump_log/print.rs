@@ -3,7 +3,7 @@
 use super::{DumpLogOptions, PartitionNames, metadata};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::GROUP;
 use millrace_storage::log::Record as LogRecord;
 use millrace_wire::batch::{Batch, BatchHeader, TimestampType, split};
@@ -116,7 +116,7 @@ impl<'a, W: Write> Printer<'a, W> {
         eprintln!("{message}");
     }
 
-    pub fn is_selected(&self, names: &PartitionNames, group: GroupId) -> bool {
+    pub fn is_selected(&self, names: &PartitionNames, group: RaftGroupId) -> bool {
         let named = &self.options.topic_partition;
         if self.options.cluster_metadata_decoder && named.is_empty() {
             return group == GROUP;
@@ -132,7 +132,7 @@ impl<'a, W: Write> Printer<'a, W> {
     }
 
     /// Starts a section for `group`, read from `source`.
-    pub fn section(&mut self, source: String, names: &PartitionNames, group: GroupId) {
+    pub fn section(&mut self, source: String, names: &PartitionNames, group: RaftGroupId) {
         self.source = source;
         let unknown = || format!("unknown, group {group}");
         self.partition = names.get(group).unwrap_or_else(unknown);

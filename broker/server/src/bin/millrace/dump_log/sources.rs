@@ -1,8 +1,9 @@
 //! Dumps a shared log segment, a table file or a log directory, partition by partition.
 
+use millrace_storage::log::inspect::{TornTail};
 use super::names::PartitionNames;
 use super::print::Printer;
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{Index, Term, RaftGroupId};
 use millrace_metadata::GROUP;
 use millrace_rocksdb::directory::{OpenError, ReadOnlyLogDir, SegmentFile};
 use millrace_storage::column_families;
@@ -57,7 +58,7 @@ fn directory_of(path: &Path) -> Option<PathBuf> {
 }
 
 /// The locations of each raft group's records in a segment.
-type RecordLocations = BTreeMap<GroupId, Vec<RecordLocation>>;
+type RecordLocations = BTreeMap<RaftGroupId, Vec<RecordLocation>>;
 
 fn dump_segment<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
     let file = SegmentFile::open(path).map_err(|error| match error {
@@ -79,7 +80,7 @@ fn dump_segment<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(
         names.load_record(&record);
         locations.entry(record.group()).or_default().push(located);
     })?;
-    let mut groups: Vec<GroupId> = locations.keys().copied().collect();
+    let mut groups: Vec<RaftGroupId> = locations.keys().copied().collect();
     groups.sort_by(|a, b| names.sort_key(*a).cmp(&names.sort_key(*b)));
     for group in groups {
         if !printer.is_selected(&names, group) {
@@ -120,7 +121,7 @@ fn report_findings<W: Write>(
             "{display_path} is corrupt at position {position}: {reason}"
         ));
     }
-    if let Some((position, bytes)) = findings.torn_tail {
+    if let Some(TornTail { position, bytes }) = findings.torn_tail {
         // The line starts like Kafka's. A torn tail is not an error, because its records were never
         // acknowledged.
         let name = file.path.file_name().unwrap_or_default().display();
@@ -196,7 +197,7 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
     let mut names = PartitionNames::default();
     names.load_snapshot(&directory);
     let mut files = BTreeMap::new();
-    let mut tails: BTreeMap<GroupId, LogTail> = BTreeMap::new();
+    let mut tails: BTreeMap<RaftGroupId, LogTail> = BTreeMap::new();
     for path in directory.segments().map_err(DumpError::Input)? {
         let file = match SegmentFile::open(&path) {
             Ok(file) => file,
@@ -216,7 +217,7 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
         files.insert(file.number(), file);
     }
 
-    let mut groups: Vec<GroupId> = directory.groups.keys().copied().collect();
+    let mut groups: Vec<RaftGroupId> = directory.groups.keys().copied().collect();
     groups.sort_by(|a, b| names.sort_key(*a).cmp(&names.sort_key(*b)));
     for group in groups {
         if !printer.is_selected(&names, group) {
@@ -245,13 +246,13 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
 }
 
 /// The index, term and location of each unsealed entry of a group.
-type LogTail = Vec<((u64, u64), RecordLocation)>;
+type LogTail = Vec<((Index, Term), RecordLocation)>;
 
 /// Adds an entry to its group's log tail. As in raft, a repeated index replaces that entry and all
 /// later ones, unless it has the same term and is therefore a relocated copy.
 fn add_to_tail(
-    rows: &BTreeMap<GroupId, GroupRow>,
-    tails: &mut BTreeMap<GroupId, LogTail>,
+    rows: &BTreeMap<RaftGroupId, GroupRow>,
+    tails: &mut BTreeMap<RaftGroupId, LogTail>,
     located: RecordLocation,
     record: &Record,
 ) {
@@ -282,7 +283,7 @@ fn add_to_tail(
 fn dump_sealed_runs<W: Write>(
     path: &Path,
     directory: &ReadOnlyLogDir,
-    group: GroupId,
+    group: RaftGroupId,
     names: &PartitionNames,
     printer: &mut Printer<'_, W>,
 ) -> Result<(), DumpError> {
@@ -311,7 +312,7 @@ fn dump_sealed_runs<W: Write>(
 
 fn check_gap<W: Write>(
     row: &GroupRow,
-    group: GroupId,
+    group: RaftGroupId,
     tail: &LogTail,
     names: &PartitionNames,
     printer: &mut Printer<'_, W>,

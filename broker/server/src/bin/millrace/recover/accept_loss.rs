@@ -8,7 +8,7 @@ use super::execute::{rewound_metadata, single_voter};
 use super::report::BrokerReport;
 use super::survey::{OfflineLogDirs, reject_root_unless_owner};
 use crate::backup::BrokerArgs;
-use millrace_common::ports::StateMachine as _;
+use millrace_common::ports::{EntryId, StateMachine as _};
 use millrace_config::BrokerConfig;
 use millrace_metadata::GROUP;
 use millrace_metadata::backup::{Backup, BackupHeader, write_atomically};
@@ -154,7 +154,7 @@ fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let meta = &log_dirs.meta;
     let now_s = clock::now_ms().unsigned_abs() / 1_000;
     let backup = Backup {
-        header: BackupHeader::new(meta.cluster_id.clone(), meta.node_id, (term, index), now_s),
+        header: BackupHeader::new(meta.cluster_id.clone(), meta.node_id, EntryId { term, index }, now_s),
         snapshot: state_machine
             .snapshot()
             .map_err(|fault| fault.to_string())?,

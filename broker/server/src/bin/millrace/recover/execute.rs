@@ -12,7 +12,7 @@
 //! The broker refuses to start between the first step and the last.
 
 use super::survey::{OfflineLogDirs, for_each_entry};
-use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{Index, RaftGroupId, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, MetadataStateMachine, Rewind, RewindMode};
 use millrace_partition::{Partition, TopicConfig};
 use millrace_process::clock;
@@ -43,7 +43,7 @@ pub fn execute(
     let state_machine = log_dirs.metadata().ok().flatten();
     let uses_bucket = state_machine.is_some_and(|it| !it.image().remote.directory.is_empty());
     for order in &recovery.steps {
-        let group = GroupId(order.group);
+        let group = RaftGroupId(order.group);
         if let (RecoveryAction::ForceSoleVoter { .. }, Some((index, start))) =
             (&order.action, log_dirs.find(group))
         {
@@ -57,7 +57,7 @@ pub fn execute(
     }
 
     for order in &recovery.steps {
-        let group = GroupId(order.group);
+        let group = RaftGroupId(order.group);
         let Some((index, _)) = log_dirs.find(group) else {
             continue;
         };
@@ -133,7 +133,7 @@ fn rewrite(
     };
 
     Ok(Some(GroupRewrite {
-        group: GroupId(order.group),
+        group: RaftGroupId(order.group),
         term: rewind.term.max(*term),
         applied: rewind.index.max(*last_index),
         conf_state: single_voter(*peer),
@@ -152,7 +152,7 @@ pub(super) fn single_voter(peer: PeerId) -> ConfState {
 pub(super) fn rewound_metadata(
     log_dirs: &OfflineLogDirs,
     fenced: &BTreeSet<PeerId>,
-    last_index: u64,
+    last_index: Index,
 ) -> Result<(bytes::Bytes, Rewind), String> {
     let state_machine: Option<MetadataStateMachine> = log_dirs.metadata()?;
     let mut state_machine = state_machine.ok_or("the metadata replica is missing")?;

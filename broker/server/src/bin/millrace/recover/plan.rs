@@ -11,7 +11,7 @@
 //! either reported or been declared lost.
 
 use super::report::{BrokerReport, Membership, ReplicaReport};
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, Term, PeerId};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_server::recovery::{RecoveryAction, RecoveryStep};
 use std::collections::BTreeSet;
@@ -42,10 +42,17 @@ pub struct GroupRecovery {
     pub topic: Option<String>,
     /// Each voter, with its broker if known.
     pub voters: Vec<(PeerId, Option<BrokerId>)>,
-    /// Each broker with a surviving replica, and the term and index of that replica's last entry.
-    pub survivors: Vec<(BrokerId, u64, u64)>,
+    pub survivors: Vec<Survivor>,
     pub chosen: BrokerId,
     pub replica: ReplicaReport,
+}
+
+/// A surviving replica, with the term and index of its last entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Survivor {
+    pub broker: BrokerId,
+    pub term: Term,
+    pub index: Index,
 }
 
 struct GroupState<'a> {
@@ -279,7 +286,7 @@ fn assess(
                     .collect(),
                 survivors: survivors
                     .iter()
-                    .map(|(broker, replica)| (*broker, replica.last_term, replica.last_index))
+                    .map(|(broker, replica)| Survivor { broker: *broker, term: replica.last_term, index: replica.last_index })
                     .collect(),
                 chosen: *chosen,
                 replica: (*replica).clone(),

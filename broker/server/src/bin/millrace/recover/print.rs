@@ -1,6 +1,7 @@
 //! Prints a recovery plan for the user to review.
 
-use super::plan::{GroupRecovery, RecoveryPlan};
+use millrace_common::ports::{PeerId};
+use super::plan::{Survivor, GroupRecovery, RecoveryPlan};
 use super::report::BrokerReport;
 use millrace_metadata::BrokerId;
 use millrace_server::recovery::RecoveryAction;
@@ -171,7 +172,7 @@ fn group(
 }
 
 fn voters(finding: &GroupRecovery, lost: &BTreeSet<BrokerId>) -> String {
-    let describe = |(peer, broker): &(u64, Option<BrokerId>)| match broker {
+    let describe = |(peer, broker): &(PeerId, Option<BrokerId>)| match broker {
         Some(broker) if lost.contains(broker) => format!("broker {broker} (lost)"),
         Some(broker) => format!("broker {broker}"),
         None => format!("replica {peer} (broker unknown)"),
@@ -181,7 +182,7 @@ fn voters(finding: &GroupRecovery, lost: &BTreeSet<BrokerId>) -> String {
 }
 
 fn logs(out: &mut impl Write, finding: &GroupRecovery) -> io::Result<()> {
-    for (broker, term, index) in &finding.survivors {
+    for Survivor { broker, term, index } in &finding.survivors {
         writeln!(
             out,
             "  The log on broker {broker} ends at entry {index} of term {term}."

@@ -1,7 +1,7 @@
 //! A JSON report of the raft state in one broker's log directories, to be copied to the other
 //! surviving brokers.
 
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, Term, PeerId};
 use millrace_metadata::BrokerId;
 use raft::eraftpb::ConfState;
 use serde::{Deserialize, Serialize};
@@ -44,11 +44,11 @@ pub struct PartitionReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
     pub peer: PeerId,
-    pub term: u64,
-    pub last_term: u64,
-    pub last_index: u64,
+    pub term: Term,
+    pub last_term: Term,
+    pub last_index: Index,
     /// The durable commit index. Later entries may also be committed.
-    pub committed_index: u64,
+    pub committed_index: Index,
     pub log_start: i64,
     /// The end offset of the records known to be committed, and the log end offset.
     pub committed: i64,

@@ -3,7 +3,7 @@
 use super::report::{BrokerReport, FORMAT, Membership, PartitionReport, ReplicaReport};
 use millrace_cluster::reconcile::evidence;
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{RaftGroupId, PeerId, StateMachine as _};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{self as metadata, MetadataStateMachine, UncleanElection};
 use millrace_replica::survivor_membership;
@@ -33,7 +33,7 @@ pub struct OfflineLogDirs {
     pub dirs: Vec<(PathBuf, LogDir)>,
     /// Replicas to ignore, by directory index and group, because a move left that directory without
     /// ownership of them.
-    ignored: BTreeSet<(usize, GroupId)>,
+    ignored: BTreeSet<(usize, RaftGroupId)>,
 }
 
 impl OfflineLogDirs {
@@ -123,7 +123,7 @@ impl OfflineLogDirs {
 
     /// Returns the index of the directory that holds a group's replica, and the replica's stored
     /// state.
-    pub fn find(&self, group: GroupId) -> Option<(usize, GroupStartState)> {
+    pub fn find(&self, group: RaftGroupId) -> Option<(usize, GroupStartState)> {
         self.dirs
             .iter()
             .enumerate()
@@ -207,10 +207,10 @@ impl OfflineLogDirs {
                 .iter()
                 .find(|(_, broker)| *broker == report.broker);
             if let (Some((peer, _)), Some((index, start))) =
-                (local, self.find(GroupId(partition.group)))
+                (local, self.find(RaftGroupId(partition.group)))
             {
                 // A stray is neither chosen nor deleted.
-                let group = GroupId(partition.group);
+                let group = RaftGroupId(partition.group);
                 if let (Some(image), Some(label)) = (&image, self.dirs[index].1.groups.label(group))
                     && !evidence::is_assigned(image, report.broker, group, &label)
                 {

@@ -1,4 +1,4 @@
-//! Each principal's share of the memory for offsets and members.
+//! Each principal's allowance of the memory for offsets and members.
 //!
 //! The methods here lock every coordinator, so they must not be called within a step.
 
@@ -6,7 +6,7 @@ use crate::GroupCoordinators;
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_group::state_machine::GroupStateMachine;
-use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
+use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
 use millrace_wire::ErrorCode;
 use std::time::Instant;
 
@@ -19,7 +19,7 @@ pub(crate) struct GroupBudgets {
 }
 
 impl GroupBudgets {
-    pub fn new(memory: MemoryPlan, rule: ShareRule) -> GroupBudgets {
+    pub fn new(memory: MemoryPlan, rule: AllowanceRule) -> GroupBudgets {
         let offset_bytes = memory.share(MemoryHolder::GroupOffsets);
         let member_bytes = memory.share(MemoryHolder::GroupMembers);
         GroupBudgets {

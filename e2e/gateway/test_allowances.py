@@ -21,7 +21,7 @@ from .rest_proxy import Instance, create_instance, media_type, paused, post_valu
 pytestmark = pytest.mark.quick
 
 MIB = 2**20
-TENANT_SHARE = 7 / 16
+TENANT_ALLOWANCE = 7 / 16
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ def test_pools_and_jobs_of_one_tenant_fit_into_320_mib(gateway):
     pool_bytes = [size for size in map(int, capacities.values()) if size >= MIB]
     job_bytes, idle_bytes = int(capacities["work"]) // 2 * 100 * MIB, 27 * MIB
     assert len(pool_bytes) == 10
-    assert sum(pool_bytes) * TENANT_SHARE + job_bytes + idle_bytes < 320 * MIB
+    assert sum(pool_bytes) * TENANT_ALLOWANCE + job_bytes + idle_bytes < 320 * MIB
 
 
 def test_silent_connections_close_neither_the_listener_nor_a_tail(
@@ -227,7 +227,7 @@ def test_subscriptions_and_parsed_bodies_are_bounded(rest, name):
     instance.delete()
 
 
-def test_tenant_gets_a_share_which_an_administrator_can_release(
+def test_tenant_gets_an_allowance_which_an_administrator_can_release(
     secured_cluster, tmp_path, name, stack
 ):
     settings = {"consumer.instances.max": 8, "scans.max": 8}
@@ -289,7 +289,7 @@ def test_batch_is_charged_for_its_records_and_not_their_brackets(
     written.result()
 
 
-def test_tenants_share_fits_the_most_pending_results_and_json_values(
+def test_tenants_allowance_fits_the_most_pending_results_and_json_values(
     secured_cluster, start_gateway, name, stack
 ):
     gateway = start_gateway(secured_cluster)

@@ -1,4 +1,4 @@
-//! Each tenant's share of the limits, and the owners from which it is computed.
+//! Each tenant's allowance of the limits, and the owners from which it is computed.
 
 use super::*;
 use crate::acls::{Acl, Operation, PatternType, Permission, ResourceType};
@@ -31,7 +31,7 @@ fn tenant_leaves_room_for_other_tenants_and_all_tenants_for_administrators() {
         assert!(image.owners.total("1").bytes > 16_000);
         assert!(image.usage.bytes() <= 70_000);
         assert_eq!(controller.restored().owners, image.owners);
-        assert_exceeds(controller.submit(by("0", grow("more"))), "its share");
+        assert_exceeds(controller.submit(by("0", grow("more"))), "its allowance");
         controller.submit(by("admin", create("t", 30))).unwrap();
     }
 }
@@ -123,14 +123,6 @@ fn full_image_accepts_an_acl_that_denies() {
     let mut controller = limited(1, 1);
     assert_exceeds(controller.submit(acl(Permission::Allow)), "max.bytes");
     controller.submit(acl(Permission::Deny)).unwrap();
-}
-
-#[test]
-fn requester_is_not_recorded_at_level_1() {
-    let mut controller = TestController::new();
-    controller.submit(by("a", create("t", 1))).unwrap();
-    let change = decode_change(controller.log.last().unwrap()).unwrap();
-    assert_eq!(change.unwrap().requester, None);
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! Each principal's share of the memory for transactions, and of the requests between brokers.
+//! Each principal's allowance of the memory for transactions, and of the requests between brokers.
 
 use super::{COMPLETION_WAIT_TIMEOUT, TransactionCoordinators};
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
-use millrace_limits::{Holder, Holdings, Ledger, Pool, Reservation, ShareRule};
+use millrace_limits::{Holder, Holdings, Ledger, Pool, Reservation, AllowanceRule};
 use millrace_metadata::BrokerId;
 use millrace_transaction::{Partitions, Rejection, Usage};
 use millrace_wire::ErrorCode;
@@ -39,7 +39,7 @@ pub(crate) struct TransactionBudgets {
 }
 
 impl TransactionBudgets {
-    pub fn new(memory: MemoryPlan, rule: ShareRule) -> TransactionBudgets {
+    pub fn new(memory: MemoryPlan, rule: AllowanceRule) -> TransactionBudgets {
         let bytes = memory.share(MemoryHolder::Transactions);
         let requests = || RequestPools {
             rule,
@@ -82,7 +82,7 @@ impl TransactionBudgets {
 
 /// The requests in flight, with a pool for each broker so that a silent broker delays no other.
 pub(super) struct RequestPools {
-    rule: ShareRule,
+    rule: AllowanceRule,
     by_broker: Mutex<BTreeMap<BrokerId, Pool>>,
 }
 

@@ -1,6 +1,6 @@
 //! A pool of bytes in which small reservations do not wait behind large ones.
 
-use super::{Holdings, Ledger, Pool, Reservation, ShareRule};
+use super::{Holdings, Ledger, Pool, Reservation, AllowanceRule};
 use crate::Holder;
 
 /// The least that a reservation is charged, which covers the state that goes with any buffer.
@@ -17,17 +17,17 @@ const SIZE_CLASSES: [(usize, usize); 4] = [
     (usize::MAX, 3),
 ];
 
-/// A handle to memory that is divided into one [`Pool`] for each size class. A holder has a share
-/// of each class.
+/// A handle to memory that is divided into one [`Pool`] for each size class. A holder has an
+/// allowance of each class.
 #[derive(Clone, Debug)]
 pub struct MemoryBudget {
     classes: [Pool; SIZE_CLASSES.len()],
     limit_bytes: usize,
-    rule: ShareRule,
+    rule: AllowanceRule,
 }
 
 impl MemoryBudget {
-    pub fn new(limit_bytes: usize, rule: ShareRule) -> MemoryBudget {
+    pub fn new(limit_bytes: usize, rule: AllowanceRule) -> MemoryBudget {
         MemoryBudget {
             classes: SIZE_CLASSES.map(|(_, eighths)| Pool::new(limit_bytes / 8 * eighths, rule)),
             limit_bytes,
@@ -84,7 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn smaller_class_stays_available_when_the_largest_is_exhausted() {
-        let budget = MemoryBudget::new(64 << 20, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(64 << 20, AllowanceRule::DEFAULT);
         let holder = Holder::administrator("admin");
         let all = budget.reserve(&holder, usize::MAX).await;
         assert!(!budget.is_available(&holder, MEDIUM_CLASS_BYTES + 1));
@@ -96,7 +96,7 @@ mod tests {
 
     #[tokio::test]
     async fn zero_budget_still_admits_one_reservation() {
-        let budget = MemoryBudget::new(0, ShareRule::DEFAULT);
+        let budget = MemoryBudget::new(0, AllowanceRule::DEFAULT);
         for bytes in [0, 1, 1 << 20, usize::MAX] {
             drop(budget.reserve(&Holder::tenant("a"), bytes).await);
         }

@@ -1,7 +1,7 @@
 //! Checks settings against a table, and holds the values that result.
 
 use super::{Kind, REQUIRED, RawConfig, Setting, SettingError, with_prefix};
-use crate::file_access::FileAccess;
+use crate::suggest::names_within;
 use std::collections::BTreeMap;
 
 /// An unknown name within this edit distance of a known one is taken for a typing error.
@@ -14,8 +14,6 @@ const MAX_REPORTED_UNKNOWN_NAMES: usize = 100;
 #[derive(Clone, Default)]
 pub struct Config {
     values: BTreeMap<&'static str, SettingValue>,
-    /// The files that the values may name.
-    pub files: FileAccess,
 }
 
 #[derive(Clone)]
@@ -183,14 +181,9 @@ fn read(setting: &Setting, raw: &RawConfig, prefix: &str) -> Result<SettingValue
 }
 
 fn unknown_setting(name: &str, known: &[&str]) -> SettingError {
-    let similar = known
-        .iter()
-        .filter(|other| other.len().abs_diff(name.len()) <= MAX_TYPO_DISTANCE);
-    let closest = similar
-        .map(|other| (strsim::damerau_levenshtein(name, other), other))
-        .min();
-    match closest {
-        Some((distance, other)) if distance <= MAX_TYPO_DISTANCE.min(other.len() / 4) => {
+    let similar = names_within(MAX_TYPO_DISTANCE, name, known.iter().copied());
+    match similar.first() {
+        Some(&(distance, other)) if distance <= other.len() / 4 => {
             SettingError::new(name, format!("unknown setting; did you mean {other}?"))
         }
         _ => SettingError::new(name, "unknown or unsupported setting; remove it"),

@@ -13,30 +13,30 @@ const ADMINISTRATOR_ROOM_DIVISOR: usize = 8;
 /// the number of tenants is unknown. Network switches share their buffers in this way (Choudhury
 /// and Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ShareRule {
+pub struct AllowanceRule {
     tenant_percent: usize,
 }
 
-/// A holder asked for more than its share. The amounts are in the pool's unit.
+/// A holder asked for more than its allowance. The amounts are in the pool's unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the caller holds {held} and needs {requested} more, but its share is {limit}")]
-pub struct ShareExceeded {
+#[error("the caller holds {held} and needs {requested} more, but its allowance is {limit}")]
+pub struct AllowanceExceeded {
     pub held: usize,
     pub requested: usize,
     pub limit: usize,
 }
 
-impl Default for ShareRule {
-    fn default() -> ShareRule {
-        ShareRule::DEFAULT
+impl Default for AllowanceRule {
+    fn default() -> AllowanceRule {
+        AllowanceRule::DEFAULT
     }
 }
 
-impl ShareRule {
-    pub const DEFAULT: ShareRule = ShareRule { tenant_percent: 50 };
+impl AllowanceRule {
+    pub const DEFAULT: AllowanceRule = AllowanceRule { tenant_percent: 50 };
 
-    pub fn new(tenant_percent: usize) -> ShareRule {
-        ShareRule {
+    pub fn new(tenant_percent: usize) -> AllowanceRule {
+        AllowanceRule {
             tenant_percent: tenant_percent.clamp(1, 100),
         }
     }
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn tenant_gets_a_percentage_of_what_others_leave() {
-        let limit = |others| ShareRule::DEFAULT.limit(&Holder::tenant("a"), 800, others);
+        let limit = |others| AllowanceRule::DEFAULT.limit(&Holder::tenant("a"), 800, others);
         assert_eq!(
             [0, 350, 525, 699, 700, 900].map(limit),
             [350, 175, 88, 1, 0, 0]
@@ -78,13 +78,13 @@ mod tests {
 
     #[test]
     fn administrator_gets_all_that_others_leave() {
-        let limit = |others| ShareRule::DEFAULT.limit(&Holder::administrator("a"), 800, others);
+        let limit = |others| AllowanceRule::DEFAULT.limit(&Holder::administrator("a"), 800, others);
         assert_eq!([0, 700, 900].map(limit), [800, 100, 0]);
     }
 
     #[test]
     fn no_percentage_reaches_the_room_for_administrators() {
-        let limit = ShareRule::new(1000).tenant_limit(usize::MAX, 0);
+        let limit = AllowanceRule::new(1000).tenant_limit(usize::MAX, 0);
         assert_eq!(limit, usize::MAX - usize::MAX / 8);
     }
 }

@@ -33,7 +33,7 @@ struct Tenants {
 }
 
 impl Tenants {
-    /// Starts a broker whose shares are small, so that few requests fill them.
+    /// Starts a broker whose allowances are small, so that few requests fill them.
     async fn start() -> Tenants {
         Tenants::with_memory(64 << 20).await
     }
@@ -44,7 +44,7 @@ impl Tenants {
 
     async fn with_settings(settings: &[&str]) -> Tenants {
         let common = [
-            "millrace.principal.share.percent=2",
+            "millrace.principal.allowance.percent=2",
             "transaction.state.log.num.partitions=1",
             "offsets.topic.num.partitions=1",
             "group.initial.rebalance.delay.ms=0",
@@ -114,7 +114,7 @@ async fn fill(mut send: impl AsyncFnMut(&str) -> i16) -> ErrorCode {
             code => return code,
         }
     }
-    panic!("the share was not enforced");
+    panic!("the allowance was not enforced");
 }
 
 async fn init(client: &mut Client, id: &str) -> InitProducerIdResponse {
@@ -212,7 +212,7 @@ async fn configure(client: &mut Client, group: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn share_of_transactional_ids_holds_across_a_restart_until_it_is_released() {
+async fn allowance_of_transactional_ids_holds_across_a_restart_until_it_is_released() {
     let Tenants {
         broker, mut bob, ..
     } = Tenants::start().await;
@@ -250,7 +250,7 @@ async fn open_transactions_block_only_their_own_principal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn record_of_a_large_transaction_needs_room_in_its_principals_share() {
+async fn record_of_a_large_transaction_needs_room_in_its_principals_allowance() {
     let mut tenants = Tenants::with_memory(512 << 20).await;
     let Tenants {
         broker,
@@ -263,14 +263,14 @@ async fn record_of_a_large_transaction_needs_room_in_its_principals_share() {
         admin.create_topic(topic, 1, &[]).await;
     }
     let pool = broker.server.broker.transactions.record_pool();
-    let share = pool.reserve(&Holder::tenant("User:bob"), usize::MAX).await;
+    let allowance = pool.reserve(&Holder::tenant("User:bob"), usize::MAX).await;
     assert_eq!(
         error(begin(bob, "large", &topics).await),
         ErrorCode::ConcurrentTransactions
     );
     assert_eq!(begin(bob, "small", &topics[..1]).await, 0);
     assert_eq!(begin(alice, "alice", &topics).await, 0);
-    drop(share);
+    drop(allowance);
     assert_eq!(begin(bob, "other", &topics).await, 0);
 }
 
@@ -355,11 +355,11 @@ async fn join_that_waits_for_memory_during_a_release_adds_no_member() {
     // Replacing the static member rewrites the group's record, which needs memory.
     let responses = tenants.broker.server.broker.memory.responses.clone();
     let bob = Holder::tenant("User:bob");
-    let share = responses.reserve(&bob, 64 << 10).await;
+    let allowance = responses.reserve(&bob, 64 << 10).await;
     tenants.bob.send(5, &join).await;
     eventually!("the join to wait", responses.is_blocked_by(&bob));
     assert_eq!(tenants.counts(release("bob")).await, "group-members=1");
-    drop(share);
+    drop(allowance);
     while tenants.bob.read_frame().await.is_some() {}
     assert_eq!(
         tenants
@@ -392,12 +392,12 @@ async fn commit_reserves_memory_for_the_name_of_the_groups_creator() {
         ["own", "shared"].map(|group| request.clone().with_group_id(GroupId(text(group))));
     let responses = tenants.broker.server.broker.memory.responses.clone();
     let bob = Holder::tenant("User:bob");
-    let share = responses.reserve(&bob, 64 << 10).await;
+    let allowance = responses.reserve(&bob, 64 << 10).await;
     let response = tenants.bob.call(8, &own).await;
     assert_eq!(response.topics[0].partitions[0].error_code, 0);
     tenants.bob.send(8, &shared).await;
     eventually!("the commit to wait", responses.is_blocked_by(&bob));
-    drop(share);
+    drop(allowance);
     let response = tenants.bob.receive::<m::OffsetCommitRequest>(8).await;
     assert_eq!(response.topics[0].partitions[0].error_code, 0);
 }

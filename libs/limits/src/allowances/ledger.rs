@@ -1,6 +1,6 @@
 //! Counts how much of a pool each holder holds.
 
-use super::{ShareExceeded, ShareRule};
+use super::{AllowanceExceeded, AllowanceRule};
 use crate::Holder;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -60,20 +60,20 @@ impl Holdings {
     }
 
     /// Checks that `holder` may hold `requested` more of a pool of `capacity`. A request for nothing
-    /// always passes, so a holder above its share can keep using what it has.
+    /// always passes, so a holder above its allowance can keep using what it has.
     pub fn check(
         &self,
-        rule: ShareRule,
+        rule: AllowanceRule,
         capacity: usize,
         holder: &Holder,
         requested: usize,
-    ) -> Result<(), ShareExceeded> {
+    ) -> Result<(), AllowanceExceeded> {
         let held = self.held_by(holder.name());
         let limit = rule.limit(holder, capacity, self.total - held);
         if requested <= limit.saturating_sub(held) {
             return Ok(());
         }
-        Err(ShareExceeded {
+        Err(AllowanceExceeded {
             held,
             requested,
             limit,
@@ -93,16 +93,16 @@ impl<'a> Extend<(&'a Arc<str>, usize)> for Holdings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ledger {
     capacity: usize,
-    rule: ShareRule,
+    rule: AllowanceRule,
     holdings: Holdings,
 }
 
 impl Ledger {
-    pub fn new(capacity: usize, rule: ShareRule) -> Ledger {
+    pub fn new(capacity: usize, rule: AllowanceRule) -> Ledger {
         Ledger::with_holdings(capacity, rule, Holdings::default())
     }
 
-    pub fn with_holdings(capacity: usize, rule: ShareRule, holdings: Holdings) -> Ledger {
+    pub fn with_holdings(capacity: usize, rule: AllowanceRule, holdings: Holdings) -> Ledger {
         Ledger {
             capacity,
             rule,
@@ -111,13 +111,13 @@ impl Ledger {
     }
 
     /// Checks that [`Ledger::try_add`] would succeed.
-    pub fn check(&self, holder: &Holder, amount: usize) -> Result<(), ShareExceeded> {
+    pub fn check(&self, holder: &Holder, amount: usize) -> Result<(), AllowanceExceeded> {
         self.holdings
             .check(self.rule, self.capacity, holder, amount)
     }
 
-    /// Adds `amount`, unless the holder would exceed its share.
-    pub fn try_add(&mut self, holder: &Holder, amount: usize) -> Result<(), ShareExceeded> {
+    /// Adds `amount`, unless the holder would exceed its allowance.
+    pub fn try_add(&mut self, holder: &Holder, amount: usize) -> Result<(), AllowanceExceeded> {
         self.check(holder, amount)?;
         self.add(holder.name(), amount);
         Ok(())
@@ -136,7 +136,7 @@ impl Ledger {
         self.capacity
     }
 
-    pub fn rule(&self) -> ShareRule {
+    pub fn rule(&self) -> AllowanceRule {
         self.rule
     }
 
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn any_number_of_tenants_leaves_room_for_administrators() {
-        let mut ledger = Ledger::new(800, ShareRule::DEFAULT);
+        let mut ledger = Ledger::new(800, AllowanceRule::DEFAULT);
         for number in 0..100 {
             let tenant = Holder::tenant(format!("tenant-{number}"));
             while ledger.try_add(&tenant, 1).is_ok() {}
@@ -165,8 +165,8 @@ mod tests {
     }
 
     #[test]
-    fn replayed_state_may_exceed_the_share_but_not_grow() {
-        let mut ledger = Ledger::new(8, ShareRule::DEFAULT);
+    fn replayed_state_may_exceed_the_allowance_but_not_grow() {
+        let mut ledger = Ledger::new(8, AllowanceRule::DEFAULT);
         let tenant = Holder::tenant("a");
         ledger.add(tenant.name(), 20);
         assert_eq!(ledger.try_add(&tenant, 0), Ok(()));

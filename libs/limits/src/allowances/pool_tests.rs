@@ -1,13 +1,13 @@
-use super::{Pool, Reservation, ShareRule};
+use super::{Pool, Reservation, AllowanceRule};
 use crate::Holder;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
 type PendingReservation = Pin<Box<dyn Future<Output = Reservation>>>;
 
-/// Returns a pool in which a lone tenant's share is 350.
+/// Returns a pool in which a lone tenant's allowance is 350.
 fn pool() -> Pool {
-    Pool::new(800, ShareRule::DEFAULT)
+    Pool::new(800, AllowanceRule::DEFAULT)
 }
 
 fn holder(name: &str) -> Holder {
@@ -118,7 +118,7 @@ fn canceled_waiter_holds_nothing() {
 }
 
 #[test]
-fn reservation_without_waiting_stays_within_the_share() {
+fn reservation_without_waiting_stays_within_the_allowance() {
     let pool = pool();
     let tenant = holder("a");
     assert!(pool.try_reserve(&tenant, 351).is_err());

@@ -55,7 +55,7 @@ async fn write(client: &mut Client, bytes: usize) {
 async fn unfinished_large_frame_blocks_no_other_principal_and_can_be_released() {
     // The class of large frames has 3 MiB, so each frame below exceeds it.
     let broker = start(&["millrace.memory.bytes=67108864"]).await;
-    let share = (3 << 20) * 7 / 16;
+    let allowance = (3 << 20) * 7 / 16;
     let mut admin = connect_as(&broker, "admin").await;
     admin
         .create_topic("t", 1, &[("max.message.bytes", "8000000")])
@@ -63,11 +63,11 @@ async fn unfinished_large_frame_blocks_no_other_principal_and_can_be_released() 
     admin.allow("alice", Write, Topic, "t").await;
     let mut alice = connect_as(&broker, "alice").await;
     let mut bob = announce(connect_as(&broker, "bob").await, 100 << 20).await;
-    wait_until_held(&broker, "data_frames", "User:bob", share).await;
+    wait_until_held(&broker, "data_frames", "User:bob", allowance).await;
 
     write(&mut alice, 4 << 20).await;
     write(&mut admin, 4 << 20).await;
-    assert_eq!(held(&broker, "data_frames", "User:bob"), share);
+    assert_eq!(held(&broker, "data_frames", "User:bob"), allowance);
 
     let disconnected = broker.server.broker.disconnect("User:bob").await;
     assert_eq!(disconnected.connections, 1);
@@ -96,7 +96,7 @@ async fn anonymous_clients_are_told_apart_by_address() {
 }
 
 #[tokio::test]
-async fn tenant_is_limited_to_its_share_of_connections_until_it_becomes_an_administrator() {
+async fn tenant_is_limited_to_its_allowance_of_connections_until_it_becomes_an_administrator() {
     for limit in [
         "max.connections=16",
         "listener.name.sasl_plaintext.max.connections=16",
@@ -262,7 +262,7 @@ async fn receive_record_bytes(client: &mut Client) -> Vec<usize> {
 }
 
 /// Starts a broker with the topics `t` and `large`, and returns an administrator's connection, and
-/// one of bob's whose unread response exceeds his share of the memory for large responses.
+/// one of bob's whose unread response exceeds his allowance of the memory for large responses.
 async fn start_with_unread_response() -> (Broker, Client, Client) {
     let broker = start(&["millrace.memory.bytes=268435456"]).await;
     let mut admin = connect_as(&broker, "admin").await;
@@ -342,12 +342,12 @@ async fn prefetch_reserves_at_least_its_next_batch() {
 }
 
 #[tokio::test]
-async fn metadata_barrier_waits_for_the_callers_share() {
+async fn metadata_barrier_waits_for_the_callers_allowance() {
     let broker = start(&[]).await;
     let mut admin = connect_as(&broker, "admin").await;
     admin.allow("bob", Describe, Cluster, "kafka-cluster").await;
     let barriers = &broker.server.broker.metadata_barriers;
-    let _share = barriers
+    let _allowance = barriers
         .try_reserve(&Holder::tenant("User:bob"), 56)
         .unwrap();
     let mut bob = connect_as(&broker, "bob").await;
@@ -357,7 +357,7 @@ async fn metadata_barrier_waits_for_the_callers_share() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn request_with_more_batches_than_the_tenants_share_is_appended_in_turns() {
+async fn request_with_more_batches_than_the_tenants_allowance_is_appended_in_turns() {
     let broker = start(&[]).await;
     let mut admin = connect_as(&broker, "admin").await;
     admin.create_topic("t", 1, &[]).await;
@@ -372,7 +372,7 @@ async fn request_with_more_batches_than_the_tenants_share_is_appended_in_turns()
 }
 
 #[tokio::test]
-async fn commands_for_a_partition_wait_for_the_tenants_share_and_delay_no_other() {
+async fn commands_for_a_partition_wait_for_the_tenants_allowance_and_delay_no_other() {
     let broker = start(&[]).await;
     let mut admin = connect_as(&broker, "admin").await;
     admin.create_topic("t", 1, &[]).await;
@@ -394,7 +394,7 @@ async fn commands_for_a_partition_wait_for_the_tenants_share_and_delay_no_other(
         .with_partition_indexes(vec![0]);
     let describe = DescribeProducersRequest::default().with_topics(vec![describe]);
     for api in ["Produce", "DeleteRecords", "DescribeProducers"] {
-        let share = commands.reserve(&holder, 8_192 * 7 / 16).await;
+        let allowance = commands.reserve(&holder, 8_192 * 7 / 16).await;
         let mut bob = connect_as(&broker, "bob").await;
         match api {
             "Produce" => bob.send(3, &produce).await,
@@ -403,7 +403,7 @@ async fn commands_for_a_partition_wait_for_the_tenants_share_and_delay_no_other(
         }
         wait_until(&format!("{api} waits"), || commands.is_blocked_by(&holder)).await;
         write(&mut alice, 1).await;
-        drop(share);
+        drop(allowance);
         assert!(bob.read_frame().await.is_some(), "{api}");
     }
 }

@@ -2,15 +2,16 @@
 //!
 //! Each holder waits in its own queue, so a holder at its limit delays no other holder.
 //!
-//! A legal request can be larger than its holder's share, or than the whole pool. Waiting for the
-//! pool to drain would let one slow client block it. Instead, a holder that holds nothing may take
-//! an *overdraft*: one reservation of any size, which is charged as the holder's whole share.
+//! A legal request can be larger than its holder's allowance, or than the whole pool. Waiting for
+//! the pool to drain would let one slow client block it. Instead, a holder that holds nothing may
+//! take an *overdraft*: one reservation of any size, which is charged as the holder's whole
+//! allowance.
 //!
 //! **Invariant:** the reservations other than overdrafts fit in the capacity, and there are at most
 //! three overdrafts.
 
 use super::wait_queue::{WaitQueue, Waiter};
-use super::{Holdings, Ledger, ShareExceeded, ShareRule};
+use super::{Holdings, Ledger, AllowanceExceeded, AllowanceRule};
 use crate::Holder;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
@@ -116,7 +117,7 @@ impl Charge {
 }
 
 impl Pool {
-    pub fn new(capacity: usize, rule: ShareRule) -> Pool {
+    pub fn new(capacity: usize, rule: AllowanceRule) -> Pool {
         Pool(Arc::new(Mutex::new(PoolState {
             ledger: Ledger::new(capacity, rule),
             overdrawn: Vec::new(),
@@ -125,19 +126,20 @@ impl Pool {
         })))
     }
 
-    /// Reserves `amount` if it fits in the holder's share. Unlike [`Self::reserve`], it neither
-    /// waits nor lets one large reservation exceed the share.
+    /// Reserves `amount` if it fits in the holder's allowance. Unlike [`Self::reserve`], it neither
+    /// waits nor lets one large reservation exceed the allowance.
     pub fn try_reserve(
         &self,
         holder: &Holder,
         amount: usize,
-    ) -> Result<Reservation, ShareExceeded> {
+    ) -> Result<Reservation, AllowanceExceeded> {
         let mut state = self.0.lock();
         state.ledger.check(holder, amount)?;
         Ok(self.grant(&mut state, holder, Charge::exact(amount)))
     }
 
-    /// Reserves `amount` for optional work, if that leaves half of the holder's full share free.
+    /// Reserves `amount` for optional work, if that leaves half of the holder's full allowance
+    /// free.
     pub fn try_reserve_spare(&self, holder: &Holder, amount: usize) -> Option<Reservation> {
         let mut state = self.0.lock();
         let ledger = &state.ledger;
@@ -147,8 +149,9 @@ impl Pool {
             .then(|| self.grant(&mut state, holder, Charge::exact(amount)))
     }
 
-    /// Reserves `amount`, waiting until it fits in the holder's share or can be an overdraft. To
-    /// avoid deadlock, a task must not call this while it holds a reservation from the same pool.
+    /// Reserves `amount`, waiting until it fits in the holder's allowance or can be an overdraft.
+    /// To avoid deadlock, a task must not call this while it holds a reservation from the same
+    /// pool.
     pub async fn reserve(&self, holder: &Holder, amount: usize) -> Reservation {
         let (ticket, mut receiver) = {
             let mut state = self.0.lock();
@@ -177,8 +180,9 @@ impl Pool {
     /// Returns whether the holder's reservations keep a task waiting, so that its slow clients
     /// should lose theirs.
     ///
-    /// Another holder that has only used up its own share does not count, unless this holder has
-    /// more than a tenant's share. Otherwise a tenant could have other tenants disconnected.
+    /// Another holder that has only used up its own allowance does not count, unless this holder
+    /// has more than a tenant's allowance. Otherwise a tenant could have other tenants
+    /// disconnected.
     pub fn is_blocked_by(&self, holder: &Holder) -> bool {
         let state = self.0.lock();
         let ledger = &state.ledger;
@@ -261,8 +265,8 @@ impl Reservation {
         self.charge.amount
     }
 
-    /// Adds `amount` to the reservation if it fits in the holder's share.
-    pub fn try_grow(&mut self, amount: usize) -> Result<(), ShareExceeded> {
+    /// Adds `amount` to the reservation if it fits in the holder's allowance.
+    pub fn try_grow(&mut self, amount: usize) -> Result<(), AllowanceExceeded> {
         self.pool.0.lock().ledger.try_add(&self.holder, amount)?;
         self.charge.amount += amount;
         Ok(())

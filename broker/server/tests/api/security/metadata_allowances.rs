@@ -47,8 +47,8 @@ async fn group_configs_of_one_tenant_leave_room_for_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_beyond_the_share_of_the_queue_wait_their_turn() {
-    let broker = start(&["millrace.principal.share.percent=1"]).await;
+async fn commands_beyond_the_allowance_of_the_queue_wait_their_turn() {
+    let broker = start(&["millrace.principal.allowance.percent=1"]).await;
     let mut admin = connect_as(&broker, "admin").await;
     admin
         .allow("alice", Operation::All, ResourceType::Topic, "*")
