@@ -21,7 +21,7 @@ has_node() {
 # Debian 12 and Ubuntu 24.04 package Node.js 18, so apt is no help.
 ensure_node() {
     has_node && return
-    if command -v micromamba >/dev/null; then
+    if "$root/tools/conda.sh" --available; then
         echo "console: using Node.js $NODE_VERSION from conda-forge" >&2
         PATH=$("$root/tools/conda.sh" nodejs "$NODE_VERSION")/bin:$PATH
         has_node && return

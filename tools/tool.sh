@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the path of a development tool (`tools/tool.sh cargo-deny`), installing it first if needed.
-# It comes from conda-forge if micromamba is available. Otherwise cargo compiles it, which takes
+# It comes from conda-forge if tools/conda.sh works. Otherwise cargo compiles it, which takes
 # minutes. Each version has its own directory in the cache, so other projects' tools are unaffected
 # and all clones share it.
 set -euo pipefail
@@ -20,8 +20,7 @@ mdbook) version=0.5.2 ;;
     ;;
 esac
 
-if $is_on_conda_forge && command -v micromamba >/dev/null &&
-    prefix=$(tools/conda.sh "$name" "$version"); then
+if $is_on_conda_forge && tools/conda.sh --available && prefix=$(tools/conda.sh "$name" "$version"); then
     echo "$prefix/bin/$name"
     exit
 fi
