@@ -12,6 +12,8 @@ from harness.sql import SqlRunner
 
 pytest_plugins = ["harness.gateway_fixtures", "harness.log_plugin", "pytester"]
 
+IS_LONG = os.environ.get("LONG") == "1"
+
 
 def pytest_addoption(parser):
     parser.addoption(
@@ -33,7 +35,12 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize("system", names, indirect=True, scope="session")
 
 
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
+    if not IS_LONG:
+        long_tests = [item for item in items if item.get_closest_marker("long")]
+        config.hook.pytest_deselected(items=long_tests)
+        items[:] = [item for item in items if item not in long_tests]
+
     for item in items:
         marker = item.get_closest_marker("millrace_only")
         if marker and item.callspec.params["system"] != "millrace":
@@ -49,7 +56,7 @@ def system(request):
 @pytest.fixture(scope="session")
 def is_long():
     """Whether LONG=1 asks for the full length of the tests whose length is a parameter."""
-    return os.environ.get("LONG") == "1"
+    return IS_LONG
 
 
 @contextmanager
