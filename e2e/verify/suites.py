@@ -1,5 +1,6 @@
 """The table of suites, and the hash of everything that a suite's result depends on."""
 
+import functools
 import hashlib
 import os
 import subprocess
@@ -16,7 +17,7 @@ PARAMETERS = (
     *("PROGRAMS", "PYTEST_ADDOPTS", "SEED", "SOAK_", "TOPICS", "UPDATE_", "UPGRADE_"),
 )
 # A crate's own tests are not part of its programs.
-CRATE_TESTS = ("*/tests/*", "*/tests.rs", "*/benches/*")
+CRATE_TESTS = ("*/tests/*", "*tests.rs", "*/benches/*")
 
 
 @dataclass
@@ -69,10 +70,23 @@ class Suites:
             files |= self.list_files(self._common["inputs"])
             files |= self.list_files([f"e2e/{path}" for path in suite.tests])
             for program in (*self._common["programs"], *suite.programs):
-                for path in self.list_files(self._programs[program]):
+                for path in self.list_files(self._with_linked_crates(self._programs[program])):
                     if not any(fnmatch(path, pattern) for pattern in CRATE_TESTS):
                         files.add(path)
         return sorted(files - {RECORD})
+
+    def _with_linked_crates(self, paths):
+        """Adds the directories of the workspace's crates that the crates among `paths` link."""
+        declared = _manifest(self.root)["workspace"]["dependencies"]
+        found = set()
+        pending = set(paths)
+        while pending:
+            path = pending.pop()
+            found.add(path)
+            names = _manifest(self.root / path).get("dependencies", {})
+            pending |= {declared[name]["path"] for name in names if name.startswith("millrace-")}
+            pending -= found
+        return found
 
     def digest(self, suite):
         parts = [suite.tests, suite.options, suite.command, suite.long_command]
@@ -98,6 +112,13 @@ def parameters():
     """Returns the environment variables that are set and change what a suite tests."""
     names = {name for name in os.environ if name.startswith(PARAMETERS)} - {"MILLRACE_CACHE_DIR"}
     return {name: os.environ[name] for name in names}
+
+
+@functools.cache
+def _manifest(directory):
+    """Returns the Cargo.toml of a directory, or an empty table if it has none."""
+    path = directory / "Cargo.toml"
+    return tomllib.loads(path.read_text()) if path.exists() else {}
 
 
 def _fingerprint(path):

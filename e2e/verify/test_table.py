@@ -6,12 +6,20 @@ import re
 import pytest
 from harness.installed import REPOSITORY
 
-from .suites import Suites
+from .suites import Suite, Suites
 
 pytestmark = pytest.mark.quick
 
 IMPORT = re.compile(r"^\s*(?:from|import) (\w[\w.]*)", re.M)
 PATH = re.compile(r'\b(REPOSITORY|E2E)((?: / "[^"]+")+)')
+# The text by which a test module reveals that it runs a program.
+PROGRAM_USES = {
+    "tools": r"kafka-[a-z-]+\.sh|Millrace\(\)\.tools|harness\.admin|\bscript\(",
+    "millracectl": r"millracectl",
+    "gateway": r"harness\.gateway|start_gateway",
+    "connect": r"harness\.connect|connect_worker",
+    "sql": r"harness\.sql|sql_runner",
+}
 
 
 @pytest.fixture(scope="module")
@@ -63,12 +71,23 @@ def test_files_that_a_suite_uses_are_among_its_inputs(suites):
     assert missing == {}
 
 
-def test_libraries_that_a_program_links_are_among_its_inputs(suites):
-    libraries = suites.list_files(["libs/*/Cargo.toml"])
-    assert libraries
-    for suite in (suite for suite in suites.all if suite.tests):
-        files = suites.files(suite)
-        manifests = [path for path in files if path.endswith("/Cargo.toml")]
-        text = "".join((REPOSITORY / path).read_text() for path in manifests)
-        linked = {f"libs/{name}/Cargo.toml" for name in re.findall(r"millrace-([\w-]+)", text)}
-        assert linked & libraries <= set(files), suite.name
+def test_programs_that_a_suite_runs_are_declared(suites):
+    missing = {}
+    for suite in suites.all:
+        if suite.name == "harness":
+            continue
+        modules = suites.list_files([f"e2e/{path}" for path in suite.tests])
+        text = "".join((REPOSITORY / path).read_text() for path in modules if path.endswith(".py"))
+        used = {program for program, pattern in PROGRAM_USES.items() if re.search(pattern, text)}
+        if undeclared := used - set(suite.programs):
+            missing[suite.name] = undeclared
+    assert missing == {}
+
+
+def test_suite_depends_on_the_crates_that_its_programs_link_and_on_no_others(suites):
+    files = suites.files(Suite("example", tests=["harness"]))
+
+    assert "libs/settings/src/lib.rs" in files
+    assert "libs/admin/src/lib.rs" not in files
+    assert "broker/simulation/src/lib.rs" not in files
+    assert "cli/millracectl/src/main.rs" not in files
