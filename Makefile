@@ -15,12 +15,22 @@ export RUSTUP_TOOLCHAIN
 WORKSPACE := --workspace $(if $(CI),--locked)
 TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 
-# The end-to-end suites run the binaries that were built for the Rust tests. Benchmarks and images
-# use the link-time optimized ones. PROGRAMS=directory selects other binaries and skips the build.
-programs = PROGRAMS=$(or $(PROGRAMS),$(TARGET)/$1) MILLRACE=$(or $(PROGRAMS),$(TARGET)/$1)/millrace
-RELEASE_BUILD := $(call programs,release)
-DIST_BUILD := $(call programs,dist)
+flag = $(if $(filter-out 0,$($1)),$2)
 
+# PROGRAMS=directory selects existing programs and skips their build.
+programs_in = PROGRAMS="$(abspath $(or $(PROGRAMS),$(TARGET)/$1))"
+LOCAL_BUILD := $(call programs_in,$(or $(call flag,RELEASE,release),debug))
+RELEASE_BUILD := $(call programs_in,release)
+DIST_BUILD := $(call programs_in,dist)
+
+# The quick build has no optimization and, where possible, a prebuilt RocksDB. With --examples, the
+# dependencies get the features that they have in the tests, so `make test` can reuse them.
+WITH_ROCKSDB := PREBUILT_ROCKSDB="$$(tools/rocksdb.sh)"
+BUILD_QUICK := $(WITH_ROCKSDB) cargo build $(WORKSPACE) --examples
+BUILD_RELEASE := cargo build $(WORKSPACE) --release
+BUILD_LOCAL = $(or $(call flag,RELEASE,$(BUILD_RELEASE)),$(BUILD_QUICK))
+
+NEXTEST := $(WITH_ROCKSDB) "$$(tools/tool.sh cargo-nextest)" nextest run
 MAVEN := services/mvnw --batch-mode --no-transfer-progress
 
 .PHONY: help
@@ -28,39 +38,43 @@ help:
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } \
 		/^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
-##@ Run
+##@ Run (RELEASE=1 selects the optimized programs)
 
 DATA ?= $(CURDIR)/millrace-data
 
+# The script builds each program just before it starts it, with the command in BUILD.
+RUN := $(LOCAL_BUILD) BUILD='$(if $(PROGRAMS),,$(BUILD_LOCAL))' exec tools/run.sh
+
 .PHONY: run
-run: deps console ## Run a broker on localhost:9092 and the console on localhost:8082 (DATA=...)
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-gateway)
-	@$(RELEASE_BUILD) DATA="$(DATA)" exec tools/run.sh
+run: deps ## Run a broker on localhost:9092 and the console on localhost:8082 (DATA=...)
+	@DATA="$(DATA)" $(RUN)
 
 DEMO_DATA ?= $(CURDIR)/millrace-demo
 
 .PHONY: demo
-demo: deps console ## Run the same with Connect and a live example shop (DEMO_DATA=...)
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-gateway \
-		--bin millrace-connect --bin millracectl)
-	@$(RELEASE_BUILD) DATA="$(DEMO_DATA)" exec tools/run.sh demo
+demo: deps ## Run the same with Connect and a live example shop (DEMO_DATA=...)
+	@DATA="$(DEMO_DATA)" $(RUN) demo
 
 # Must be outside DATA: a broker rejects a log directory that contains unknown files.
 CLUSTER_DATA ?= $(CURDIR)/millrace-cluster
 
 .PHONY: cluster
 cluster: tools ## Run three brokers on localhost:19092, 19192 and 19292 (CLUSTER_DATA=...)
-	@$(RELEASE_BUILD) DATA="$(CLUSTER_DATA)" exec tools/cluster.sh
+	@$(LOCAL_BUILD) DATA="$(CLUSTER_DATA)" exec tools/cluster.sh
 
 ##@ Build
 
-.PHONY: build
-build: deps console ## Build the broker, the tools, the operator and the services into target/release
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bins)
+.PHONY: programs
+programs: deps console ## Build all programs quickly into target/debug, as `run` and `test` do
+	$(if $(PROGRAMS),,$(BUILD_QUICK) --bins)
 
 .PHONY: tools
 tools: deps ## Build only the broker, millracectl and the program behind bin/kafka-*.sh
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-tools --bin millracectl)
+	$(if $(PROGRAMS),,$(BUILD_LOCAL) --bin millrace --bin millrace-tools --bin millracectl)
+
+.PHONY: build
+build: deps console ## Build all programs with optimization into target/release
+	$(if $(PROGRAMS),,$(BUILD_RELEASE) --bins)
 
 # Cargo embeds the console in the gateway if it has been built.
 .PHONY: console
@@ -70,12 +84,6 @@ console: ## Build only the web console (needs Node.js)
 .PHONY: build-dist
 build-dist: deps console ## Build everything with link-time optimization into target/dist
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile dist --bins)
-
-# With --examples, the dependencies get the features that they have in the Rust tests. Both then
-# share one build, and this target need not compile the tests themselves.
-.PHONY: build-debug
-build-debug: deps console ## Build the binaries for the end-to-end suites into target/debug
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --examples --bins --quiet)
 
 .PHONY: docs
 docs: ## Build the documentation site into target/docs
@@ -95,7 +103,7 @@ PROFILE ?= dist
 .PHONY: image-root
 image-root: deps
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile $(PROFILE) --bins)
-	$(call programs,$(patsubst dev,debug,$(PROFILE))) tools/image-root.sh
+	$(call programs_in,$(patsubst dev,debug,$(PROFILE))) tools/image-root.sh
 
 .PHONY: packages
 packages: build-dist ## Build the tarballs and the .deb into target/artifacts (FORMATS=...)
@@ -142,10 +150,10 @@ check: deps java-deps ## Check formatting, lints, links and dependency licenses
 	tools/console.sh check
 	tools/release.sh check
 	tools/deny.sh
-	cargo clippy $(WORKSPACE) --all-targets -- -D warnings
+	$(WITH_ROCKSDB) cargo clippy $(WORKSPACE) --all-targets -- -D warnings
 
 .PHONY: test
-test: check test-console test-rust test-java build-debug sql-deps ## Run `check`, the unit tests and the quick end-to-end tests, as CI does
+test: test-console test-rust programs ## Run the unit tests and the quick end-to-end tests
 	e2e/pytest.sh -m quick -n 3 --dist loadscope
 
 .PHONY: test-console
@@ -153,15 +161,19 @@ test-console: ## Run only the web console's unit tests
 	tools/console.sh test
 
 .PHONY: test-rust
-test-rust: deps console
-	"$$(tools/tool.sh cargo-nextest)" nextest run $(WORKSPACE) $(NEXTEST_OPTIONS)
+test-rust: deps console ## Run only the Rust tests, except the slow ones (NEXTEST_OPTIONS=...)
+	MILLRACE_TEST_QUICK=1 $(NEXTEST) $(WORKSPACE) $(NEXTEST_OPTIONS)
+
+.PHONY: test-simulation
+test-simulation: deps ## Run the simulation in an optimized build (MILLRACE_SEEDS=1000)
+	$(NEXTEST) --package millrace-simulation --cargo-profile optimized --profile full
 
 .PHONY: test-java
-test-java: java-deps ## Run the unit tests of the Java services
+test-java: sql-deps programs ## Run the unit tests of the Java services, and one SQL job
 	$(MAVEN) test
+	e2e/pytest.sh smoke/test_sql.py
 
 # The suites are in e2e/suites.toml, and e2e/README.md explains these variables.
-flag = $(if $(filter-out 0,$($1)),$2)
 VERIFY_OPTIONS = $(call flag,LONG,--long) $(call flag,FORCE,--force) $(call flag,STATUS,--status) \
 	$(JOBS:%=--jobs=%) $(SHARD:%=--shard=%)
 
@@ -179,6 +191,7 @@ bench: build-dist ## Run a benchmark, by default three brokers against Apache Ka
 	$(DIST_BUILD) bench/run.sh $(BENCH) $(ARGS)
 
 .PHONY: bench-quick
+bench-quick: override RELEASE = 1
 bench-quick: tools ## Run three cases and report regressions against docs/performance (3 minutes)
 	$(RELEASE_BUILD) bench/run.sh broker --rounds 2 --cases produce-rust consume-rust produce-one
 

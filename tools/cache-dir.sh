@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the cache directory shared by all clones, which holds the RocksDB library and the installed
-# tools. broker/rocksdb/build.rs must choose the same directory.
+# tools. broker/rocksdb/build/source.rs must choose the same directory.
 set -euo pipefail
 
 if [[ -n ${MILLRACE_CACHE_DIR-} ]]; then

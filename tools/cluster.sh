@@ -2,7 +2,7 @@
 # Runs the three brokers of config/cluster in the foreground until Ctrl-C or SIGTERM.
 #
 # DATA      directory for the data, logs, peer secret and configs (default: ./millrace-cluster)
-# MILLRACE  path of the broker binary; millrace-tools must be in the same directory
+# PROGRAMS  the directory with millrace and millrace-tools (default: as for the scripts in bin/)
 #
 # Each log directory is formatted only once, with a shared cluster id. A log directory that is
 # deleted later is not formatted again, so its broker fails to start.
@@ -10,7 +10,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 DATA=${DATA:-$PWD/millrace-cluster}
-MILLRACE=${MILLRACE:-${CARGO_TARGET_DIR:-$PWD/target}/release/millrace}
+MILLRACE=$(tools/find-program.sh millrace)
 NODES=(1 2 3)
 declare -A node_by_pid=()
 
@@ -84,7 +84,6 @@ stop_all() {
     done
 }
 
-[[ -x $MILLRACE ]] || fail "$MILLRACE is missing: run make build, or set MILLRACE to the broker binary"
 prepare
 trap 'stop_all; exit 0' INT TERM
 trap stop_all EXIT

@@ -42,7 +42,8 @@ build_tree() {
     done
     # The scripts that need a JVM compile these sources on first use.
     tar --create --exclude='services/*/target' --exclude='services/*/src/test' \
-        services/{.mvn,connect-jvm,java-class-path.sh,mvnw,pom.xml,streams} tools/cache-dir.sh |
+        services/{.mvn,connect-jvm,java-class-path.sh,mvnw,pom.xml,streams} \
+        tools/{cache-dir,find-program}.sh |
         tar --extract --no-same-owner --directory "$tree"
     cp -r CHANGELOG.md LICENSE README.md config "$tree"
     chmod -R u=rwX,go=rX,a-s "$tree"

@@ -68,7 +68,7 @@ class FaultInjectionBuild(Millrace):
 def broker():
     if path := os.environ.get("FAULT_INJECTION_BROKER"):
         return REPOSITORY / path
-    # The build shares its intermediate files with `make build-debug`, but has its own directory for
+    # The build shares its intermediate files with `make programs`, but has its own directory for
     # the binary. --workspace and --examples give the dependencies the features that they have in a
     # test build, so that they are not compiled again.
     target = REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target")

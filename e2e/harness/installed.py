@@ -67,8 +67,9 @@ def ensure_installed(dependency):
 
 
 def cargo(arguments, workspace=REPOSITORY, **variables):
-    """Runs cargo with the workspace's toolchain, and with further environment variables."""
+    """Runs cargo as the workspace's Makefile does, with further environment variables."""
     toolchain = f"RUSTUP_TOOLCHAIN={execute(workspace / 'tools' / 'toolchain.sh')}"
+    variables["PREBUILT_ROCKSDB"] = execute(workspace / "tools" / "rocksdb.sh")
     assignments = [f"{name}={value}" for name, value in variables.items()]
     execute("env", toolchain, *assignments, "cargo", *arguments.split(), cwd=workspace)
 

@@ -9,6 +9,13 @@ from .server import Server
 from .systems import Millrace
 
 LAST_BANNER_LINE = "Ctrl-C stops the "
+# The progress lines and the banner of tools/run.sh.
+SCRIPT_OUTPUT = [
+    r"^\[\d+:\d\d\] ",
+    r"^  \w.*  +\S+$",
+    "^(Try this|This quick build|Open the console)",
+    LAST_BANNER_LINE,
+]
 
 
 class MakeRun(Server):
@@ -19,8 +26,8 @@ class MakeRun(Server):
         self.command = ["make", "--silent", "--directory", REPOSITORY, target]
         self.command += [f"DATA={directory / 'data'}", f"DEMO_DATA={directory / 'demo'}"]
         self.command += [f"PROGRAMS={Millrace().programs}"]
-        self.environment = {"MAKEFLAGS": ""}
-        self.checked_log.expected += [r"^  \w.*  +\S+$", "^Open the console", LAST_BANNER_LINE]
+        self.environment = {"MAKEFLAGS": "", "MILLRACE_LOG": "info"}
+        self.checked_log.expected += SCRIPT_OUTPUT
         # Bash reports that SIGTERM has also ended its `sleep`.
         self.checked_log.expected.append("^Terminated")
         self.starts = 0

@@ -15,7 +15,7 @@ FAST_FRAMEWORK_STARTUP = (
 
 
 class Millrace:
-    """Runs the binaries in `programs` or $PROGRAMS, by default those of `make build-debug`."""
+    """Runs the binaries in `programs` or $PROGRAMS, by default those of `make programs`."""
 
     name = "millrace"
 
@@ -26,7 +26,7 @@ class Millrace:
 
     def program(self, name):
         if not (path := self.programs / name).exists():
-            raise FileNotFoundError(f"{path} does not exist: run `make build-debug`")
+            raise FileNotFoundError(f"{path} does not exist: run `make programs`")
         return path
 
     def node_settings(self, host, ports):

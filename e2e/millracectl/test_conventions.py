@@ -71,6 +71,7 @@ def test_deletion_needs_a_yes_on_the_terminal(ctl, admin, topic):
 
 def test_script_in_a_checkout_without_the_binary_says_how_to_build_it(new_ctl, tmp_path):
     scripts = shutil.copytree(REPOSITORY / "bin", tmp_path / "bin", symlinks=True)
+    shutil.copytree(REPOSITORY / "tools", tmp_path / "tools")
     new_ctl.program = scripts / "millracectl"
-    new_ctl.environment |= {"CARGO_TARGET_DIR": "", "MILLRACE_HOME": tmp_path}
+    new_ctl.environment |= {"CARGO_TARGET_DIR": "", "MILLRACE_HOME": tmp_path, "PROGRAMS": ""}
     assert "millracectl is not built" in new_ctl.error_of("--version")

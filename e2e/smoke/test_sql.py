@@ -1,10 +1,7 @@
 """The basic path through a SQL job. The thorough tests are in ../sql."""
 
-import pytest
 from harness.clients import create_topic
 from harness.tables import write_rows
-
-pytestmark = pytest.mark.quick
 
 TOTALS = """
     CREATE TABLE orders (customer STRING, amount BIGINT);

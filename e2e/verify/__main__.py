@@ -58,7 +58,7 @@ def print_table(rows):
 
 def run(runner, pending, options):
     if any(suite.tests for suite in pending):
-        subprocess.run(["make", "--silent", "build-debug"], cwd=options.root, check=True)
+        subprocess.run(["make", "--silent", "programs"], cwd=options.root, check=True)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         # nohup ignores SIGHUP so that the run outlives its terminal.
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:

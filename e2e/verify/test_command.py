@@ -27,7 +27,7 @@ class Repository:
         self.root = root
         subprocess.run(["git", "init", "--quiet", root], check=True)
         self.write("e2e/suites.toml", TABLE)
-        self.write("Makefile", "build-debug:")
+        self.write("Makefile", "programs:")
         self.write("behavior", "true")
 
     def write(self, name, text):

@@ -30,5 +30,5 @@ runs:
           ~/.cache/millrace/tools
         key: >-
           ${{ github.job }}-${{ steps.runner.outputs.image }}-${{
-          hashFiles('Cargo.lock', 'broker/rocksdb/build.rs', 'tools/tool.sh') }}
+          hashFiles('Cargo.lock', 'broker/rocksdb/build/**', 'tools/tool.sh') }}
         restore-keys: ${{ github.job }}-${{ steps.runner.outputs.image }}-

@@ -111,7 +111,8 @@ pub(super) fn unused(cache: &Cache) -> Options {
 fn family(table: &BlockBasedOptions) -> Options {
     let mut options = Options::default();
     options.set_block_based_table_factory(table);
-    // Clients compress their record batches, and RocksDB is built without compression libraries.
+    // Clients compress their record batches, and only the prebuilt RocksDB has compression
+    // libraries. Each build must be able to read the files of the other.
     options.set_compression_type(DBCompressionType::None);
     options.set_bottommost_compression_type(DBCompressionType::None);
     options.set_paranoid_checks(true);

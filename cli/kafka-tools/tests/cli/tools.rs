@@ -122,7 +122,7 @@ fn symlink_name_selects_the_tool() {
 #[test]
 fn every_script_is_a_tool_or_has_an_alternative() {
     let listing = String::from_utf8(run_tool(&["--help"], "").stderr).expect("text");
-    let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../bin"));
+    let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../bin"));
     for script in scripts.expect("the directory bin") {
         let file = script.expect("an entry").file_name();
         if let Some(name) = file.to_string_lossy().strip_suffix(".sh") {

@@ -9,12 +9,13 @@
 //! A failure prints its seed. To replay it:
 //!
 //! ```text
-//! MILLRACE_SEED=n cargo test -p millrace-server --test simulation replay
+//! MILLRACE_SEED=n cargo test -p millrace-simulation replay
 //! ```
 //!
 //! Add `MILLRACE_FULL_CLUSTER=1 MILLRACE_BROKERS=n` for a full-cluster run, or
 //! `MILLRACE_BALANCER=1` for one with the balancer. `MILLRACE_SEEDS=k` sets the number of seeds per
-//! test, and `MILLRACE_TEST_FULL=1` raises it to 10,000.
+//! test, and `MILLRACE_TEST_FULL=1` raises it to 10,000. `make test` sets
+//! `MILLRACE_TEST_QUICK=1`, which runs only a few seeds, because its build is not optimized.
 //!
 //! - `world.rs` holds the cluster and the event loop. `plan.rs` derives the parameters of a run
 //!   from its seed and lists the injected bugs.
@@ -33,6 +34,7 @@
 //! - `finish.rs` checks that the cluster converges once faults stop.
 //! - `trace.rs` keeps the most recent events of a run.
 
+#![cfg(test)]
 #![allow(clippy::unwrap_used)]
 
 mod broker;
@@ -68,7 +70,7 @@ use std::time::Instant;
 use trace::Trace;
 use world::World;
 
-/// Number of seeds per test in `make test`.
+/// Number of seeds per test in `make verify`.
 const SEEDS: u64 = 500;
 const SEEDS_EXHAUSTIVE: u64 = 10_000;
 /// A full-cluster run does much more work per seed, so it uses fewer seeds.
@@ -79,6 +81,8 @@ const SEEDS_TRANSACTIONS: u64 = 150;
 const SEEDS_TIERED_STORAGE: u64 = 200;
 /// The simulation must detect each injected bug within this many seeds.
 const SEEDS_INJECTED_BUG: u64 = 400;
+/// `make test` divides the numbers of seeds by this.
+const QUICK_DIVISOR: u64 = 25;
 
 const THREADS: usize = 2;
 
@@ -87,16 +91,31 @@ fn env_number(name: &str) -> Option<u64> {
 }
 
 fn seed_count(scenario: Scenario) -> u64 {
-    let is_exhaustive = std::env::var_os("MILLRACE_TEST_FULL").is_some();
-    env_number("MILLRACE_SEEDS").unwrap_or(match (is_exhaustive, scenario.is_full_cluster) {
-        (true, _) => SEEDS_EXHAUSTIVE,
-        (false, true) if scenario.has_administration => SEEDS_ADMINISTRATION,
-        (false, true) => SEEDS_FULL_CLUSTER,
-        (false, false) if scenario.has_uncommitted_tail => SEEDS_UNCOMMITTED_TAIL,
-        (false, false) if scenario.has_transactions => SEEDS_TRANSACTIONS,
-        (false, false) if scenario.has_tiered_storage => SEEDS_TIERED_STORAGE,
-        (false, false) => SEEDS,
-    })
+    if let Some(count) = env_number("MILLRACE_SEEDS") {
+        count
+    } else if std::env::var_os("MILLRACE_TEST_FULL").is_some() {
+        SEEDS_EXHAUSTIVE
+    } else if std::env::var_os("MILLRACE_TEST_QUICK").is_some() {
+        default_seed_count(scenario).div_ceil(QUICK_DIVISOR)
+    } else {
+        default_seed_count(scenario)
+    }
+}
+
+fn default_seed_count(scenario: Scenario) -> u64 {
+    if scenario.has_administration {
+        SEEDS_ADMINISTRATION
+    } else if scenario.is_full_cluster {
+        SEEDS_FULL_CLUSTER
+    } else if scenario.has_uncommitted_tail {
+        SEEDS_UNCOMMITTED_TAIL
+    } else if scenario.has_transactions {
+        SEEDS_TRANSACTIONS
+    } else if scenario.has_tiered_storage {
+        SEEDS_TIERED_STORAGE
+    } else {
+        SEEDS
+    }
 }
 
 /// Runs one seed. On failure, returns the error message and the trace.

@@ -1,11 +1,12 @@
 //! Builds RocksDB once and shares it across profiles, clones and branches.
 //!
 //! The `librocksdb-sys` crate compiles 343 files at -O3 for each profile, which takes 12 minutes on
-//! two cores, once for each of two profiles. This script compiles the same sources, which that
+//! two cores, once for each of two profiles. This module compiles the same sources, which that
 //! crate ships, as a dozen large translation units at -O2 with hardware checksums, in about 4
 //! minutes. The result is cached in `$MILLRACE_CACHE_DIR` (default `~/.cache/millrace`) under a
 //! hash of all inputs.
 
+use crate::env;
 use std::collections::hash_map::DefaultHasher;
 use std::ffi::OsString;
 use std::fs;
@@ -17,23 +18,26 @@ use std::time::UNIX_EPOCH;
 /// parsed again.
 const UNITS: usize = 12;
 
-fn main() {
-    println!("cargo:rerun-if-changed=build.rs");
+/// Returns the directory with the static library, which is compiled first if it is not cached.
+/// `crate_dir` is the directory of `librocksdb-sys`.
+pub fn library_dir(crate_dir: &Path) -> PathBuf {
     println!("cargo:rerun-if-env-changed=MILLRACE_CACHE_DIR");
-    let crate_dir = PathBuf::from(env("DEP_ROCKSDB_CARGO_MANIFEST_DIR"));
-    let build = compiler(&crate_dir);
-    let dir = cache_dir().join(format!("rocksdb-{:016x}", key(&build, &crate_dir)));
+    let build = compiler(crate_dir);
+    let dir = cache_dir().join(format!("rocksdb-{:016x}", key(&build, crate_dir)));
     fs::create_dir_all(&dir).expect("create the cache directory");
+
     // Two cargo processes, such as an editor's and a shell's, must not build in the same directory
     // at once.
     let lock = fs::File::create(dir.join("lock")).expect("the lock file can be created");
     lock.lock().expect("the lock file can be locked");
+
     let archive = dir.join("librocksdb.a");
     if !archive.exists() {
         let scratch = dir.join("build");
         let _ = fs::remove_dir_all(&scratch);
         fs::create_dir_all(&scratch).expect("create the build directory");
-        compile(build, &crate_dir, &scratch);
+        compile(build, crate_dir, &scratch);
+
         let built = scratch.join("librocksdb.a");
         // The archive is watched so that it is rebuilt after the cache is deleted. Cargo takes a
         // watched file that is newer than the start of this script for a change, and would compile
@@ -44,12 +48,9 @@ fn main() {
         fs::rename(built, &archive).expect("the archive can be moved");
         let _ = fs::remove_dir_all(&scratch);
     }
-    println!("cargo:rerun-if-changed={}", archive.display());
-    println!("cargo:rustc-link-search=native={}", dir.display());
-}
 
-fn env(name: &str) -> String {
-    std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"))
+    println!("cargo:rerun-if-changed={}", archive.display());
+    dir
 }
 
 fn cache_dir() -> PathBuf {
