@@ -677,8 +677,8 @@ spec:
                     n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 100))])'
                   reason: FieldValueInvalid
-                  rule: '[''millrace.principal.allowance.percent''].all(n, !(n in self)
-                    || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
+                  rule: '[''millrace.principal.allowance.percent''].all(n, !(n in
+                    self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$''))
                     && int(self[n]) >= 1 && int(self[n]) <= 100))'
                 - message: must be an integer from 1 to 1000
                   messageExpression: '''%s: must be an integer from 1 to 1000''.format([[''millrace.balancer.max.moves.per.broker'',''group.share.max.size''].filter(n,
