@@ -1,4 +1,4 @@
-# Builds the images from source. They contain no shell. See docs/releases.md.
+# Builds the images from source. They contain no shell. See docs/contributing/releases.md.
 #
 #   docker build --tag millrace/broker .                       the broker and the Kafka tools
 #   docker build --tag millrace/operator --target operator .   the Kubernetes operator
@@ -85,7 +85,7 @@ LABEL org.opencontainers.image.title="Millrace" \
       org.opencontainers.image.licenses="Apache-2.0"
 USER 10001:10001
 ENV PATH=/opt/millrace/bin
-# A broker that starts with this file also reads the variables of Apache's image (docs/docker.md).
+# A broker that starts with this file also reads the variables of Apache's image (docs/operations/docker.md).
 ENV IMAGE_SETTINGS_FILE=/etc/millrace/server.properties
 WORKDIR /var/lib/millrace
 # By default the only path that the broker writes to. The root file system can be read-only.

@@ -181,7 +181,7 @@ VERIFY_OPTIONS = $(call flag,LONG,--long) $(call flag,FORCE,--force) $(call flag
 verify: ## Run every suite that has not passed on these sources (SUITES='gateway registry', LONG=1)
 	@cd e2e && exec "$$(../tools/python-env.sh)/bin/python" -m verify $(VERIFY_OPTIONS) $(SUITES)
 
-##@ Benchmarks (need Java and Maven; see docs/benchmark.md)
+##@ Benchmarks (need Java and Maven; see docs/performance/benchmark.md)
 
 # `bench/run.sh --help` lists the benchmarks.
 BENCH ?= production

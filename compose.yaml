@@ -1,4 +1,4 @@
-# The demo, an example shop. See docs/demo.md.
+# The demo, an example shop. See docs/getting-started/demo.md.
 #
 #   docker compose up                     a broker, Connect, and the console on localhost:8082
 #   docker compose --profile cluster up   also three brokers, with their console on localhost:18082

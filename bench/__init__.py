@@ -1,4 +1,4 @@
-"""Benchmarks, most of which compare Millrace with Apache Kafka. See docs/benchmark.md.
+"""Benchmarks, most of which compare Millrace with Apache Kafka. See docs/performance/benchmark.md.
 
 Each benchmark is a module NAME.py with a list `OPTIONS` and a function `main(run)`. Its docstring
 is its help text, and the directory NAME/ holds its files in other languages. Brokers are started

@@ -1,7 +1,7 @@
 """Compares one Millrace broker with one Apache Kafka broker in the steady state.
 
 Millrace seals records while it accepts new ones, and Kafka's JVM is warm. Both brokers start once
-and alternate in every case. docs/benchmark.md explains the cases and the measurements.
+and alternate in every case. docs/performance/benchmark.md explains the cases and the measurements.
 """
 
 import re

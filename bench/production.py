@@ -2,7 +2,7 @@
 
 The topic has three replicas, and the producer uses acks=all. The client is franz-go. Both clusters
 start once, and alternate in every case. Kafka is warmed up until its JIT compilers are quiet, and
-Millrace until it seals records. docs/benchmark.md explains the cases and the measurements.
+Millrace until it seals records. docs/performance/benchmark.md explains the cases and the measurements.
 
 To judge a change, compare two builds of Millrace with: --systems millrace --baseline DIRECTORY
 """

@@ -5,7 +5,7 @@ its defaults, and in some cases also with flush.messages=1. The client is Millra
 client is often the bottleneck on few cores. Each round starts new clusters.
 
 On two cores, the default warm-up leaves Kafka's JVMs cold, and the ratios are then invalid. See
-"JVM warm-up" in docs/benchmark.md.
+"JVM warm-up" in docs/performance/benchmark.md.
 """
 
 import os

@@ -26,7 +26,7 @@ Millrace is running. To use it:
   eval "\$($cluster env)"
   kubectl exec -it demo-broker-0 -- kafka-console-producer.sh --bootstrap-server demo-bootstrap:9092 --topic hello
 
-To add the console, the REST API and the schema registry, see docs/kubernetes-gateway.md.
+To add the console, the REST API and the schema registry, see docs/kubernetes/gateway.md.
 
 To delete the cluster and its data:
 

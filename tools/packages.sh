@@ -3,7 +3,7 @@
 #
 # Packages the binaries in PROGRAMS, by default in both formats. The binaries must run on this
 # machine. Files go to target/artifacts, or to OUT. COMPRESSION is a gzip level from 1 to 9.
-# See docs/packages.md.
+# See docs/operations/packages.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 022
@@ -75,7 +75,7 @@ install_deb_files() { # root
     install -D -m 644 -t "$1/usr/lib/systemd/system" packaging/millrace.service
     install -D -m 644 -t "$1/etc/millrace" packaging/server.properties
     install -D -m 644 packaging/debian/needrestart.conf "$1/etc/needrestart/conf.d/millrace.conf"
-    install -m 644 packaging/debian/copyright docs/packages.md "$share/doc/millrace"
+    install -m 644 packaging/debian/copyright docs/operations/packages.md "$share/doc/millrace"
     gzip -9n <CHANGELOG.md >"$share/doc/millrace/changelog.gz"
     gzip -9n <"$scratch/debian/changelog" >"$share/doc/millrace/changelog.Debian.gz"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: REGISTRY=ghcr.io/OWNER release.sh COMMAND
 #
-# Builds and publishes a release. Files go to target/artifacts, or to OUT. See docs/releases.md.
+# Builds and publishes a release. Files go to target/artifacts, or to OUT. See docs/contributing/releases.md.
 #
 #   check [TAG]  checks that the chart, the Dockerfile and TAG match the version in Cargo.toml
 #   build        builds the images, the tarballs and the .deb for this machine's architecture, from

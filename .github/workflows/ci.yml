@@ -1,4 +1,4 @@
-# Tests every change, and publishes a release for a tag. See docs/releases.md.
+# Tests every change, and publishes a release for a tag. See docs/contributing/releases.md.
 name: CI
 
 on:

@@ -85,7 +85,7 @@ def write_page(directory):
             (directory / chart).write_text(bar_chart(title, cases))
     title, command, _ = PAGES[data["page"]]
     up = "../" if data["page"] else ""
-    links = {"Tuning": "tuning.md", "Methodology": "../benchmark.md"}
+    links = {"Tuning": "../operations/tuning.md", "Methodology": "benchmark.md"}
     links |= {PAGES[name][0]: Path(name, "README.md") for name in PAGES if name != data["page"]}
     navigation = ", ".join(f"[{text}]({up}{path})" for text, path in links.items())
     durability = "By default, Kafka acknowledges records before they are on disk, unlike Millrace."

@@ -94,7 +94,7 @@ prometheusRule:
   labels: {}
   # Alerts to omit, for example [MillraceConsumerLagGrowing].
   disabledAlerts: []
-  # The URL of your copy of docs/runbooks.md. If set, each alert gets a runbook_url annotation.
+  # The URL of your copy of docs/operations/runbooks.md. If set, each alert gets a runbook_url annotation.
   runbookUrl: ""
 
 dashboards:

@@ -11,7 +11,7 @@ brokers have applied a change, so the tests wait until each change is visible.
     test_programs.py   the programs in java/, frameworks/, go/, node/, rdkafka/ and c/
     tools/             Apache Kafka's command-line tools, and kcat
     groups/            five libraries in one consumer group, with faults
-    report.py          writes the table in docs/clients.md
+    report.py          writes the table in docs/reference/clients.md
 
 The programs are built on first use, which needs Go, npm, cargo and a C compiler.
 

@@ -1,4 +1,4 @@
-"""Writes the table of docs/clients.md from pytest's JUnit report. That page has the commands.
+"""Writes the table of docs/reference/clients.md from pytest's JUnit report. That page has the commands.
 
 The table has a row for each value of the property "client", which the tests' fixtures record.
 """
@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 from harness.installed import REPOSITORY
 
-PAGE = REPOSITORY / "docs" / "clients.md"
+PAGE = REPOSITORY / "docs" / "reference" / "clients.md"
 MARKER = "<!-- e2e/clients/report.py writes the rest of this page. -->"
 
 

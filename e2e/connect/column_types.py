@@ -1,6 +1,6 @@
 """PostgreSQL's common types with their extreme values, as far as Debezium delivers them.
 
-The section "Types" of docs/connectors.md lists the types and the values that are left out.
+The section "Types" of docs/guides/connectors.md lists the types and the values that are left out.
 """
 
 import random

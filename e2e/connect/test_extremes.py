@@ -1,6 +1,6 @@
 """Extreme values through the file, S3, search and AMQP connectors, read by the targets' clients.
 
-Each value must arrive as the table of types in docs/connectors.md says, or be a bad record whose
+Each value must arrive as the table of types in docs/guides/connectors.md says, or be a bad record whose
 reason names the setting that helps.
 """
 

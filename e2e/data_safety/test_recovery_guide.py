@@ -1,4 +1,4 @@
-"""Runs the procedures of docs/recover.md, with stale backups and clients that stay connected."""
+"""Runs the procedures of docs/operations/recover.md, with stale backups and clients that stay connected."""
 
 import json
 import os
@@ -37,7 +37,7 @@ pytestmark = [
     pytest.mark.expect_warnings(*DISK_REPLACED, *RECOVERY, *TWO_REPLICAS),
 ]
 
-GUIDE = "".join((REPOSITORY / "docs" / name).read_text() for name in ("recover.md", "cluster.md"))
+GUIDE = "".join((REPOSITORY / "docs" / "operations" / name).read_text() for name in ("recover.md", "cluster.md"))
 ACCEPT = "millrace accept-data-loss server.properties --nodes 3"
 FORMAT = "kafka-storage.sh format --ignore-formatted -t <cluster id> -c server.properties"
 RESTORE = "millrace metadata restore server.properties cluster.backup"

@@ -21,7 +21,7 @@ from .shop import (
 )
 
 FILE = REPOSITORY / "compose.yaml"
-GUIDE = REPOSITORY / "docs" / "demo.md"
+GUIDE = REPOSITORY / "docs" / "getting-started" / "demo.md"
 CLUSTER_BROKERS = "localhost:19092,localhost:19192,localhost:19292"
 CLUSTER = ("-b", CLUSTER_BROKERS, "--schema-registry-url=http://localhost:18081")
 CLUSTER_CONSOLE_PORT = 18082

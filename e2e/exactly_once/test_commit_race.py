@@ -5,7 +5,7 @@ looks for unsent batches before it takes the transaction manager's lock. If the 
 `send` and `commitTransaction` in between, the sender finds the EndTxn request and still assumes
 that no batch is waiting. CommitRace.java pauses the sender at that point, as a scheduler may.
 
-These tests are the evidence for the warning in docs/transactions.md, and also pass with
+These tests are the evidence for the warning in docs/guides/transactions.md, and also pass with
 `--system kafka`. When a new client makes them fail, name its version in that warning.
 """
 

@@ -9,9 +9,9 @@ from harness.installed import REPOSITORY
 from harness.markdown import code
 from harness.security import SecuredCluster, password
 
-REST_API = REPOSITORY / "docs" / "rest-api.md"
-REGISTRY = REPOSITORY / "docs" / "schema-registry.md"
-CONSOLE = REPOSITORY / "docs" / "console.md"
+REST_API = REPOSITORY / "docs" / "guides" / "rest-api.md"
+REGISTRY = REPOSITORY / "docs" / "guides" / "schema-registry.md"
+CONSOLE = REPOSITORY / "docs" / "guides" / "console.md"
 
 
 def documented_gateway(cluster, directory, settings, registry):

@@ -11,7 +11,7 @@ from .tools import connection_options, run
 from .wait import wait_until
 
 LAUNCHER = REPOSITORY / "bin" / "millrace-sql.sh"
-GUIDE = REPOSITORY / "docs" / "stream-processing.md"
+GUIDE = REPOSITORY / "docs" / "guides" / "stream-processing.md"
 EXIT_TIMEOUT_S = 240
 # A single compiler tier and fewer garbage collections shorten the startup.
 JAVA_OPTIONS = ("-Xms1G", "-Xmx1G", "-XX:MetaspaceSize=256M", "-XX:TieredStopAtLevel=1")

@@ -17,7 +17,7 @@ from harness.tools import connection_options, run, script
 
 from .attacker import LONG_TOPICS
 
-GUIDE = REPOSITORY / "docs" / "multi-tenancy.md"
+GUIDE = REPOSITORY / "docs" / "operations" / "multi-tenancy.md"
 MAX_BROKER_MIB, MAX_GATEWAY_MIB = 1024, 512
 # The entries of these pools expire or are evicted, and no command releases them.
 EXPIRING_POOLS = re.compile(r"\w+_meters|telemetry_\w+|schema_cache")

@@ -85,7 +85,7 @@ def test_all_volumes_are_replaced_in_turn(kafka, follow):
     before = kafka.namespace.uids("persistentvolumeclaims").values()
     with ThreadPoolExecutor() as pool:
         heading = "Replace a lost node or volume"
-        replaced = pool.submit(follow, "kubernetes.md", heading, edit=for_each_broker)
+        replaced = pool.submit(follow, "kubernetes/README.md", heading, edit=for_each_broker)
         assert "to go" in kafka.wait_until_not_ready("Rebuilding")
         # Topics and clients do not wait for the rebuild.
         kafka.add("KafkaTopic", "meanwhile")
@@ -102,7 +102,7 @@ def test_cluster_is_recovered_from_one_volume(kafka, follow):
     kafka.namespace.kubectl("delete", "pvc", *(f"data-{pod}" for pod in lost), "--wait=false")
     kafka.namespace.kubectl("delete", "pod", *lost, "--force")
     assert "millrace recover" in kafka.wait_until_not_ready("PartitionsOffline")
-    assert "this was a dry run" in follow("recover.md", "Recover on Kubernetes")
+    assert "this was a dry run" in follow("operations/recover.md", "Recover on Kubernetes")
     assert_intact(kafka)
 
 
@@ -110,7 +110,7 @@ def test_cluster_is_recovered_from_one_volume(kafka, follow):
 @pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_cluster_is_deleted_and_recreated(kafka, follow):
     cluster_id = kafka.status()["clusterId"]
-    follow("kubernetes.md", "Delete a cluster")
+    follow("kubernetes/README.md", "Delete a cluster")
     assert_intact(kafka)
     assert kafka.status()["clusterId"] == cluster_id
 
@@ -119,10 +119,10 @@ def test_cluster_is_deleted_and_recreated(kafka, follow):
 def test_namespace_is_restored_from_its_volumes(kafka, follow):
     cluster_id = kafka.status()["clusterId"]
     kafka.add("KafkaTopic", "orders", deletionPolicy="Delete")
-    follow("gitops.md", "Protect the volumes")
+    follow("kubernetes/gitops.md", "Protect the volumes")
     kubectl("delete", "namespace", NAMESPACE)
     try:
-        follow("gitops.md", "Restore a namespace from its volumes")
+        follow("kubernetes/gitops.md", "Restore a namespace from its volumes")
     finally:
         kubectl("label", "namespace", NAMESPACE, f"{TEST_LABEL}=true")
     assert_intact(kafka)

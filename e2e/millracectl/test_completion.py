@@ -9,7 +9,7 @@ from harness.markdown import code
 from harness.terminal import Terminal
 from harness.topic_data import commit
 
-GUIDE = REPOSITORY / "docs" / "millracectl.md"
+GUIDE = REPOSITORY / "docs" / "guides" / "millracectl.md"
 # Each shell's command, and a line that sets the prompt "ready>" without containing it.
 SHELLS = {
     "bash": ("bash --norc", r"PS1=ready\>"),

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/millracectl.md in order, with only the addresses replaced."""
+"""Runs the commands of docs/guides/millracectl.md in order, with only the addresses replaced."""
 
 import re
 import shutil
@@ -10,7 +10,7 @@ from harness.tools import run
 
 from .runner import assert_no_secret
 
-GUIDE = REPOSITORY / "docs" / "millracectl.md"
+GUIDE = REPOSITORY / "docs" / "guides" / "millracectl.md"
 SECTIONS = (
     "Connect to a cluster",
     "millracectl",

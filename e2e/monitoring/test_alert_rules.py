@@ -305,7 +305,7 @@ def test_description_names_the_pod_or_else_the_instance(labels, broker, run_prom
             "description": (
                 f"Broker {broker} of {JOB} has been starting or stopping for 15 minutes."
             ),
-            "runbook": "docs/runbooks.md#millracebrokernotready",
+            "runbook": "docs/operations/runbooks.md#millracebrokernotready",
         },
     }
     check = {"alertname": "MillraceBrokerNotReady", "eval_time": "20m", "exp_alerts": [alert]}

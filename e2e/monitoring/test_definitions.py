@@ -8,7 +8,7 @@ from harness.installed import REPOSITORY
 
 from .definitions import DASHBOARDS, RULES, queries
 
-RUNBOOKS = REPOSITORY / "docs" / "runbooks.md"
+RUNBOOKS = REPOSITORY / "docs" / "operations" / "runbooks.md"
 SUFFIXES = {"Counter": ["_total"], "Gauge": [""], "Histogram": ["_bucket", "_sum", "_count"]}
 
 
@@ -48,7 +48,7 @@ def test_every_alert_has_a_complete_runbook(rules):
     assert entries.keys() == {rule["name"] for rule in rules}
     for rule in rules:
         name = rule["name"]
-        assert rule["annotations"]["runbook"] == f"docs/runbooks.md#{name.lower()}"
+        assert rule["annotations"]["runbook"] == f"docs/operations/runbooks.md#{name.lower()}"
         for part in ("Meaning", "Impact", "Diagnosis", "Remedy"):
             assert f"**{part}.**" in entries[name], name
 

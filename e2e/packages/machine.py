@@ -10,7 +10,7 @@ from harness.installed import REPOSITORY
 from harness.markdown import code
 from harness.program import Program
 
-GUIDE = REPOSITORY / "docs" / "packages.md"
+GUIDE = REPOSITORY / "docs" / "operations" / "packages.md"
 COMMAND_TIMEOUT_S = 180
 # Scripts run as root, and the host may lack sudo.
 PRELUDE = """

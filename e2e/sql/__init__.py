@@ -1,4 +1,4 @@
-"""SQL jobs and the SQL shell of bin/millrace-sql.sh. See docs/stream-processing.md.
+"""SQL jobs and the SQL shell of bin/millrace-sql.sh. See docs/guides/stream-processing.md.
 
 Results are compared with batch computations in Python and with PostgreSQL, also after kills of the
 job and of brokers. MILLRACE_TEST_SEED selects the input for the comparison with PostgreSQL.

@@ -5,7 +5,7 @@ import subprocess
 from harness.clients import TIMEOUT_S
 from harness.installed import REPOSITORY
 
-GUIDE = (REPOSITORY / "docs" / "tiered-storage.md").read_text()
+GUIDE = (REPOSITORY / "docs" / "operations" / "tiered-storage.md").read_text()
 
 
 def millrace(node, arguments, succeeds=True):

@@ -1,4 +1,4 @@
-"""Runs the restores of docs/tiered-storage.md."""
+"""Runs the restores of docs/operations/tiered-storage.md."""
 
 import os
 import re

@@ -10,10 +10,10 @@ from .steps import read_steps
 # Each page with the section to follow, or None for all of it. List a new page in suites.toml too.
 TUTORIALS = {
     REPOSITORY / "README.md": "Quickstart",
-    REPOSITORY / "docs" / "rest-api.md": None,
-    REPOSITORY / "docs" / "schema-registry.md": None,
-    REPOSITORY / "docs" / "connect.md": "Copy data with Connect",
-    REPOSITORY / "docs" / "stream-processing.md": "Tutorial",
+    REPOSITORY / "docs" / "guides" / "rest-api.md": None,
+    REPOSITORY / "docs" / "guides" / "schema-registry.md": None,
+    REPOSITORY / "docs" / "guides" / "connect.md": "Copy data with Connect",
+    REPOSITORY / "docs" / "guides" / "stream-processing.md": "Tutorial",
     REPOSITORY / "examples" / "sql" / "README.md": None,
     REPOSITORY / "examples" / "kafka-streams" / "README.md": None,
 }

@@ -1,4 +1,4 @@
-"""Starts a Millrace broker as a generic Testcontainers container. See docs/docker.md.
+"""Starts a Millrace broker as a generic Testcontainers container. See docs/operations/docker.md.
 
 Docker chooses the host port, so tests can run in parallel. The broker must advertise that port,
 which is only known once the container runs, so it waits for a file that contains the address.

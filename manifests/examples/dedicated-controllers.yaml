@@ -1,5 +1,5 @@
 # Three controllers that only vote on the metadata, and three brokers that only hold partitions.
-# The brokers can be scaled without changing the metadata quorum. See docs/scaling.md.
+# The brokers can be scaled without changing the metadata quorum. See docs/operations/scaling.md.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:

@@ -14,7 +14,7 @@ INTRODUCTION = """\
 <!-- Generated from crds/ by `make docs`. Edit the types in operator/src/api instead. -->
 
 This page lists the fields of the operator's custom resources, as `kubectl explain` does. The
-[Kubernetes guide](../kubernetes.md) and the [examples](../../manifests/examples) show them in use.
+[Kubernetes guide](../kubernetes/README.md) and the [examples](../../manifests/examples) show them in use.
 Further validation rules apply, which `kubectl apply --dry-run=server` checks. Fields with
 Kubernetes' own types, such as `affinity`, are not expanded.
 """

@@ -58,7 +58,7 @@ pub enum HandshakeError {
     Tls(String),
     #[error(
         "the peer uses TLS, but this broker does not: configure certificates on this broker (see \
-         docs/cluster.md)"
+         docs/operations/cluster.md)"
     )]
     PeerRequiresTls,
     #[error(

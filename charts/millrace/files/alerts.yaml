@@ -1,5 +1,5 @@
 # Prometheus alert rules for Millrace. Load this file with `rule_files`, or let the Helm chart wrap
-# it in a PrometheusRule. See docs/monitoring.md, and e2e/monitoring for the tests.
+# it in a PrometheusRule. See docs/operations/monitoring.md, and e2e/monitoring for the tests.
 #
 # Each cluster must have its own `job`, as it does with the operator's PodMonitors. The `namespace`
 # and `pod` labels are optional. Aggregations keep `namespace` so that Alertmanager can route by it.
@@ -24,7 +24,7 @@ groups:
           summary: No broker of the cluster is serving.
           description: >-
             Every broker of {{ $labels.job }} is down, starting or unreachable from Prometheus.
-          runbook: docs/runbooks.md#millraceclusterunavailable
+          runbook: docs/operations/runbooks.md#millraceclusterunavailable
 
       - alert: MillraceBrokerDown
         expr: max by (namespace, job) (millrace_brokers{state="down"}) > 0
@@ -35,7 +35,7 @@ groups:
           description: >-
             {{ $value }} broker(s) of {{ $labels.job }} are down. Another failure may cause an
             outage.
-          runbook: docs/runbooks.md#millracebrokerdown
+          runbook: docs/operations/runbooks.md#millracebrokerdown
 
       - alert: MillraceBrokerNotReady
         expr: millrace_ready == 0
@@ -46,7 +46,7 @@ groups:
           description: >-
             Broker {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has been starting or
             stopping for 15 minutes.
-          runbook: docs/runbooks.md#millracebrokernotready
+          runbook: docs/operations/runbooks.md#millracebrokernotready
 
       - alert: MillraceScrapeFailing
         expr: |
@@ -59,7 +59,7 @@ groups:
           description: >-
             All brokers of {{ $labels.job }} are up, but {{ or $labels.pod $labels.instance }}
             cannot be scraped. Alerts about that broker cannot fire.
-          runbook: docs/runbooks.md#millracescrapefailing
+          runbook: docs/operations/runbooks.md#millracescrapefailing
 
       - alert: MillraceNoActiveController
         expr: sum by (namespace, job) (millrace_metadata_leader) == 0
@@ -70,7 +70,7 @@ groups:
           description: >-
             No broker of {{ $labels.job }} leads the metadata quorum. Topics cannot be changed, and
             no broker can start.
-          runbook: docs/runbooks.md#millracenoactivecontroller
+          runbook: docs/operations/runbooks.md#millracenoactivecontroller
 
       - alert: MillraceMetadataMajorityAtRisk
         expr: |
@@ -84,7 +84,7 @@ groups:
           summary: The metadata quorum cannot tolerate another failure.
           description: >-
             {{ $value }} voter(s) of {{ $labels.job }} are down.
-          runbook: docs/runbooks.md#millracemetadatamajorityatrisk
+          runbook: docs/operations/runbooks.md#millracemetadatamajorityatrisk
 
       # Every broker counts all partitions of the cluster, so the rule takes the maximum.
       - alert: MillracePartitionsOffline
@@ -95,7 +95,7 @@ groups:
           summary: Partitions have no leader.
           description: >-
             {{ $value }} partition(s) of {{ $labels.job }} cannot be read or written.
-          runbook: docs/runbooks.md#millracepartitionsoffline
+          runbook: docs/operations/runbooks.md#millracepartitionsoffline
 
       - alert: MillraceUnderMinIsr
         expr: sum by (namespace, job) (millrace_under_min_isr_partitions) > 0
@@ -106,7 +106,7 @@ groups:
           description: >-
             {{ $value }} partition(s) of {{ $labels.job }} have fewer in-sync replicas than
             min.insync.replicas.
-          runbook: docs/runbooks.md#millraceunderminisr
+          runbook: docs/operations/runbooks.md#millraceunderminisr
 
       - alert: MillraceUnderReplicated
         expr: sum by (namespace, job) (millrace_under_replicated_partitions) > 0
@@ -116,7 +116,7 @@ groups:
           summary: Partitions are under-replicated.
           description: >-
             {{ $value }} partition(s) of {{ $labels.job }} have replicas that are down or behind.
-          runbook: docs/runbooks.md#millraceunderreplicated
+          runbook: docs/operations/runbooks.md#millraceunderreplicated
 
       - alert: MillraceCatchUpStalled
         expr: millrace_catch_ups_stalled > 0
@@ -127,7 +127,7 @@ groups:
           description: >-
             Snapshot transfers from {{ or $labels.pod $labels.instance }} of {{ $labels.job }} bring
             {{ $value }} follower(s) no closer. The reason is {{ $labels.reason }}.
-          runbook: docs/runbooks.md#millracecatchupstalled
+          runbook: docs/operations/runbooks.md#millracecatchupstalled
 
       # A move by the balancer can cause two elections.
       - alert: MillraceFrequentElections
@@ -143,7 +143,7 @@ groups:
           summary: Leaders keep changing although all brokers are up.
           description: >-
             {{ $labels.job }} has {{ $value | humanize }} leader elections per second.
-          runbook: docs/runbooks.md#millracefrequentelections
+          runbook: docs/operations/runbooks.md#millracefrequentelections
 
       - alert: MillraceUncleanElection
         expr: sum by (namespace, job) (increase(millrace_unclean_leader_elections_total[15m])) > 0
@@ -152,7 +152,7 @@ groups:
           summary: An unclean leader election may have lost records.
           description: >-
             An administrator ran an unclean election in {{ $labels.job }} in the last 15 minutes.
-          runbook: docs/runbooks.md#millraceuncleanelection
+          runbook: docs/operations/runbooks.md#millraceuncleanelection
 
       # During a reassignment, the preferred replica may be one that is still being filled.
       - alert: MillraceLeaderImbalance
@@ -166,7 +166,7 @@ groups:
           description: >-
             {{ $value }} partition(s) of {{ $labels.job }} have another leader, so the load may be
             uneven.
-          runbook: docs/runbooks.md#millraceleaderimbalance
+          runbook: docs/operations/runbooks.md#millraceleaderimbalance
 
       # Only the active controller reports a value other than 0.
       - alert: MillraceBalancerBlocked
@@ -178,7 +178,7 @@ groups:
           description: >-
             {{ $value }} replica(s) of {{ $labels.job }} have no broker to move to, or no leader to
             be copied from.
-          runbook: docs/runbooks.md#millracebalancerblocked
+          runbook: docs/operations/runbooks.md#millracebalancerblocked
 
       - alert: MillracePeerMessagesDropped
         expr: rate(millrace_peer_dropped_messages_total[5m]) > 0 and millrace_peer_up == 1
@@ -189,7 +189,7 @@ groups:
           description: >-
             The queue from {{ or $labels.pod $labels.instance }} of {{ $labels.job }} to broker
             {{ $labels.broker }} keeps overflowing.
-          runbook: docs/runbooks.md#millracepeermessagesdropped
+          runbook: docs/operations/runbooks.md#millracepeermessagesdropped
 
   - name: millrace-storage
     rules:
@@ -202,7 +202,7 @@ groups:
           description: >-
             {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} is
             offline, with all its replicas.
-          runbook: docs/runbooks.md#millracelogdirectoryoffline
+          runbook: docs/operations/runbooks.md#millracelogdirectoryoffline
 
       - alert: MillraceDiskFull
         expr: millrace_directory_has_free_space == 0
@@ -213,7 +213,7 @@ groups:
           description: >-
             {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
             has less free space than millrace.min.free.bytes.
-          runbook: docs/runbooks.md#millracediskfull
+          runbook: docs/operations/runbooks.md#millracediskfull
 
       # The first condition ignores a disk that is less than half full, where retention may not have
       # started yet. 512 MiB is the default of millrace.min.free.bytes.
@@ -229,7 +229,7 @@ groups:
           description: >-
             {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
             has {{ $value | humanize1024 }}B left.
-          runbook: docs/runbooks.md#millracediskfilling
+          runbook: docs/operations/runbooks.md#millracediskfilling
 
       - alert: MillraceSlowDisk
         expr: histogram_quantile(0.99, rate(millrace_log_sync_duration_seconds_bucket[5m])) > 0.1
@@ -241,7 +241,7 @@ groups:
             The 99th percentile of syncs in {{ $labels.directory }} on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }} is
             {{ $value | humanizeDuration }}.
-          runbook: docs/runbooks.md#millraceslowdisk
+          runbook: docs/operations/runbooks.md#millraceslowdisk
 
       - alert: MillraceWritesStalled
         expr: rate(millrace_log_stall_duration_seconds_sum[5m]) > 0.1
@@ -253,7 +253,7 @@ groups:
             Writes to {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of
             {{ $labels.job }} wait {{ $value | humanizeDuration }} per second for space in the
             shared log.
-          runbook: docs/runbooks.md#millracewritesstalled
+          runbook: docs/operations/runbooks.md#millracewritesstalled
 
       - alert: MillraceReplicasOffline
         expr: millrace_partitions{state="offline"} > 0
@@ -264,7 +264,7 @@ groups:
           description: >-
             {{ $value }} replica(s) on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
             are corrupt or in a failed log directory.
-          runbook: docs/runbooks.md#millracereplicasoffline
+          runbook: docs/operations/runbooks.md#millracereplicasoffline
 
       - alert: MillraceReplicaRebuilt
         expr: increase(millrace_replicas_rebuilt_total[1h]) > 0
@@ -274,7 +274,7 @@ groups:
           description: >-
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }} rebuilt a replica in the last
             hour. Its disk or memory may be faulty.
-          runbook: docs/runbooks.md#millracereplicarebuilt
+          runbook: docs/operations/runbooks.md#millracereplicarebuilt
 
       - alert: MillraceStrayReplicas
         expr: millrace_stray_replicas > 0
@@ -285,7 +285,7 @@ groups:
           description: >-
             {{ $value }} replica(s) on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
             must be adopted or deleted.
-          runbook: docs/runbooks.md#millracestrayreplicas
+          runbook: docs/operations/runbooks.md#millracestrayreplicas
 
       - alert: MillraceErasureOverdue
         expr: >-
@@ -298,7 +298,7 @@ groups:
           description: >-
             {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
             may still hold records that were removed {{ $value | humanizeDuration }} ago.
-          runbook: docs/runbooks.md#millraceerasureoverdue
+          runbook: docs/operations/runbooks.md#millraceerasureoverdue
 
   # Only brokers with tiered storage report these metrics.
   - name: millrace-tiered-storage
@@ -312,7 +312,7 @@ groups:
           description: >-
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }} cannot write, read, list or
             delete objects. Uploads and reads of remote records may fail.
-          runbook: docs/runbooks.md#millraceremotestorageunreachable
+          runbook: docs/operations/runbooks.md#millraceremotestorageunreachable
 
       # The rule uses the delay, because the normal lag in bytes grows with the partition count.
       - alert: MillraceRemoteUploadDelayed
@@ -324,7 +324,7 @@ groups:
           description: >-
             A partition on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has been due
             for an upload for {{ $value | humanizeDuration }}. Its records stay on the local disks.
-          runbook: docs/runbooks.md#millraceremoteuploaddelayed
+          runbook: docs/operations/runbooks.md#millraceremoteuploaddelayed
 
       # Only a failed download keeps records from consumers.
       - alert: MillraceRemoteObjectUnreadable
@@ -338,7 +338,7 @@ groups:
           description: >-
             A broker of {{ $labels.job }} found a {{ $labels.reason }} object in the last 15
             minutes. Consumers cannot read past it.
-          runbook: docs/runbooks.md#millraceremoteobjectunreadable
+          runbook: docs/operations/runbooks.md#millraceremoteobjectunreadable
 
   - name: millrace-clients
     rules:
@@ -355,7 +355,7 @@ groups:
           description: >-
             Group {{ $labels.group }} of {{ $labels.job }} is {{ $value | humanize }} records behind
             on topic {{ $labels.topic }}.
-          runbook: docs/runbooks.md#millraceconsumerlaggrowing
+          runbook: docs/operations/runbooks.md#millraceconsumerlaggrowing
 
       - alert: MillraceConsumerLagUnknown
         expr: sum by (namespace, job) (millrace_group_lag_unknown_offsets) > 0
@@ -366,7 +366,7 @@ groups:
           description: >-
             The lag of {{ $value }} committed offset(s) in {{ $labels.job }} is unknown, so
             MillraceConsumerLagGrowing may resolve or fail to fire.
-          runbook: docs/runbooks.md#millraceconsumerlagunknown
+          runbook: docs/operations/runbooks.md#millraceconsumerlagunknown
 
       # 900 seconds is the default of transaction.max.timeout.ms.
       - alert: MillraceTransactionStuck
@@ -378,7 +378,7 @@ groups:
           description: >-
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }} coordinates a transaction
             that began {{ $value | humanizeDuration }} ago.
-          runbook: docs/runbooks.md#millracetransactionstuck
+          runbook: docs/operations/runbooks.md#millracetransactionstuck
 
       # A busy partition always has an open transaction, but its lag falls at every commit. `resets`
       # counts those decreases.
@@ -394,7 +394,7 @@ groups:
           description: >-
             A partition on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} hides
             {{ $value | humanize }} records from read_committed consumers.
-          runbook: docs/runbooks.md#millracehangingtransaction
+          runbook: docs/operations/runbooks.md#millracehangingtransaction
 
       - alert: MillraceAuthenticationFailures
         expr: sum by (namespace, job, listener) (rate(millrace_logins_failed_total[5m])) > 0.1
@@ -405,7 +405,7 @@ groups:
           description: >-
             {{ $value | humanize }} handshakes per second fail on listener {{ $labels.listener }} of
             {{ $labels.job }}.
-          runbook: docs/runbooks.md#millraceauthenticationfailures
+          runbook: docs/operations/runbooks.md#millraceauthenticationfailures
 
       - alert: MillraceAuthorizationDenials
         expr: |
@@ -417,7 +417,7 @@ groups:
           description: >-
             {{ $value | humanize }} operations per second are denied on listener
             {{ $labels.listener }} of {{ $labels.job }}.
-          runbook: docs/runbooks.md#millraceauthorizationdenials
+          runbook: docs/operations/runbooks.md#millraceauthorizationdenials
 
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 7 * 86400
@@ -429,7 +429,7 @@ groups:
             The certificate of listener {{ $labels.listener }} on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has
             {{ $value | humanizeDuration }} left.
-          runbook: docs/runbooks.md#millracecertificateexpiring
+          runbook: docs/operations/runbooks.md#millracecertificateexpiring
 
       - alert: MillraceCertificateExpiryImminent
         expr: millrace_certificate_expiry_timestamp_seconds - time() < 86400
@@ -441,7 +441,7 @@ groups:
             The certificate of listener {{ $labels.listener }} on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has
             {{ $value | humanizeDuration }} left.
-          runbook: docs/runbooks.md#millracecertificateexpiryimminent
+          runbook: docs/operations/runbooks.md#millracecertificateexpiryimminent
 
       - alert: MillraceConnectionsRejected
         expr: rate(millrace_connections_rejected_total[5m]) > 0
@@ -452,7 +452,7 @@ groups:
           description: >-
             Listener {{ $labels.listener }} on {{ or $labels.pod $labels.instance }} of
             {{ $labels.job }} is at a connection limit.
-          runbook: docs/runbooks.md#millraceconnectionsrejected
+          runbook: docs/operations/runbooks.md#millraceconnectionsrejected
 
       # Caches are expected to be full.
       - alert: MillraceMemoryShareExhausted
@@ -464,7 +464,7 @@ groups:
           description: >-
             {{ $labels.holder }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} uses
             {{ $value | humanizePercentage }} of its share.
-          runbook: docs/runbooks.md#millracememoryshareexhausted
+          runbook: docs/operations/runbooks.md#millracememoryshareexhausted
 
       # Tenants together can fill seven eighths of a pool. Clients work without the excluded pools.
       - alert: MillracePoolNearlyFull
@@ -478,7 +478,7 @@ groups:
           description: >-
             The largest holders use {{ $value | humanizePercentage }} of {{ $labels.pool }} on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
-          runbook: docs/runbooks.md#millracepoolnearlyfull
+          runbook: docs/operations/runbooks.md#millracepoolnearlyfull
 
       # By default, a tenant can hold at most 44% of a pool.
       - alert: MillracePrincipalNearItsAllowance
@@ -492,7 +492,7 @@ groups:
           description: >-
             {{ $labels.principal }} holds {{ $value | humanizePercentage }} of {{ $labels.pool }} on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
-          runbook: docs/runbooks.md#millraceprincipalnearitsallowance
+          runbook: docs/operations/runbooks.md#millraceprincipalnearitsallowance
 
   - name: millrace-operator
     rules:
@@ -508,7 +508,7 @@ groups:
           description: >-
             No replica of {{ $labels.job }} holds the leader lease. Brokers keep running, but
             changes to KafkaClusters and KafkaTopics are not applied.
-          runbook: docs/runbooks.md#millraceoperatordown
+          runbook: docs/operations/runbooks.md#millraceoperatordown
 
       - alert: MillraceOperatorReconcileErrors
         expr: |
@@ -521,4 +521,4 @@ groups:
           summary: Reconciles keep failing.
           description: >-
             {{ $labels.job }} has failed to reconcile {{ $labels.kind }} objects for 15 minutes.
-          runbook: docs/runbooks.md#millraceoperatorreconcileerrors
+          runbook: docs/operations/runbooks.md#millraceoperatorreconcileerrors

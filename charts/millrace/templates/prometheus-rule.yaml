@@ -18,7 +18,7 @@
   {{- end }}
 {{- end }}
 {{- with $unknown }}
-  {{- fail (printf "prometheusRule.disabledAlerts has unknown alerts %v: use the names in docs/runbooks.md" .) }}
+  {{- fail (printf "prometheusRule.disabledAlerts has unknown alerts %v: use the names in docs/operations/runbooks.md" .) }}
 {{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

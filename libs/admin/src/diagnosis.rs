@@ -172,7 +172,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
         QuorumState::Led(_) => {}
         QuorumState::Lost => findings.push(Severity::Unavailable.finding(
             "The metadata quorum is lost, so topics, settings and ACLs cannot change.",
-            "Start a majority of the controllers with their own disks. Follow docs/recover.md only \
+            "Start a majority of the controllers with their own disks. Follow docs/operations/recover.md only \
              if those disks are gone for good.",
         )),
         QuorumState::Unknown => findings.push(Severity::Unknown.finding(
@@ -188,7 +188,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
             BrokerStatus::Unreachable(reason) => (
                 format!("is unreachable: {reason}"),
                 "Read the end of its log, and start it again. Do not restart other brokers \
-                 meanwhile (docs/runbooks.md#millracebrokerdown).",
+                 meanwhile (docs/operations/runbooks.md#millracebrokerdown).",
             ),
             BrokerStatus::Isolated => (
                 "is cut off from the active controller".to_owned(),
@@ -196,7 +196,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
             ),
             BrokerStatus::Refusing => (
                 "closes new connections".to_owned(),
-                "Check its limits on connections (docs/runbooks.md#millraceconnectionsrejected).",
+                "Check its limits on connections (docs/operations/runbooks.md#millraceconnectionsrejected).",
             ),
         };
         let problem = format!("Broker {id} at {} {problem}.", broker.address);
@@ -207,7 +207,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
         Severity::Degraded.finding(
             format!("Controller {id} is disconnected from the metadata quorum."),
             "Start it again before you restart another controller \
-             (docs/runbooks.md#millracemetadatamajorityatrisk).",
+             (docs/operations/runbooks.md#millracemetadatamajorityatrisk).",
         )
     }));
     findings
@@ -221,14 +221,14 @@ fn check_partitions(health: &Health, topics: &mut [Topic]) -> Vec<Finding> {
         Severity::Unavailable.finding(
             format!("Partitions without a reachable leader: {names}."),
             "Start the brokers that hold their replicas \
-             (docs/runbooks.md#millracepartitionsoffline).",
+             (docs/operations/runbooks.md#millracepartitionsoffline).",
         )
     });
     let behind = name_partitions(topics, is_behind).map(|names| {
         Severity::Degraded.finding(
             format!("Partitions with replicas out of sync: {names}."),
             "Start any stopped broker, and let the replicas catch up \
-             (docs/runbooks.md#millraceunderreplicated).",
+             (docs/operations/runbooks.md#millraceunderreplicated).",
         )
     });
     offline.into_iter().chain(behind).collect()
@@ -254,7 +254,7 @@ async fn check_min_isr(kafka: &Client, topics: &[Topic], deadline: Instant) -> O
                     topic.name
                 ),
                 "Bring enough replicas back to reach min.insync.replicas \
-                 (docs/runbooks.md#millraceunderminisr).",
+                 (docs/operations/runbooks.md#millraceunderminisr).",
             ));
         }
     }
@@ -327,7 +327,7 @@ fn check_disk(broker: i32, dir: &LogDir) -> Option<Finding> {
     if dir.error != ErrorCode::None {
         return Some(Severity::Degraded.finding(
             format!("{name} is offline."),
-            "Repair or replace the disk (docs/runbooks.md#millracelogdirectoryoffline).",
+            "Repair or replace the disk (docs/operations/runbooks.md#millracelogdirectoryoffline).",
         ));
     }
     let (free, total) = dir.usable_bytes.zip(dir.total_bytes)?;
@@ -339,7 +339,7 @@ fn check_disk(broker: i32, dir: &LogDir) -> Option<Finding> {
                 total >> 20
             ),
             "Grow the volume, or shorten the retention of the largest topics \
-             (docs/runbooks.md#millracediskfull).",
+             (docs/operations/runbooks.md#millracediskfull).",
         )
     })
 }
@@ -358,7 +358,7 @@ async fn check_moves(kafka: &Client, health: &Health, deadline: Instant) -> Vec<
         .iter()
         .filter_map(crate::drain::blocker)
         .chain(balancer.blocked_reassignments.first().cloned());
-    let action = "Start or add the missing brokers (docs/runbooks.md#millracebalancerblocked).";
+    let action = "Start or add the missing brokers (docs/operations/runbooks.md#millracebalancerblocked).";
     blockers
         .map(|blocker| Severity::Degraded.finding(blocker, action))
         .collect()

@@ -62,7 +62,7 @@ spec:
     # A truncate has no key, so only a single partition keeps it in order with the other changes.
     topic.creation.default.partitions: 1
     topic.creation.default.replication.factor: -1
-    # The remaining settings make the events exact. See docs/connectors.md#types.
+    # The remaining settings make the events exact. See docs/guides/connectors.md#types.
     # By default, truncates are skipped.
     skipped.operations: none
     # By default, NaN and infinite numerics become NULL, and trailing zeros are dropped.

@@ -1,5 +1,5 @@
 # A secured cluster with the REST API, the web console and the schema registry. The gateway serves
-# HTTPS, and every caller logs in as a Kafka user. See docs/kubernetes-gateway.md.
+# HTTPS, and every caller logs in as a Kafka user. See docs/kubernetes/gateway.md.
 apiVersion: millrace.dev/v1
 kind: KafkaCluster
 metadata:

@@ -146,7 +146,7 @@ fn offline_message(health: &ClusterHealth) -> String {
     };
     format!(
         "{}. Bring back the brokers with their volumes. If the volumes are lost, {remedy} (see \
-         docs/recover.md)",
+         docs/operations/recover.md)",
         describe("offline", &health.offline, health.offline_count)
     )
 }

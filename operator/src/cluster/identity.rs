@@ -155,7 +155,7 @@ fn describe(holders: &BTreeMap<&str, Vec<String>>) -> String {
         .iter()
         .map(|(id, claims)| format!("cluster {id} is on {}", claims.join(", ")));
     format!(
-        "{}. Bind the claims to the volumes of one cluster (see docs/gitops.md)",
+        "{}. Bind the claims to the volumes of one cluster (see docs/kubernetes/gitops.md)",
         Vec::from_iter(groups).join(", and ")
     )
 }

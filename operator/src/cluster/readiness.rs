@@ -131,7 +131,7 @@ impl StatusInputs<'_> {
         let (pod, _) = self.snapshot.pods_with_deleted_claims().next()?;
         let message = format!(
             "{} was deleted, so the operator does not restart {pod}. Deleting that pod replaces the \
-             volume with an empty one; to keep the data, see docs/gitops.md first",
+             volume with an empty one; to keep the data, see docs/kubernetes/gitops.md first",
             names::claim(pod)
         );
         Some(ConditionDetail::new("VolumeDeleted", message))

@@ -93,7 +93,7 @@ struct JoinAttempts {
 }
 
 const REJOIN_ADVICE: &str = "to rejoin, it needs newly formatted log directories; after a recovery, \
-     the old ones may hold the only copy of some records, so see docs/recover.md first";
+     the old ones may hold the only copy of some records, so see docs/operations/recover.md first";
 
 impl Quorum {
     pub(crate) async fn bootstrap_or_join(

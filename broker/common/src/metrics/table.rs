@@ -417,7 +417,7 @@ pub fn page() -> String {
     let mut page = String::from(
         "# Metrics\n\n<!-- Generated from the table in the source; do not edit. -->\n\n`/metrics` \
          exposes these metrics in the OpenMetrics format, which Prometheus reads. See \
-         [Observability](../observability.md) for how to scrape it.\n\nAt most \
+         [Observability](../operations/observability.md) for how to scrape it.\n\nAt most \
          `millrace.metrics.max.topics` topics get their own label, and the rest are aggregated \
          under `topic=\"_other\"`. Likewise, at most `millrace.metrics.max.group.topics` group and \
          topic pairs get their own lag series, and the rest are summed under `group=\"_other\"`. A \

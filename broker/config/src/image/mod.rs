@@ -1,5 +1,5 @@
 //! The configuration of a broker in the container image, which follows the conventions of the
-//! `apache/kafka` image so that its compose files keep working. See `docs/docker.md`.
+//! `apache/kafka` image so that its compose files keep working. See `docs/operations/docker.md`.
 //!
 //! From lowest to highest precedence, the sources are the image's settings file, a mounted
 //! `server.properties`, `KAFKA_*` variables, `MILLRACE_*` variables and `--override`.

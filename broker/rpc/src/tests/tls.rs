@@ -128,12 +128,12 @@ async fn both_sides_verify_certificates_and_explain_failures() {
     "#]]).await;
 
     check(None, Some(&good), expect![[r#"
-        dialer: the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/cluster.md)
+        dialer: the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/operations/cluster.md)
         acceptor: the peer does not use TLS, but this broker does: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS
     "#]]).await;
     check(Some(&good), None, expect![[r#"
         dialer: the peer closed the connection during the TLS handshake and probably does not use TLS: configure certificates on the peer, or set millrace.peer.allow.plaintext on this broker while migrating to TLS
-        acceptor: the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/cluster.md)
+        acceptor: the peer uses TLS, but this broker does not: configure certificates on this broker (see docs/operations/cluster.md)
     "#]]).await;
 }
 

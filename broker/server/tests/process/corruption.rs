@@ -194,7 +194,7 @@ fn corrupt_last_block_keeps_its_directory_offline_until_the_loss_is_accepted() {
     let log_dir = corrupt.path().join("log");
     let (file, at) = find(&log_dir, "111:19:");
     flip_bit(&file, at);
-    let expected = ["is corrupt at position", "docs/cluster.md"];
+    let expected = ["is corrupt at position", "docs/operations/cluster.md"];
     check_stays_offline(corrupt.path(), healthy.path(), 112, &expected);
     std::fs::write(log_dir.join("accept-data-loss"), "").expect("written");
     let engine = open(&[corrupt.path()]).expect("the loss is accepted");

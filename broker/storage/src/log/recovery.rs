@@ -67,7 +67,7 @@ impl RequiredEnd {
         if !self.accepts_loss {
             let reason = format!(
                 "{reason}; this part of the log had been synced (see \"Corrupt shared log\" in \
-                 docs/cluster.md)"
+                 docs/operations/cluster.md)"
             );
             return Err(Error::corrupt(file, position, reason));
         }

@@ -103,7 +103,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
             if !hanging.is_empty() {
                 output::note(
                     "A live transaction is listed too if you may not describe its transactional \
-                     ID.\nTo end one, see docs/runbooks.md#millracehangingtransaction.",
+                     ID.\nTo end one, see docs/operations/runbooks.md#millracehangingtransaction.",
                 );
             }
             Ok(())

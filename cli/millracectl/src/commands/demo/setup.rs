@@ -43,7 +43,7 @@ impl fmt::Display for NotEmpty {
         write!(
             formatter,
             "{}, but the demo needs an empty one; nothing was changed. To start an earlier demo \
-             over, see docs/demo.md",
+             over, see docs/getting-started/demo.md",
             self.0
         )
     }

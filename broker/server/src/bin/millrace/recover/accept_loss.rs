@@ -62,7 +62,7 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
     } else if log_dirs.report().is_ok_and(|report| is_alone(&report)) {
         return Err(
             "the metadata lists no other node, so this may be its only copy; run again with \
-             --nodes 1, or see \"Replace a broker's first log directory\" in docs/recover.md"
+             --nodes 1, or see \"Replace a broker's first log directory\" in docs/operations/recover.md"
                 .to_owned(),
         );
     } else {
@@ -102,7 +102,7 @@ fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let replica = report
         .metadata
         .as_ref()
-        .ok_or("the metadata is unreadable; see \"Restore the metadata\" in docs/recover.md")?;
+        .ok_or("the metadata is unreadable; see \"Restore the metadata\" in docs/operations/recover.md")?;
     if !is_alone(&report) {
         return Err("the cluster has other nodes; run again with the correct --nodes".to_owned());
     }
