@@ -1,7 +1,9 @@
 """One `make run`, and the directory and environment of the reader's terminals."""
 
+from pathlib import Path
+
 import pytest
-from harness.installed import REPOSITORY, execute
+from harness.installed import REPOSITORY, execute, go_program, maven_jars
 from harness.make_run import MakeRun
 from harness.sql import JAVA_OPTIONS, LAUNCHER
 from harness.systems import Millrace
@@ -22,6 +24,14 @@ def shell_prefix(tmp_path_factory):
     # Installations must not count against the deadline of a command.
     execute(LAUNCHER, "--help")
     execute(REPOSITORY / "examples" / "kafka-streams" / "run.sh", "--install")
+    go_program(REPOSITORY / "examples" / "first-app" / "go")
+    maven_jars(REPOSITORY / "examples" / "first-app" / "java" / "pom.xml")
+
+    # Hide the developer's millracectl contexts, but keep the settings of the package managers.
+    config = tmp_path_factory.mktemp("config")
+    for name in ("go", "pip"):
+        if (settings := Path.home() / ".config" / name).exists():
+            (config / name).symlink_to(settings)
 
     root = tmp_path_factory.mktemp("repository")
     for name in ("bin", "config", "examples", "tools"):
@@ -34,5 +44,7 @@ def shell_prefix(tmp_path_factory):
         "JAVA_OPTS": " ".join([*JAVA_OPTIONS, f"-Djava.io.tmpdir={root}"]),
         "MILLRACE_HOME": root,
         "PROGRAMS": Millrace().programs,
+        "XDG_CONFIG_HOME": config,
     }
-    return ["env", f"--chdir={root}", *(f"{name}={value}" for name, value in variables.items())]
+    assignments = [f"{name}={value}" for name, value in variables.items()]
+    return ["env", f"--chdir={root}", "--unset=MILLRACECTL_CONTEXT", *assignments]

@@ -10,6 +10,10 @@ from .steps import read_steps
 # Each page with the section to follow, or None for all of it. List a new page in suites.toml too.
 TUTORIALS = {
     REPOSITORY / "README.md": "Quickstart",
+    REPOSITORY / "docs" / "getting-started" / "README.md": "Write and read a record",
+    REPOSITORY / "docs" / "getting-started" / "first-application.md": None,
+    REPOSITORY / "docs" / "guides" / "large-messages.md": None,
+    REPOSITORY / "docs" / "operations" / "production.md": None,
     REPOSITORY / "docs" / "guides" / "rest-api.md": None,
     REPOSITORY / "docs" / "guides" / "schema-registry.md": None,
     REPOSITORY / "docs" / "guides" / "connect.md": "Copy data with Connect",
