@@ -21,7 +21,7 @@ use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
-use millrace_limits::{Holder, Pool, Reservation, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Pool, Reservation};
 use millrace_process::contain_panic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;

@@ -17,7 +17,7 @@ use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
-use millrace_limits::{KeyedLocks, Pool, AllowanceRule};
+use millrace_limits::{AllowanceRule, KeyedLocks, Pool};
 use millrace_metadata as metadata;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;

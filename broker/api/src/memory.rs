@@ -16,7 +16,7 @@
 use super::{Reply, RequestContext};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan, MemoryUsage};
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holder, Ledger, MemoryBudget, Pool, Reservation, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Ledger, MemoryBudget, Pool, Reservation};
 use millrace_wire::ApiKey;
 use millrace_wire::check::MessageShape;
 use millrace_wire::messages::traits::Encodable;

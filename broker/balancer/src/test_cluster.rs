@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::{BrokerStatus, Move, PartitionLoad, PartitionStatus, Plan, PlannerInput};
-use millrace_common::ports::{RaftGroupId, PreparedCommand, StateMachine as _};
+use millrace_common::ports::{PreparedCommand, RaftGroupId, StateMachine as _};
 use millrace_metadata::{
     Broker, BrokerId, BrokerState, MetadataCommand, MetadataImage, MetadataStateMachine, NewTopic,
     Partition, Placement, features,

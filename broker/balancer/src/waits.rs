@@ -43,7 +43,9 @@ impl ReassignmentWait {
     }
 }
 
-pub(crate) fn blocked_reassignments(model: &Model<'_>) -> BTreeMap<RaftGroupId, BlockedReassignment> {
+pub(crate) fn blocked_reassignments(
+    model: &Model<'_>,
+) -> BTreeMap<RaftGroupId, BlockedReassignment> {
     model
         .partitions
         .iter()

@@ -4,7 +4,7 @@
 use crate::connections::dispatcher::BrokerInfo;
 use crate::quorum::history::LocalHistory;
 use millrace_balancer::ReassignmentWait;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::Peers;

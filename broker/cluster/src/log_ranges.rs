@@ -41,7 +41,10 @@ impl LogRange {
 impl Cluster {
     /// Returns the ranges of partitions that other brokers lead. A partition is missing from the
     /// result if it has no leader, or if its leader does not respond in time.
-    pub async fn remote_log_ranges(&self, groups: BTreeSet<RaftGroupId>) -> HashMap<RaftGroupId, LogRange> {
+    pub async fn remote_log_ranges(
+        &self,
+        groups: BTreeSet<RaftGroupId>,
+    ) -> HashMap<RaftGroupId, LogRange> {
         let mut by_leader: BTreeMap<BrokerId, Vec<RaftGroupId>> = BTreeMap::new();
         for group in groups {
             if let Some(leader) = self.leaders().get(group) {
@@ -76,7 +79,10 @@ impl Cluster {
 }
 
 /// Returns the ranges of those partitions among `groups` that this broker leads.
-pub(crate) fn led_log_ranges(context: &Context, groups: Vec<RaftGroupId>) -> Vec<(RaftGroupId, LogRange)> {
+pub(crate) fn led_log_ranges(
+    context: &Context,
+    groups: Vec<RaftGroupId>,
+) -> Vec<(RaftGroupId, LogRange)> {
     let Some(engine) = context.engine() else {
         return Vec::new();
     };

@@ -1,6 +1,6 @@
 //! Metadata images for unit tests.
 
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, Topic};
 use std::ops::Range;
 

@@ -6,7 +6,7 @@ use crate::GroupCoordinators;
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_group::state_machine::GroupStateMachine;
-use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use millrace_wire::ErrorCode;
 use std::time::Instant;
 

@@ -61,7 +61,10 @@ impl GroupCoordinators {
         let image = metadata.image();
         let catalog = Arc::new(TopicCatalog::from_image(&image));
         let groups = Arc::new(GroupCoordinators {
-            budgets: GroupBudgets::new(memory, AllowanceRule::new(config.principal_allowance_percent)),
+            budgets: GroupBudgets::new(
+                memory,
+                AllowanceRule::new(config.principal_allowance_percent),
+            ),
             slots: CoordinatorSlots::new(
                 replicas.clone(),
                 ms(config.offsets_commit_timeout_ms.into()),

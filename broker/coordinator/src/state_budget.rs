@@ -6,7 +6,7 @@
 //! Each principal has an allowance of the limit: see docs/design/coordinator-allowances.md.
 
 use millrace_common::log_limiter::LogLimiter;
-use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

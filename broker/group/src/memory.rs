@@ -98,8 +98,8 @@ impl JoinParams {
 impl SyncParams {
     pub(crate) fn assignment_bytes(&self) -> usize {
         self.assignments
-            .iter()
-            .map(|(_, assignment)| assignment_bytes(assignment))
+            .values()
+            .map(|assignment| assignment_bytes(assignment))
             .sum()
     }
 }

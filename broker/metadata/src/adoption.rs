@@ -7,7 +7,7 @@
 use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecord};
 use super::rewind::IDS_PER_INDEX;
 use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;

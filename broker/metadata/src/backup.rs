@@ -7,9 +7,9 @@
 //! <bytes>
 //! ```
 
-use millrace_common::ports::{Index, Term, EntryId};
 use crate::{BrokerId, MetadataImage, MetadataStateMachine, machine};
 use bytes::Bytes;
+use millrace_common::ports::{EntryId, Index, Term};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -164,7 +164,8 @@ mod tests {
     use proptest::prelude::*;
 
     fn backup(cluster_id: String, body: Vec<u8>) -> Backup {
-        let mut header = BackupHeader::new(cluster_id, 3, EntryId { term: 4, index: 50 }, 1_700_000_000);
+        let mut header =
+            BackupHeader::new(cluster_id, 3, EntryId { term: 4, index: 50 }, 1_700_000_000);
         header.bytes = body.len() as u64;
         header.crc32c = crc32c::crc32c(&body);
         Backup {

@@ -17,7 +17,7 @@ use super::quotas;
 use super::usage;
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holdings, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holdings, Ledger};
 use std::collections::BTreeMap;
 use std::io;
 use uuid::Uuid;
@@ -181,7 +181,8 @@ impl MetadataLimits {
             bytes.add(tenant, held.bytes);
             replicas.add(tenant, held.replicas(broker));
         }
-        let ledger = |capacity, holdings| Ledger::with_holdings(capacity, self.allowances, holdings);
+        let ledger =
+            |capacity, holdings| Ledger::with_holdings(capacity, self.allowances, holdings);
         [
             ("metadata", ledger(self.max_image_bytes(image), bytes)),
             (

@@ -6,7 +6,7 @@
 //! that one backup is restored. See `docs/design/disaster-recovery.md`.
 
 use super::{BrokerId, MetadataImage, PRODUCER_ID_BLOCK, Partition};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 
 /// 2025-01-01 in Unix time. Log indexes count the milliseconds since then, and terms the seconds.
 const CLOCK_ORIGIN_MS: u64 = 1_735_689_600_000;

@@ -9,7 +9,7 @@
 
 use crate::producers::MAX_PRODUCERS;
 use crate::small_map::SmallMap;
-use millrace_limits::{Holder, Holdings, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -10,7 +10,7 @@ use super::producer::{ProducerBatch, is_ahead};
 use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_limits::Holder;
 use millrace_raft::RaftError;
 use millrace_tiered::{EpochRecord, Manifest};

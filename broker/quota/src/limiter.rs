@@ -6,7 +6,7 @@ use super::pacer::{Pacer, Pacing, PacingQueue};
 use super::rate::{QuotaWindows, Rate};
 use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 use super::token_bucket::TokenBucket;
-use millrace_limits::{Holder, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Ledger};
 use millrace_metadata::Quotas;
 use parking_lot::{Mutex, RwLock};
 use std::hash::{BuildHasher as _, RandomState};

@@ -2,7 +2,7 @@
 
 use super::rate::{QuotaWindows, Rate};
 use super::token_bucket::TokenBucket;
-use millrace_limits::{Holder, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Ledger};
 use std::collections::hash_map::{Entry, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Group commit: combines the writes of many raft groups into one log write.
 
-use millrace_common::ports::{RaftGroupId, GroupWrite};
+use millrace_common::ports::{GroupWrite, RaftGroupId};
 
 /// The next batch to be submitted. Its token is assigned up front, so that a group can record which
 /// batch it is waiting for.
@@ -42,7 +42,10 @@ impl LogBatch {
         let at = match *position {
             Some(BatchPosition { token, at }) if token == self.token => at,
             _ => {
-                *position = Some(BatchPosition { token: self.token, at: self.writes.len() });
+                *position = Some(BatchPosition {
+                    token: self.token,
+                    at: self.writes.len(),
+                });
                 return self.writes.push((group, write));
             }
         };

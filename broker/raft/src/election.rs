@@ -11,7 +11,7 @@ use super::election_queue::Priority;
 use super::liveness::PeerLiveness;
 use super::node::Node;
 use super::ready::WritePipeline;
-use millrace_common::ports::{Term, GroupLog, PeerId, Transport};
+use millrace_common::ports::{GroupLog, PeerId, Term, Transport};
 
 /// While a replica is waiting for votes, only one tick in this many counts. The election is still
 /// retried eventually if the votes were lost.

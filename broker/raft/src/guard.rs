@@ -18,7 +18,7 @@ use std::cell::{Cell, RefCell};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{Term, Index, PeerId, GroupLog, all_members};
+use millrace_common::ports::{GroupLog, Index, PeerId, Term, all_members};
 
 /// An error opening a replica from its log and state machine.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,11 @@ pub enum OpenError {
     #[error("cannot read the raft log: {0}")]
     Read(#[from] raft::Error),
     #[error("applied index {applied} is outside the log, which spans indexes {first} to {last}")]
-    Gap { applied: Index, first: Index, last: Index },
+    Gap {
+        applied: Index,
+        first: Index,
+        last: Index,
+    },
     #[error("commit index {commit} is beyond the last log index {last}")]
     CommitMissing { commit: Index, last: Index },
     #[error(

@@ -7,7 +7,7 @@
 
 use raft::eraftpb::{Message, MessageType};
 
-use millrace_common::ports::{Term, RaftGroupId, Transport};
+use millrace_common::ports::{RaftGroupId, Term, Transport};
 
 /// Ticks between early responses. This is frequent enough for a leader that checks its quorum every
 /// ten ticks.

@@ -7,7 +7,7 @@ use raft::{Changer, Storage};
 
 use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::{Index, PeerId, GroupLog};
+use millrace_common::ports::{GroupLog, Index, PeerId};
 
 /// The state of the empty entry with which a leader confirms the current membership.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,7 +17,11 @@ enum Confirmation {
     Proposed(Index),
 }
 
-impl Default for Confirmation { fn default() -> Self { Confirmation::Proposed(0) } }
+impl Default for Confirmation {
+    fn default() -> Self {
+        Confirmation::Proposed(0)
+    }
+}
 
 /// The reason a membership change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,8 +74,10 @@ impl Membership {
 
     /// Leader only: returns whether a majority has persisted that the membership is committed.
     pub(super) fn is_confirmed(&self, node: &Node<impl GroupLog>) -> bool {
-        let Confirmation::Proposed(index) = self.confirmation else { return false; };
-!node.raft.has_pending_conf() && node.raft.raft_log.applied >= index
+        let Confirmation::Proposed(index) = self.confirmation else {
+            return false;
+        };
+        !node.raft.has_pending_conf() && node.raft.raft_log.applied >= index
     }
 
     /// Uses the empty entry that a new leader has just appended as the confirmation entry.
@@ -86,7 +92,12 @@ impl Membership {
     }
 
     /// Passes the membership as of `index`, which raft already uses, on to the log.
-    pub(super) fn store(&mut self, node: &mut Node<impl GroupLog>, index: Index, state: &ConfState) {
+    pub(super) fn store(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
+        index: Index,
+        state: &ConfState,
+    ) {
         self.index = index;
         node.mut_store().log.set_conf_state(index, state);
     }

@@ -13,7 +13,7 @@ use super::quiescence::Quiescence;
 use super::reply::RaftError;
 use super::settings::RaftSettings;
 use super::worker::GroupConfig;
-use millrace_common::ports::{Index, RaftGroupId, GroupLog, PeerId};
+use millrace_common::ports::{GroupLog, Index, PeerId, RaftGroupId};
 
 /// An error after which this replica can no longer be trusted and must go offline.
 pub(super) struct ReplicaFault(pub(super) Arc<str>);

@@ -10,7 +10,7 @@ use super::batch::{BatchPosition, LogBatch};
 use super::heartbeat_responses::{SlowWriteState, hold_messages, is_heartbeat_response};
 use super::node::{Node, ReplicaFault};
 use super::quiescence::mark_heartbeats;
-use millrace_common::ports::{Index, Term, GroupLog, GroupWrite, Transport};
+use millrace_common::ports::{GroupLog, GroupWrite, Index, Term, Transport};
 
 /// One or more readies whose writes are all in one batch or in earlier batches.
 struct UnsyncedReady {

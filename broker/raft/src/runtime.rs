@@ -16,7 +16,7 @@ use super::reply::{RaftError, Reply};
 use super::stats::WorkerStats;
 use super::worker::{Delivery, Worker};
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{Ack, RaftGroupId, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{Ack, LogStore, PeerId, RaftGroupId, StateMachine, Transport};
 
 /// Maximum number of events handled before raft's readies are processed. A higher value would make
 /// batches larger and the first event wait longer.

@@ -115,7 +115,9 @@ mod tests {
     #[test]
     fn group_keeps_its_slot_until_removed() {
         let mut slots = GroupSlots::new();
-        let slot_indexes: Vec<usize> = (0..100).map(|id| slots.insert(RaftGroupId(id), id)).collect();
+        let slot_indexes: Vec<usize> = (0..100)
+            .map(|id| slots.insert(RaftGroupId(id), id))
+            .collect();
         assert_eq!(slots.remove(RaftGroupId(7)), Some((slot_indexes[7], 7)));
         assert_eq!(slots.remove(RaftGroupId(7)), None);
         assert_eq!(slots.at(slot_indexes[7]), None);

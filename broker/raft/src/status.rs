@@ -8,7 +8,7 @@ use raft::{ProgressState, StateRole};
 use super::liveness::PeerLiveness;
 use super::membership::Membership;
 use super::node::Node;
-use millrace_common::ports::{Index, Term, GroupLog, PeerId};
+use millrace_common::ports::{GroupLog, Index, PeerId, Term};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftRole {

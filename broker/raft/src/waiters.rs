@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use super::node::Node;
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::{Index, Ack, GroupLog};
+use millrace_common::ports::{Ack, GroupLog, Index};
 
 struct Waiter<O, R> {
     index: Index,
@@ -45,7 +45,13 @@ impl<O, R> Waiters<O, R> {
         self.committed.shrink_to_fit();
     }
 
-    pub(super) fn wait(&mut self, index: Index, ack: Ack, result: Result<O, R>, reply: Reply<O, R>) {
+    pub(super) fn wait(
+        &mut self,
+        index: Index,
+        ack: Ack,
+        result: Result<O, R>,
+        reply: Reply<O, R>,
+    ) {
         let (queue, voters) = match ack {
             Ack::Proposed => return reply.send(result.map_err(RaftError::Rejected)),
             Ack::Persisted => (&mut self.persisted, 0),

@@ -25,7 +25,9 @@ use super::slots::GroupSlots;
 use super::stats::{Summary, WorkerStats};
 use super::status::RaftStatus;
 use super::tick_schedule::{TickMode, TickSchedule};
-use millrace_common::ports::{Index, Ack, RaftGroupId, GroupLog, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{
+    Ack, GroupLog, Index, LogStore, PeerId, RaftGroupId, StateMachine, Transport,
+};
 
 /// Maximum number of passes that `run_ready` makes over the groups before it returns to accept new
 /// events. `RaftSettings::max_apply_bytes` bounds what a group applies in one pass.
@@ -377,7 +379,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Returns the status of the groups that this worker leads, if they are awake, are listed in
     /// `quiesced`, or have received an unavailability notice since the previous call.
-    pub fn awake_leader_statuses(&mut self, quiesced: &[RaftGroupId]) -> Vec<(RaftGroupId, RaftStatus)> {
+    pub fn awake_leader_statuses(
+        &mut self,
+        quiesced: &[RaftGroupId],
+    ) -> Vec<(RaftGroupId, RaftStatus)> {
         let mut others = std::mem::take(&mut self.notified);
         others.extend(quiesced);
         let others = others
@@ -641,7 +646,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             .iter()
             .filter_map(|(group, _)| {
                 let slot = self.groups.slot(*group)?;
-                Some(BatchMember { slot, incarnation: self.groups.at(slot)?.incarnation })
+                Some(BatchMember {
+                    slot,
+                    incarnation: self.groups.at(slot)?.incarnation,
+                })
             })
             .collect();
 

@@ -1,11 +1,11 @@
 //! The active controller's work in the bucket: it backs up the metadata, and deletes the objects of
 //! deleted topics. Both act only on committed metadata, so a deposed controller can do no harm.
 
-use millrace_common::ports::{EntryId};
 use crate::bucket::Bucket;
 use crate::error::TaskError;
 use crate::{RemoteStorage, StoreError, blocking, stats};
 use futures_util::TryStreamExt as _;
+use millrace_common::ports::EntryId;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::remote::RemoteChange;
@@ -123,7 +123,12 @@ impl RemoteStorage {
         let rewound_at = image.last_rewind.index;
         let cluster_id = self.cluster_id.clone();
         let now_s = now_ms().unsigned_abs() / 1_000;
-        let header = BackupHeader::new(cluster_id, self.config.node_id, EntryId { term, index }, now_s);
+        let header = BackupHeader::new(
+            cluster_id,
+            self.config.node_id,
+            EntryId { term, index },
+            now_s,
+        );
         let bytes = blocking(move || Backup::of(&image, header).encode())
             .await?
             .map_err(TaskError::Other)?;

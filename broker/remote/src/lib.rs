@@ -52,7 +52,7 @@ use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_config::BrokerConfig;
 use millrace_coordinator::GroupCoordinators;
-use millrace_limits::{Ledger, Pool, AllowanceRule};
+use millrace_limits::{AllowanceRule, Ledger, Pool};
 use millrace_metadata::remote::RemoteChange;
 use millrace_metadata::{MetadataCommand, MetadataHandle};
 use parking_lot::Mutex;

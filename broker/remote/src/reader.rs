@@ -18,7 +18,7 @@ use crate::rate_limit::RateLimit;
 use crate::{RemoteStats, Spawner, StoreError, stats};
 use millrace_common::ids::Offset;
 use millrace_common::log_limiter::LogLimiter;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_limits::{Holder, Pool, Reservation};
 use millrace_replica::PartitionHandle;
 use millrace_tiered::{Block, search};

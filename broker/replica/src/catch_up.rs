@@ -11,7 +11,7 @@ use crate::compaction;
 use crate::prune::prune_and_import;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_process::clock;
 use millrace_storage as storage;
 use millrace_storage::export;

@@ -4,7 +4,6 @@
 //! `cleanup_plan` decides when. Unsealed records are never compacted, just as Kafka never compacts
 //! the active segment. They are sealed for compaction when Kafka would roll a new segment.
 
-use millrace_storage::compact::{RunEntry};
 use crate::cleanup_plan;
 use bytes::{Bytes, BytesMut};
 use millrace_common::append_times::AppendTimes;
@@ -17,6 +16,7 @@ use millrace_partition::cleaner::{
 };
 use millrace_partition::config::TopicConfig;
 use millrace_storage as storage;
+use millrace_storage::compact::RunEntry;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::rows::SealedRun;
 use millrace_storage::{compact, purge};
@@ -261,12 +261,7 @@ pub(super) fn read_batches(
 }
 
 /// Adds a batch to `entries`, keeping the batches of one entry together.
-pub(super) fn push(
-    entries: &mut Vec<RunEntry>,
-    base: Offset,
-    batch: Bytes,
-    max_timestamp_ms: i64,
-) {
+pub(super) fn push(entries: &mut Vec<RunEntry>, base: Offset, batch: Bytes, max_timestamp_ms: i64) {
     match entries.last_mut() {
         Some(last) if last.base == base => {
             let mut joined = BytesMut::with_capacity(last.batches.len() + batch.len());
@@ -275,6 +270,10 @@ pub(super) fn push(
             last.batches = joined.freeze();
             last.max_timestamp_ms = last.max_timestamp_ms.max(max_timestamp_ms);
         }
-        _ => entries.push(RunEntry { base, batches: batch, max_timestamp_ms }),
+        _ => entries.push(RunEntry {
+            base,
+            batches: batch,
+            max_timestamp_ms,
+        }),
     }
 }

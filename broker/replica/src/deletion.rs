@@ -1,9 +1,9 @@
 //! Partition deletion.
 
-use millrace_storage::log_dir::{ReplicaOrigin};
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error, OnlineLogDir};
 use millrace_common::ports::RaftGroupId;
+use millrace_storage::log_dir::ReplicaOrigin;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -125,7 +125,11 @@ impl Engine {
 
     /// Removes data that a failed move left in another directory. A complete copy with another
     /// `origin` than the deleted replica is kept, and is judged by itself at the next start.
-    fn discard_move_leftovers(&self, group: RaftGroupId, origin: ReplicaOrigin) -> Result<(), Error> {
+    fn discard_move_leftovers(
+        &self,
+        group: RaftGroupId,
+        origin: ReplicaOrigin,
+    ) -> Result<(), Error> {
         for OnlineLogDir { host, .. } in &self.log_dirs {
             let is_duplicate = host.log_dir.groups.get(group).is_ok()
                 && host.log_dir.groups.origin(group) == origin;

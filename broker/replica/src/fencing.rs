@@ -2,7 +2,7 @@
 //! recovery, or a replica whose log belongs to another raft peer.
 
 use super::Engine;
-use millrace_common::ports::{RaftGroupId, PeerId, all_members};
+use millrace_common::ports::{PeerId, RaftGroupId, all_members};
 
 impl Engine {
     /// Marks the local metadata replica as untrustworthy. See [`Engine::metadata_failed`].

@@ -5,7 +5,7 @@ use super::log_dir_host::RaftWorker;
 use super::metadata_host::MetadataHost;
 use super::{Engine, Error};
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{RaftGroupId, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{LogStore, PeerId, RaftGroupId, StateMachine, Transport};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, Priority, RaftStatus, Reply, Worker};
 use raft::SnapshotStatus;
@@ -126,7 +126,8 @@ impl Engine {
     /// is full drops them, unless they report a lost leader, which a quiesced follower has no other
     /// way to notice.
     pub fn apply_leadership_ops(&self, ops: &[(RaftGroupId, LeadershipOp)]) {
-        let is_loss = |(_, op): &(RaftGroupId, LeadershipOp)| matches!(op, LeadershipOp::LeaderLost(_));
+        let is_loss =
+            |(_, op): &(RaftGroupId, LeadershipOp)| matches!(op, LeadershipOp::LeaderLost(_));
         let hosts = self.log_dirs.iter().map(|dir| &dir.host);
         for (raft, ops) in hosts.flat_map(|host| host.split_by_worker(ops, |(group, _)| *group)) {
             let has_losses = ops.iter().any(is_loss);

@@ -8,7 +8,7 @@ use super::shared::SharedPartition;
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Ack, RaftGroupId, PeerId};
+use millrace_common::ports::{Ack, PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use millrace_partition::producer::Producer;
 use millrace_partition::timestamps::{TimestampAndOffset, first_record_at_or_after};

@@ -57,7 +57,7 @@ pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
 pub use stored::StoredLog;
 pub use unclean_election::{LogSummary, survivor_membership};
 
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId, UncleanElection};
 use millrace_partition::{RoleChanges, TopicConfig};
 use millrace_raft::settings::RaftSettings;
@@ -339,7 +339,10 @@ impl Engine {
     }
 
     /// Creates and starts single-replica partitions.
-    pub fn create(&self, new: &[(RaftGroupId, TopicConfig)]) -> Result<Vec<PartitionHandle>, Error> {
+    pub fn create(
+        &self,
+        new: &[(RaftGroupId, TopicConfig)],
+    ) -> Result<Vec<PartitionHandle>, Error> {
         let groups: Vec<_> = new
             .iter()
             .map(|(group, _)| (*group, vec![SOLE_PEER]))
@@ -449,7 +452,8 @@ impl Engine {
         specs: Vec<(RaftGroupId, ReplicaSpec)>,
     ) -> Vec<(RaftGroupId, Result<PartitionHandle, Error>)> {
         let mut started = Vec::new();
-        let mut by_dir: Vec<Vec<(RaftGroupId, ReplicaSpec)>> = vec![Vec::new(); self.log_dirs.len()];
+        let mut by_dir: Vec<Vec<(RaftGroupId, ReplicaSpec)>> =
+            vec![Vec::new(); self.log_dirs.len()];
         {
             let dormant = self.dormant.read();
             for (group, spec) in specs {

@@ -13,7 +13,7 @@ use super::unclean_election::prepare_survivor;
 use super::{EngineOptions, Error, LogDirStatus, ReplicaSpec};
 use bytes::Bytes;
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{RaftGroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{PeerId, RaftGroupId, StateMachine as _};
 use millrace_metadata as metadata;
 use millrace_partition::signals::MaintenanceSignals;
 use millrace_partition::{Partition, PartitionFault, RoleChanges, TopicConfig};

@@ -1,7 +1,7 @@
 //! The engine's interface to the network, which carries raft messages to other brokers.
 
 use super::EngineOptions;
-use millrace_common::ports::{RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{PeerId, RaftGroupId, Transport};
 use millrace_metadata::BrokerId;
 use raft::eraftpb::Message;
 use std::fmt;

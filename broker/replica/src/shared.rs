@@ -5,7 +5,7 @@ use super::Error;
 use super::backpressure::Backpressure;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::{Ack, RaftGroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{Ack, PeerId, RaftGroupId, StateMachine as _};
 use millrace_metadata::BrokerId;
 use millrace_partition::{
     Command, Output, Partition, PartitionRejection, PartitionView, TopicConfig,

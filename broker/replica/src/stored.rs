@@ -3,7 +3,7 @@
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{RaftGroupId, GroupLog as _, all_members};
+use millrace_common::ports::{GroupLog as _, RaftGroupId, all_members};
 use millrace_storage::log_dir::ReplicaLabel;
 use millrace_storage::{import, retention};
 use raft::Storage as _;

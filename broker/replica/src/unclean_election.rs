@@ -6,7 +6,7 @@
 
 use super::{Engine, Error, ReplicaSpec};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Term, Index, RaftGroupId, GroupLog as _, PeerId, all_members};
+use millrace_common::ports::{GroupLog as _, Index, PeerId, RaftGroupId, Term, all_members};
 use millrace_metadata::UncleanElection;
 use millrace_storage::GroupLog;
 use millrace_storage::import;

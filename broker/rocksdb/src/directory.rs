@@ -73,7 +73,9 @@ impl ReadOnlyLogDir {
                 match (keys::parse_run(key), SealedRun::decode(value)) {
                     (Some(key), Ok(run)) => runs.entry(key.group).or_default().push(run),
                     (Some(keys::RecordKey { group, base, .. }), Err(error)) => {
-                        corrupt.push(format!("run row of group {group} at offset {base}: {error}"));
+                        corrupt.push(format!(
+                            "run row of group {group} at offset {base}: {error}"
+                        ));
                     }
                     (None, _) => corrupt.push(format!("malformed run row key {key:02x?}")),
                 }

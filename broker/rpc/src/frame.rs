@@ -6,7 +6,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::cursor::{Cursor, DecodeError};
 use super::mac::{FrameMac, MAC_BYTES};
 use super::{BrokerId, MAX_BROKERS};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 
 /// The length and the kind.
 pub(super) const HEADER_BYTES: usize = 5;

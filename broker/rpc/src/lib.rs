@@ -80,7 +80,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_tls::Certificates;
 
 mod accept;

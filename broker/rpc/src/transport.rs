@@ -10,7 +10,7 @@ use super::context::PeerContext;
 use super::frame::{FrameBody, OVERHEAD_BYTES, OutgoingFrame};
 use super::messages;
 use super::{BrokerId, Lane};
-use millrace_common::ports::{RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{PeerId, RaftGroupId, Transport};
 
 /// A batch is sent without waiting for a flush when it would exceed this size.
 const MAX_BATCH_BYTES: usize = 256 << 10;

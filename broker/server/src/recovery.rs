@@ -4,7 +4,7 @@
 //!
 //! **Invariant:** a broker never starts on directories with an unfinished recovery.
 
-use millrace_common::ports::{Index, Term, PeerId};
+use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_storage::log::ACCEPT_LOSS_FILE;
 use serde::{Deserialize, Serialize};

@@ -8,7 +8,9 @@ use crate::state_machine::{Observations, ObservedStateMachine, State};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, GroupWrite, LogStore, PeerId, StateMachine as _, Transport};
+use millrace_common::ports::{
+    GroupWrite, LogStore, PeerId, RaftGroupId, StateMachine as _, Transport,
+};
 use millrace_metadata as metadata;
 use millrace_partition::{Partition, PartitionView, Positions, TopicConfig};
 use millrace_raft::{GroupConfig, RaftRole, RaftSettings, Worker};
@@ -422,7 +424,11 @@ impl RunningBroker {
             })
     }
 
-    pub fn checkpoint(&mut self, group: RaftGroupId, overstate_applied: bool) -> Option<Checkpoint> {
+    pub fn checkpoint(
+        &mut self,
+        group: RaftGroupId,
+        overstate_applied: bool,
+    ) -> Option<Checkpoint> {
         let status = self.worker.status(group)?;
         let machine = self.worker.machine_mut(group)?.snapshot().ok()?;
         let partition = self.worker.machine(group)?.partition();

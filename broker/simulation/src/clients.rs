@@ -3,7 +3,7 @@
 
 use crate::state_machine::{self, into_partition_result};
 use bytes::Bytes;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_partition::{Output, PartitionRejection, PartitionView};
 use millrace_raft::{RaftError, Reply};
 use millrace_wire::control::{ControlType, EndMarker};

@@ -2,7 +2,7 @@
 
 use crate::oracle::CheckResult;
 use crate::world::World;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_raft::{RaftRole, RaftStatus, Reply};
 use millrace_storage::seal;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};

@@ -3,7 +3,7 @@
 use crate::network::InFlightMessage;
 use crate::oracle::{CheckResult, violation};
 use crate::world::World;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
 use rand::Rng;
@@ -68,7 +68,12 @@ impl World {
         }
     }
 
-    fn report_unroutable(&mut self, from: usize, group: RaftGroupId, message: &Message) -> CheckResult {
+    fn report_unroutable(
+        &mut self,
+        from: usize,
+        group: RaftGroupId,
+        message: &Message,
+    ) -> CheckResult {
         if message.get_msg_type() == MessageType::MsgSnapshot {
             let worker = &mut self.running(from).worker;
             worker.report_snapshot(group, message.to, SnapshotStatus::Failure);

@@ -5,7 +5,7 @@ use crate::broker::OpenError;
 use crate::oracle::{CheckResult, violation};
 use crate::plan::InjectedBug;
 use crate::world::World;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::GROUP;
 use millrace_storage::Error;
 use millrace_storage::column_families;

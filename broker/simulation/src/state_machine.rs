@@ -2,7 +2,7 @@
 //! leadership changes for the oracle.
 
 use bytes::Bytes;
-use millrace_common::ports::{RaftGroupId, MergeResult, PeerId, PreparedCommand, StateMachine};
+use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, RaftGroupId, StateMachine};
 use millrace_metadata as metadata;
 use millrace_partition::{self as partition, Partition};
 use millrace_raft::RaftError;

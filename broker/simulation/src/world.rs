@@ -11,7 +11,7 @@ use crate::plan::{Event, Plan, Scenario};
 use crate::state_machine::Observation;
 use crate::tiered::FakeDirectory;
 use crate::trace::Trace;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata as metadata;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;

@@ -16,7 +16,11 @@ use millrace_common::ports::RaftGroupId;
 const ENTRIES_PER_ROW: usize = 128;
 
 /// Returns the rows for those of `aborted` whose markers are in `run`.
-pub(crate) fn rows(id: RaftGroupId, run: &SealedRun, aborted: &[AbortedTransaction]) -> Vec<RowChange> {
+pub(crate) fn rows(
+    id: RaftGroupId,
+    run: &SealedRun,
+    aborted: &[AbortedTransaction],
+) -> Vec<RowChange> {
     let index_of = |offset| aborted.partition_point(|entry| entry.last_offset < offset);
     let in_run = &aborted[index_of(run.base_offset)..index_of(run.next_offset)];
     let row = |entries: &[AbortedTransaction]| {

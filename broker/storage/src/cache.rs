@@ -5,8 +5,8 @@
 //! that are not yet persisted stay in memory regardless of the budget. Raft's limit on uncommitted
 //! bytes bounds those.
 
-use millrace_common::ports::{Index};
 use super::group_log::{GroupLog, WeakGroupLog};
+use millrace_common::ports::Index;
 use parking_lot::Mutex;
 use raft::eraftpb::Entry;
 use std::collections::VecDeque;

@@ -218,10 +218,7 @@ fn switch_generations(
     Ok(stale.into_iter().map(|(id, ..)| id).collect())
 }
 
-fn split_into_runs(
-    entries: Vec<RunEntry>,
-    run_bytes: u64,
-) -> Vec<Vec<RunEntry>> {
+fn split_into_runs(entries: Vec<RunEntry>, run_bytes: u64) -> Vec<Vec<RunEntry>> {
     let mut chunks: Vec<Vec<RunEntry>> = Vec::new();
     let mut size = u64::MAX;
     for entry in entries {

@@ -52,7 +52,10 @@ pub fn runs() -> (Vec<u8>, Vec<u8>) {
 
 /// Returns the key range of one group's run rows.
 pub fn runs_of(group: RaftGroupId) -> (Vec<u8>, Vec<u8>) {
-    (prefixed(RUN, group), prefixed(RUN, RaftGroupId(group.0 + 1)))
+    (
+        prefixed(RUN, group),
+        prefixed(RUN, RaftGroupId(group.0 + 1)),
+    )
 }
 
 pub fn aborted(group: RaftGroupId, last_offset: Offset) -> Vec<u8> {
@@ -137,12 +140,18 @@ pub fn parse_record(key: &[u8]) -> Option<RecordKey> {
     let group = u64::from_be_bytes(key.get(..8)?.try_into().ok()?);
     let generation = u32::from_be_bytes(key.get(8..12)?.try_into().ok()?);
     let base = i64::from_be_bytes(key.get(12..)?.try_into().ok()?);
-    Some(RecordKey { group: RaftGroupId(group), generation, base: Offset(base) })
+    Some(RecordKey {
+        group: RaftGroupId(group),
+        generation,
+        base: Offset(base),
+    })
 }
 
 /// Parses a key that consists of a one-byte prefix and a group ID.
 pub fn parse_group(key: &[u8]) -> Option<RaftGroupId> {
-    Some(RaftGroupId(u64::from_be_bytes(key.get(1..)?.try_into().ok()?)))
+    Some(RaftGroupId(u64::from_be_bytes(
+        key.get(1..)?.try_into().ok()?,
+    )))
 }
 
 /// Returns the column family that holds a run, or `None` for an indexed run.

@@ -26,7 +26,11 @@ pub struct PlannedRead {
 /// Plans a read of whole entries that start at `range.from` and fit in `range.max_bytes`. Never
 /// waits for the disk. Returns `None` if there are no such entries, or if they are small,
 /// sealed or probably not in memory. `read::records` handles those cases.
-pub fn plan(log_dir: &LogDir, id: RaftGroupId, range: ReadRange) -> Result<Option<PlannedRead>, Error> {
+pub fn plan(
+    log_dir: &LogDir,
+    id: RaftGroupId,
+    range: ReadRange,
+) -> Result<Option<PlannedRead>, Error> {
     let log = &log_dir.groups.get(id)?.log;
     let Some(found) = log.pieces(range.from, range.upto, range.max_bytes) else {
         return Ok(None);

@@ -15,7 +15,7 @@ use crate::log_dir::LogDir;
 use crate::rows::SealedRun;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use std::collections::BTreeMap;
 
 /// The extent of one replica's purges. It changes with every purge.

@@ -61,7 +61,11 @@ pub fn records(log_dir: &LogDir, group: RaftGroupId, range: ReadRange) -> Result
 
 /// Like [`records`], but never touches the disk. Returns `None` unless the result is small
 /// and entirely cached.
-pub fn cached(log_dir: &LogDir, group: RaftGroupId, range: ReadRange) -> Result<Option<Bytes>, Error> {
+pub fn cached(
+    log_dir: &LogDir,
+    group: RaftGroupId,
+    range: ReadRange,
+) -> Result<Option<Bytes>, Error> {
     let group = log_dir.groups.get(group)?;
     let entries = group.log.pieces(range.from, range.upto, range.max_bytes);
     let Some(entries) = entries.map(|found| found.entries) else {

@@ -3,12 +3,12 @@
 //! The column families and the log become durable at different times, so a group row records the
 //! log positions from which replay continues. Every row ends with a CRC32C of its preceding bytes.
 
-use millrace_common::ports::{Index, Term};
 use super::column_families::PACKED_FAMILIES;
 use super::log::{Position, RecordLocation};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Index, Term};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, HardState};
 
@@ -103,19 +103,25 @@ pub enum RowError {
 }
 
 impl Applied {
-/// The stored form of [`Applied::Quarantined`]. No log reaches this index, so no release starts
-/// the group, and no checkpoint replaces the row.
-const QUARANTINED_INDEX: Index = Index::MAX;
+    /// The stored form of [`Applied::Quarantined`]. No log reaches this index, so no release starts
+    /// the group, and no checkpoint replaces the row.
+    const QUARANTINED_INDEX: Index = Index::MAX;
 
-/// The inverse of [`Applied::index`].
-pub fn from_index(index: Index) -> Applied {
-match index { Applied::QUARANTINED_INDEX => Applied::Quarantined, index => Applied::Through(index), }
-}
+    /// The inverse of [`Applied::index`].
+    pub fn from_index(index: Index) -> Applied {
+        match index {
+            Applied::QUARANTINED_INDEX => Applied::Quarantined,
+            index => Applied::Through(index),
+        }
+    }
 
-/// Returns the index that the row stores. For a quarantined group, it is beyond every log.
-pub fn index(self) -> Index {
-match self { Applied::Through(index) => index, Applied::Quarantined => Applied::QUARANTINED_INDEX, }
-}
+    /// Returns the index that the row stores. For a quarantined group, it is beyond every log.
+    pub fn index(self) -> Index {
+        match self {
+            Applied::Through(index) => index,
+            Applied::Quarantined => Applied::QUARANTINED_INDEX,
+        }
+    }
 }
 
 impl GroupRow {

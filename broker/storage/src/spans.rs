@@ -58,7 +58,7 @@ pub fn between<'a>(
         unsealed: Vec::new(),
     };
     for entry in entries {
-let next = entry.next_offset;
+        let next = entry.next_offset;
         if next > base && next <= upto {
             let span = spans.span(base, next, entry.bytes, entry.max_timestamp_ms);
             spans.unsealed.push(span);

@@ -104,7 +104,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
             .into(),
     };
     vec![
-        messages::encode(&[(RaftGroupId(9), append), (RaftGroupId(10), snapshot_message)]).to_vec(),
+        messages::encode(&[
+            (RaftGroupId(9), append),
+            (RaftGroupId(10), snapshot_message),
+        ])
+        .to_vec(),
         hello.encode(),
         announcements.into_binary().to_vec(),
     ]

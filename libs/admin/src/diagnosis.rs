@@ -358,7 +358,8 @@ async fn check_moves(kafka: &Client, health: &Health, deadline: Instant) -> Vec<
         .iter()
         .filter_map(crate::drain::blocker)
         .chain(balancer.blocked_reassignments.first().cloned());
-    let action = "Start or add the missing brokers (docs/operations/runbooks.md#millracebalancerblocked).";
+    let action =
+        "Start or add the missing brokers (docs/operations/runbooks.md#millracebalancerblocked).";
     blockers
         .map(|blocker| Severity::Degraded.finding(blocker, action))
         .collect()

@@ -6,7 +6,7 @@
 //! users may come through one proxy. Connections without a login are evicted first, unless they are
 //! so few that a new one would have no time to log in.
 
-use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

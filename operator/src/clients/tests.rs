@@ -74,7 +74,10 @@ async fn frame_and_decoded_response_must_fit_in_the_namespaces_allowance() -> an
         let call = clients.call(&cluster, async |client| brokers(&client).await);
         let (_stream, result) = tokio::join!(broker, call);
         let error = result.expect_err("a refusal");
-        assert!(error.to_string().contains("exceed its allowance"), "{error}");
+        assert!(
+            error.to_string().contains("exceed its allowance"),
+            "{error}"
+        );
         assert!(clients.clients.lock().is_empty());
     }
     Ok(())

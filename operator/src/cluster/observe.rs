@@ -11,7 +11,7 @@ use crate::observed::{ClusterSnapshot, TriggerQueue};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use millrace_limits::{Holder, Pool, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Pool};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;

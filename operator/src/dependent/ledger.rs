@@ -41,7 +41,7 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
-use millrace_limits::{Holder, Pool, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Pool};
 use parking_lot::Mutex;
 use serde::de::Error as _;
 use serde_json::json;

@@ -5,7 +5,7 @@
 
 use crate::api::KafkaCluster;
 use crate::object_key::ObjectKey;
-use millrace_limits::{Holder, Pool, Reservation, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Pool, Reservation};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;

@@ -8,7 +8,7 @@
 //! could deadlock, because a reconcile holds its earlier responses.
 
 use millrace_client::connection::MemoryMeter;
-use millrace_limits::{Holder, Pool, Reservation, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Pool, Reservation};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

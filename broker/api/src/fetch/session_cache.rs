@@ -7,7 +7,7 @@
 use super::read::PartitionResult;
 use super::session::{FetchTarget, Session, next_epoch, request_targets, uses_topic_ids};
 use millrace_common::memory_plan::MemoryHolder;
-use millrace_limits::{Holder, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Ledger};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::FetchRequest;
 use parking_lot::Mutex;

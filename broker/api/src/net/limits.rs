@@ -9,7 +9,7 @@
 
 use super::throttle::ConnectionThrottle;
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holder, Holdings, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use millrace_security::ListenerSecurity;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};

@@ -187,7 +187,7 @@ async fn write(
 mod tests {
     use super::*;
     use bytes::BytesMut;
-    use millrace_limits::{Holder, MemoryBudget, AllowanceRule};
+    use millrace_limits::{AllowanceRule, Holder, MemoryBudget};
     use std::sync::Arc;
     use tokio::sync::RwLock;
 

@@ -191,7 +191,11 @@ mod tests {
         for (bytes, rate) in [(MIN_DRIFT_BYTES / 2, 0), (0, MIN_DRIFT_RATE / 2)] {
             let mut load = ClusterLoad::default();
             for (group, has_drifted) in [(1, false), (2, true)] {
-                load.update(reports(&[(RaftGroupId(group), bytes, 0, rate)]), 1.0, |_| None);
+                load.update(
+                    reports(&[(RaftGroupId(group), bytes, 0, rate)]),
+                    1.0,
+                    |_| None,
+                );
                 assert_eq!(load.has_drifted(), has_drifted);
             }
             load.reset_drift();

@@ -7,7 +7,7 @@ use crate::log_ranges::led_log_ranges;
 use crate::quorum::history::HistoryClaim;
 use crate::snapshot::SnapshotTransfer;
 use bytes::Bytes;
-use millrace_common::ports::{Index, RaftGroupId, PeerId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::RaftError;
 use millrace_rpc::{PeerAddress, PeerHandler, RpcResponder};

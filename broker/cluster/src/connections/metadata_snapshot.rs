@@ -128,7 +128,10 @@ impl MetadataSnapshots {
     /// Frees the partial snapshot that `broker` was sending, if any.
     pub fn on_broker_down(&self, broker: BrokerId) {
         let mut incoming = self.incoming.lock();
-        if incoming.transfer.is_some_and(|(from, ..)| from == broker) {
+        if incoming
+            .transfer
+            .is_some_and(|transfer| transfer.from == broker)
+        {
             *incoming = Reassembly::default();
         }
     }
@@ -178,7 +181,11 @@ impl Reassembly {
         let transfer_id = chunk.get_u64();
         let total = chunk.get_u64();
         let position = chunk.get_u64();
-        let transfer = Some(Transfer { from, id: transfer_id, total_bytes: total });
+        let transfer = Some(Transfer {
+            from,
+            id: transfer_id,
+            total_bytes: total,
+        });
         if position == 0 && total <= MAX_SNAPSHOT_BYTES {
             let received = Vec::with_capacity(total as usize);
             *self = Reassembly { transfer, received };

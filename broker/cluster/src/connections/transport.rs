@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
 use bytes::Bytes;
-use millrace_common::ports::{RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{PeerId, RaftGroupId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_replica::{Network, RaftTransport};
 use millrace_rpc::{self as rpc, Lane};

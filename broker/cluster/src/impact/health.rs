@@ -6,7 +6,7 @@
 
 use super::report::GroupReport;
 use super::verdict::{ClusterReport, MAX_LISTED_PARTITIONS, METADATA_TOPIC};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::remote::ClusterRestore;
 use millrace_metadata::{BrokerId, GROUP, MetadataImage, Partition};
 use serde::Serialize;

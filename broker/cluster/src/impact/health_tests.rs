@@ -3,7 +3,7 @@
 use super::report::{BrokerReport, LeaderlessReplica};
 use super::tests::{ORDERS, TestCluster};
 use super::{ClusterHealth, ClusterReport};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, Topic};
 
 /// Returns a partition whose replicas have the peer IDs 1, 2 and so on.

@@ -104,7 +104,10 @@ mod tests {
     fn assigned_replica_that_is_not_running_is_missing() {
         let image = image_with_groups(1..5, &[1, 2]);
         let running = HashSet::from([1, 3].map(RaftGroupId));
-        assert_eq!(missing_replicas(&image, 1, &running), [2, 4].map(RaftGroupId));
+        assert_eq!(
+            missing_replicas(&image, 1, &running),
+            [2, 4].map(RaftGroupId)
+        );
         assert_eq!(missing_replicas(&image, 3, &HashSet::new()), []);
     }
 }

@@ -1,7 +1,7 @@
 //! The report on itself and the groups it leads that a broker sends for a restart impact or health
 //! check.
 
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
@@ -200,7 +200,14 @@ mod tests {
         let members = [(10, 1), (20, 2), (30, 3), (40, 4)];
         let is_up = |broker| broker != 3;
         let is_in_sync = |broker| broker != 4;
-        GroupReport::from_status(RaftGroupId(7), &status, committed, &members, is_up, is_in_sync)
+        GroupReport::from_status(
+            RaftGroupId(7),
+            &status,
+            committed,
+            &members,
+            is_up,
+            is_in_sync,
+        )
     }
 
     #[test]

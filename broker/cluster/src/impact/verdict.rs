@@ -339,7 +339,11 @@ impl ClusterReport {
     }
 
     /// Returns the problem that a broker reports about its own replica, if any.
-    pub(super) fn replica_problem(&self, group: RaftGroupId, broker: BrokerId) -> Option<&'static str> {
+    pub(super) fn replica_problem(
+        &self,
+        group: RaftGroupId,
+        broker: BrokerId,
+    ) -> Option<&'static str> {
         if self.rebuilding.contains(&(group, broker)) {
             Some("has lost its replica")
         } else if self.unhealthy.contains(&(group, broker)) {

@@ -10,7 +10,7 @@
 use super::IsrManager;
 use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
 use crate::statuses::WORKER_TIMEOUT;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::Engine;
@@ -268,7 +268,10 @@ impl IsrManager {
     }
 
     /// Returns the groups that are led by this broker and can do without the given replica.
-    pub(crate) async fn approve_rebuilds(&self, replicas: &[(RaftGroupId, PeerId)]) -> Vec<RaftGroupId> {
+    pub(crate) async fn approve_rebuilds(
+        &self,
+        replicas: &[(RaftGroupId, PeerId)],
+    ) -> Vec<RaftGroupId> {
         let Some(engine) = self.context.engine() else {
             return Vec::new();
         };

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
 use millrace_balancer::ReassignmentWait;
-use millrace_common::ports::{Index, Term, RaftGroupId, PeerId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::{PeerProgress, RaftStatus};
@@ -139,7 +139,10 @@ impl IsrTracker {
         target: Option<CatchUpTarget>,
         now: Instant,
     ) {
-        let mut next_target = CatchUpTarget { index: status.last_index, since: now };
+        let mut next_target = CatchUpTarget {
+            index: status.last_index,
+            since: now,
+        };
         match target {
             Some(target) if follower.matched < target.index => next_target = target,
             Some(CatchUpTarget { since, .. })
@@ -203,7 +206,12 @@ struct LedPartitions {
 
 impl LedPartitions {
     /// Returns a value that changes whenever the partitions are listed again.
-    fn listing(&self) -> ListingVersion { ListingVersion { connectivity_changes: self.connectivity_changes, replica_changes: self.replica_changes } }
+    fn listing(&self) -> ListingVersion {
+        ListingVersion {
+            connectivity_changes: self.connectivity_changes,
+            replica_changes: self.replica_changes,
+        }
+    }
 
     fn refresh(&mut self, context: &Context, engine: &Engine) {
         let connectivity_changes = context.connectivity_changes.load(Ordering::Relaxed);

@@ -3,7 +3,7 @@
 
 use super::Leadership;
 use super::election_slots::is_own_slot;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, GROUP, INTERNAL_TOPICS};
 use millrace_partition::Role;
 use millrace_raft::Priority;

@@ -11,7 +11,7 @@ mod tests;
 
 use super::Leadership;
 use super::announcements::Announcement;
-use millrace_common::ports::{Term, RaftGroupId};
+use millrace_common::ports::{RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::epochs::leader_epoch_of;
 use parking_lot::RwLock;

@@ -4,7 +4,7 @@
 use super::LeaderAndIsr;
 use super::Leadership;
 use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
@@ -41,7 +41,11 @@ pub(crate) struct TransferRequest {
 
 impl Leadership {
     /// Returns the partition's leader, waiting briefly (at most until `deadline`) if none is known.
-    pub async fn wait_for_leader(&self, group: RaftGroupId, deadline: Instant) -> Option<LeaderAndIsr> {
+    pub async fn wait_for_leader(
+        &self,
+        group: RaftGroupId,
+        deadline: Instant,
+    ) -> Option<LeaderAndIsr> {
         let deadline = deadline.min(Instant::now() + LEADER_WAIT_TIMEOUT);
         self.wait_for_leaders(&[group], deadline).await;
         self.live_leader(group)
@@ -267,7 +271,10 @@ impl Leadership {
 
 /// Removes partitions from `pending` until `request` has started a full batch of transfers, and
 /// returns the number of transfers.
-fn request_batch(pending: &mut Vec<RaftGroupId>, request: impl FnMut(&RaftGroupId) -> bool) -> usize {
+fn request_batch(
+    pending: &mut Vec<RaftGroupId>,
+    request: impl FnMut(&RaftGroupId) -> bool,
+) -> usize {
     let requested = std::iter::from_fn(|| pending.pop()).filter(request);
     requested.take(MAX_TRANSFERS_PER_BATCH).count()
 }

@@ -2,7 +2,7 @@
 
 use super::Quorum;
 use crate::connections::dispatcher::{DESCRIBE_QUORUM, decode, encode};
-use millrace_common::ports::{Index, Term, PeerId};
+use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 //! disks. The reconciler carries out the action, unless the local replica is a stray (see
 //! [`super::evidence`]).
 
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, UncleanElection};
 
 /// The replicas stored on a broker's disks.

@@ -112,7 +112,10 @@ pub(super) fn group_ranges(topic: &Topic) -> Vec<GroupRange> {
     for partition in &topic.partitions {
         match ranges.last_mut() {
             Some(range) if range.end() == partition.group => range.length += 1,
-            _ => ranges.push(GroupRange { first: partition.group, length: 1 }),
+            _ => ranges.push(GroupRange {
+                first: partition.group,
+                length: 1,
+            }),
         }
     }
     if ranges.len() > MAX_GROUP_RANGES {

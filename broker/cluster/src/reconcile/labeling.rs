@@ -61,12 +61,18 @@ pub fn stray_label(engine: &Engine, group: RaftGroupId) -> Option<(RaftGroupId, 
 }
 
 /// Writes labels, and returns the groups for which that failed.
-pub fn write(jobs: &mut DirectoryJobs, labels: Vec<(RaftGroupId, ReplicaLabel)>) -> BTreeSet<RaftGroupId> {
+pub fn write(
+    jobs: &mut DirectoryJobs,
+    labels: Vec<(RaftGroupId, ReplicaLabel)>,
+) -> BTreeSet<RaftGroupId> {
     let failed = jobs.run_by_directory(labels, write_in_directory);
     failed.into_iter().flatten().collect()
 }
 
-fn write_in_directory(engine: &Engine, labels: Vec<(RaftGroupId, ReplicaLabel)>) -> Vec<RaftGroupId> {
+fn write_in_directory(
+    engine: &Engine,
+    labels: Vec<(RaftGroupId, ReplicaLabel)>,
+) -> Vec<RaftGroupId> {
     let groups: Vec<RaftGroupId> = labels.iter().map(|(group, _)| *group).collect();
     match engine.set_labels(labels) {
         Ok(()) => Vec::new(),

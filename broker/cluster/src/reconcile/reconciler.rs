@@ -9,7 +9,7 @@ use super::{evidence, labeling};
 use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
-use millrace_common::ports::{Term, RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_config::{self as config, BrokerConfig, ThrottledReplicas};
 use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};

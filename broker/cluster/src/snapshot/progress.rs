@@ -4,7 +4,7 @@
 //! another one for the records produced meanwhile. It catches up only if these rounds shrink.
 
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -133,7 +133,11 @@ impl CatchUps {
         let catch_up = self.by_target.get_mut(&target)?;
         catch_up.idle_since = Some(now);
         let reason = match outcome {
-            RoundOutcome::Sent { bytes, .. } if catch_up.smallest_round_bytes.is_none_or(|smallest| bytes < smallest) => {
+            RoundOutcome::Sent { bytes, .. }
+                if catch_up
+                    .smallest_round_bytes
+                    .is_none_or(|smallest| bytes < smallest) =>
+            {
                 catch_up.smallest_round_bytes = Some(bytes);
                 (catch_up.futile_rounds, catch_up.stall) = (0, None);
                 return None;
@@ -144,7 +148,7 @@ impl CatchUps {
             RoundOutcome::Failed => {
                 // Records that are produced while nothing can be sent add to the backlog.
                 catch_up.backlog_end = None;
-catch_up.smallest_round_bytes = None;
+                catch_up.smallest_round_bytes = None;
                 StallReason::Failing
             }
         };

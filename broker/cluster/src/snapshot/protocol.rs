@@ -12,7 +12,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_storage::import::ImportBatch;
 use millrace_storage::purge::{ImportSource, PurgeMark};
 use millrace_wire::batch::split;

@@ -6,7 +6,7 @@ use super::{Inner, MAX_INCOMING_TRANSFERS, SnapshotTransfer, TRANSFER_BATCH_BYTE
 use bytes::{Bytes, BytesMut};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;

@@ -8,7 +8,7 @@ use super::{Inner, MAX_OUTGOING_TRANSFERS, SnapshotTransfer, blocking};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use millrace_partition::{Role, TieredCommand};
 use millrace_replica::PartitionHandle;
@@ -349,7 +349,10 @@ impl Inner {
         };
         let result = transfer.run().await;
         transfer.finish(&result).await;
-        result.map(|()| SentRecords { broker, bytes: transfer.sent })
+        result.map(|()| SentRecords {
+            broker,
+            bytes: transfer.sent,
+        })
     }
 
     /// Returns the local replica if it is still the leader.

@@ -3,7 +3,7 @@
 use super::{COMPLETION_WAIT_TIMEOUT, TransactionCoordinators};
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
-use millrace_limits::{Holder, Holdings, Ledger, Pool, Reservation, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger, Pool, Reservation};
 use millrace_metadata::BrokerId;
 use millrace_transaction::{Partitions, Rejection, Usage};
 use millrace_wire::ErrorCode;

@@ -5,9 +5,9 @@
 //! transactional write, and `rpc.rs` carries both between brokers. `strays.rs` finds the partitions
 //! that a rewind of the metadata has forgotten. `allowances.rs` limits each principal.
 
+mod allowances;
 mod markers;
 mod rpc;
-mod allowances;
 mod strays;
 mod verify;
 
@@ -19,7 +19,7 @@ use crate::{GroupCoordinators, replication};
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
-use millrace_limits::{Holder, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder};
 use millrace_metadata::MetadataHandle;
 use millrace_transaction::{
     Name, Partitions, ProducerEpoch, Rejection, Step, Transaction, TransactionStateMachine,

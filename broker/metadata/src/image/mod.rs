@@ -23,7 +23,7 @@ use crate::remote::RemoteStorageState;
 use crate::{
     BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
 };
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use rpds::RedBlackTreeMapSync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::change::PartitionRecord;
 use crate::{BrokerId, MetadataFault, UncleanElection};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -94,7 +94,14 @@ fn adoption_replaces_the_replicas_that_were_surveyed() {
 fn adoption_adds_partitions_unless_their_indexes_are_taken() {
     let (mut controller, id) = cluster();
     assert!(adopt(&mut controller, &adoption(id, "t", 8, &[1, 7, 8])));
-    assert_eq!(controller.restored().locate_group(RaftGroupId(8)).unwrap().1, 2);
+    assert_eq!(
+        controller
+            .restored()
+            .locate_group(RaftGroupId(8))
+            .unwrap()
+            .1,
+        2
+    );
     assert!(!adopt(&mut controller, &adoption(id, "t", 5, &[1, 5])));
 }
 

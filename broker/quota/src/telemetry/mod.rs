@@ -10,7 +10,7 @@ pub mod otlp;
 pub mod series;
 
 use millrace_config::{ClientMetricsSettings, ClientSelector};
-use millrace_limits::{Holder, Ledger, Pattern, AllowanceRule, WorkBudget};
+use millrace_limits::{AllowanceRule, Holder, Ledger, Pattern, WorkBudget};
 use millrace_metadata::MetadataImage;
 use otlp::MalformedPayload;
 use parking_lot::{Mutex, MutexGuard};

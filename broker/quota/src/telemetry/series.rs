@@ -1,7 +1,7 @@
 //! A bounded store of the metrics that clients have pushed, for `/metrics`.
 
 use super::otlp::{MAX_NAME_BYTES, Sample, Value};
-use millrace_limits::{Holder, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Ledger};
 use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
 

@@ -275,9 +275,15 @@ fn a_sole_voter_with_unsynced_entries_does_not_campaign() {
         worker.tick();
         while worker.run_ready() {}
     }
-    assert_eq!(worker.status(RaftGroupId(1)).unwrap().role, RaftRole::Follower);
+    assert_eq!(
+        worker.status(RaftGroupId(1)).unwrap().role,
+        RaftRole::Follower
+    );
     sync_all(&mut worker, &disk);
-    assert_eq!(worker.status(RaftGroupId(1)).unwrap().role, RaftRole::Leader);
+    assert_eq!(
+        worker.status(RaftGroupId(1)).unwrap().role,
+        RaftRole::Leader
+    );
     assert_eq!(worker.status(RaftGroupId(1)).unwrap().term, 51);
     assert_eq!(worker.machine(RaftGroupId(1)).unwrap().commands(), ["a"]);
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{RaftGroupId, GroupLog, GroupWrite, LogStore};
+use millrace_common::ports::{GroupLog, GroupWrite, LogStore, RaftGroupId};
 
 /// The contents of one group's log, which starts after index `base`.
 #[derive(Clone, Default)]

@@ -17,7 +17,7 @@ use crate::{
     Delivery, GroupConfig, MembershipChangeError, RaftError, RaftRole, RaftSettings, RaftStatus,
     Reply, Worker,
 };
-use millrace_common::ports::{Ack, RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{Ack, PeerId, RaftGroupId, Transport};
 
 pub(super) const GROUP: RaftGroupId = RaftGroupId(7);
 

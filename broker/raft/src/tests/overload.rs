@@ -9,7 +9,7 @@ use super::memory::FakeLogStore;
 use super::network::{FakeTransport, TestWorker, append, open, sync_all};
 use crate::runtime::BACKLOG_TICK_FACTOR;
 use crate::{Priority, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, RaftGroupId, PeerId};
+use millrace_common::ports::{Ack, PeerId, RaftGroupId};
 
 const PEERS: [PeerId; 3] = [1, 2, 3];
 const GROUPS: u64 = 1_500;

@@ -8,7 +8,7 @@ use super::memory::FakeLogStore;
 use super::network::{FakeTransport, GROUP, open};
 use crate::runtime::{QueueFull, RuntimeSettings, WorkerHandle, WorkerThread};
 use crate::{RaftError, RaftSettings, Reply, Worker};
-use millrace_common::ports::{Ack, RaftGroupId, GroupWrite, LogStore};
+use millrace_common::ports::{Ack, GroupWrite, LogStore, RaftGroupId};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 

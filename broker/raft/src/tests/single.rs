@@ -128,7 +128,10 @@ fn queued_commands_are_merged_into_one_entry() {
     sync_all(&mut worker, &disk);
     assert_eq!(together[0].get(), Some(Ok("a".to_owned())));
     assert_eq!(together[1].get(), Some(Ok("b".to_owned())));
-    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().commands(), ["a,b", "c"]);
+    assert_eq!(
+        worker.machine(RaftGroupId(1)).unwrap().commands(),
+        ["a,b", "c"]
+    );
 }
 
 #[test]
@@ -375,7 +378,10 @@ fn a_completion_for_a_removed_group_does_not_reach_its_successor() {
     assert_eq!(response.get(), None);
     sync_all(&mut worker, &disk);
     assert_eq!(response.get(), Some(Ok("b".to_owned())));
-    assert_eq!(worker.machine(RaftGroupId(1)).unwrap().commands(), ["a", "b"]);
+    assert_eq!(
+        worker.machine(RaftGroupId(1)).unwrap().commands(),
+        ["a", "b"]
+    );
 }
 
 #[test]

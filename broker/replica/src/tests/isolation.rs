@@ -32,7 +32,9 @@ fn produce_to_another_partition(engine: &Engine) {
 
 fn assert_record_survives(dir: &tempfile::TempDir) {
     let engine = open(&[dir.path()]);
-    let handle = engine.partition(RaftGroupId(1)).expect("the replica starts");
+    let handle = engine
+        .partition(RaftGroupId(1))
+        .expect("the replica starts");
     wait_until("a leader", || is_leader(&handle));
     wait_until("the record", || contents(&handle) == ["0:only copy"]);
 }

@@ -242,7 +242,9 @@ fn retention_and_delete_records_advance_the_log_start_durably() {
     assert_eq!(contents(&handle).len(), 1);
     drop((engine, handle));
     let engine = Engine::open(&options(&[dir.path()]), &|_| small_retention()).expect("open");
-    let handle = engine.partition(RaftGroupId(1)).expect("the partition exists");
+    let handle = engine
+        .partition(RaftGroupId(1))
+        .expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(70)
     });
@@ -296,7 +298,9 @@ fn compaction_keeps_the_last_of_each_key_and_every_offset() {
     engine.run_compaction();
     drop((engine, handle));
     let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
-    let handle = engine.partition(RaftGroupId(1)).expect("the partition exists");
+    let handle = engine
+        .partition(RaftGroupId(1))
+        .expect("the partition exists");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(31)
     });

@@ -1,8 +1,8 @@
 //! Tests of moving partitions between log directories while they are in use.
 
-use millrace_storage::log_dir::{GroupRange};
 use super::*;
 use crate::ReplicaMove;
+use millrace_storage::log_dir::GroupRange;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const MOVED: RaftGroupId = RaftGroupId(1);
@@ -182,7 +182,16 @@ fn label_moves_with_its_replica_and_is_deleted_with_it() {
         partition: 2,
         peer: 3,
         assigned_at: Some(4),
-        group_ranges: vec![GroupRange { first: RaftGroupId(1), length: 2 }, GroupRange { first: RaftGroupId(9), length: 1 }],
+        group_ranges: vec![
+            GroupRange {
+                first: RaftGroupId(1),
+                length: 2,
+            },
+            GroupRange {
+                first: RaftGroupId(9),
+                length: 1,
+            },
+        ],
     };
     engine
         .set_labels(vec![(MOVED, label.clone())])

@@ -5,7 +5,7 @@ use super::{append, batch, contents, is_leader, options, wait_until};
 use crate::{
     Engine, EngineOptions, Network, PartitionHandle, RaftTransport, ReplicaSpec, SharedNetwork,
 };
-use millrace_common::ports::{Ack, RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{Ack, PeerId, RaftGroupId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_partition::TopicConfig;
 use parking_lot::Mutex;

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::{BrokerId, PeerAddress, PeerHandler, PeerSettings, Peers, RpcResponder, Secrets};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 
 /// How long a test waits for an expected event. Generous, for busy machines.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(40);

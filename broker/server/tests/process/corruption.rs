@@ -287,7 +287,9 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
         flip_bit(&file, at);
         let engine = open(&[dir.path()]).expect("the directory opens");
         check_all_records(
-            &engine.partition(RaftGroupId(id)).expect("the partition exists"),
+            &engine
+                .partition(RaftGroupId(id))
+                .expect("the partition exists"),
             records + 1,
         );
     }
@@ -336,7 +338,9 @@ fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
     let check_neighbors = |engine: &Engine, written| {
         for id in neighbors {
             check_all_records(
-                &engine.partition(RaftGroupId(id)).expect("the partition exists"),
+                &engine
+                    .partition(RaftGroupId(id))
+                    .expect("the partition exists"),
                 written,
             );
         }

@@ -152,13 +152,19 @@ fn on_a_small_disk(mounted: &Path) {
     // Reads still work.
     check_contents(&handles[0], accepted);
     // Creating partitions, sealing and restarting also work.
-    let new_partition = engine.create(&[(RaftGroupId(4), config())]).expect("created");
+    let new_partition = engine
+        .create(&[(RaftGroupId(4), config())])
+        .expect("created");
     wait_until_ready(&new_partition[0], 0);
     engine.seal_all();
     drop((new_partition, handles, engine));
     let engine = open(&dir);
     handles = [1, 2, 3, 4]
-        .map(|id| engine.partition(RaftGroupId(id)).expect("the partition exists"))
+        .map(|id| {
+            engine
+                .partition(RaftGroupId(id))
+                .expect("the partition exists")
+        })
         .into();
     wait_until_ready(&handles[0], accepted as i64);
     check_contents(&handles[0], accepted);
@@ -219,7 +225,9 @@ fn on_a_small_disk(mounted: &Path) {
     let end = handles[0].positions().high_watermark;
     drop((handles, engine));
     let engine = open(&dir);
-    let handle = engine.partition(RaftGroupId(1)).expect("the partition exists");
+    let handle = engine
+        .partition(RaftGroupId(1))
+        .expect("the partition exists");
     wait_until_ready(&handle, end.0);
     wait_until_appends_succeed(&handle);
 }
@@ -235,7 +243,7 @@ mod fake {
     use super::MIN_FREE_BYTES;
     use bytes::Bytes;
     use millrace_common::entry::{EntryHeader, EntryKind};
-    use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
+    use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
     use millrace_storage::column_families::fake::FakeColumnFamilies;
     use millrace_storage::disk::FakeDisk;
     use millrace_storage::log::LogOptions;
@@ -283,7 +291,9 @@ mod fake {
         };
         let families = Arc::new(FakeColumnFamilies::new());
         let log_dir = LogDir::open(Arc::new(disk.clone()), families, options, 1).expect("open");
-        log_dir.create(&[(RaftGroupId(1), vec![1])]).expect("a group");
+        log_dir
+            .create(&[(RaftGroupId(1), vec![1])])
+            .expect("a group");
         let mut accepted = 0;
         while log_dir.space.has_free_space() {
             append(&log_dir).expect("the disk has free space");

@@ -13,7 +13,7 @@ use millrace_client::consumer::{Consumer, ConsumerConfig, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, ClientConfig, TopicPartition};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{PeerId, RaftGroupId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_replica::{
     AppendError, Engine, EngineOptions, Network, RaftTransport, ReplicaSpec, SharedNetwork,

@@ -9,7 +9,7 @@
 use super::{StartupStage, World};
 use crate::oracle::{CheckResult, violation};
 use millrace_cluster::isr::members::delays_shutdown;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{
     BrokerId, BrokerState, GROUP, MetadataCommand, MetadataLimits, Partition, preview,
 };

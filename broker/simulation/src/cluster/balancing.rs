@@ -138,7 +138,8 @@ impl World {
         };
         let brokers = (0..self.brokers.len()).map(|broker| (broker as BrokerId, status(broker)));
         let is_down = |broker: &BrokerId| down_since.contains_key(&(*broker as usize));
-        let mobility = |group: RaftGroupId| match self.leader(group).and(image.partition_of(group)) {
+        let mobility = |group: RaftGroupId| match self.leader(group).and(image.partition_of(group))
+        {
             None => Mobility::Offline,
             Some(partition) if partition.replicas.iter().any(is_down) => Mobility::EvacuationOnly,
             Some(_) => Mobility::Free,

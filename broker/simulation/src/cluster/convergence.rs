@@ -3,7 +3,7 @@
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
 use millrace_cluster::isr::members;
-use millrace_common::ports::{RaftGroupId, PeerId, all_members};
+use millrace_common::ports::{PeerId, RaftGroupId, all_members};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataImage};
 use millrace_raft::RaftStatus;
 use rand::Rng;

@@ -9,7 +9,7 @@ use millrace_cluster::isr::members::{change, is_caught_up};
 use millrace_cluster::isr::planner::{MembershipPlanner, MembershipStep};
 use millrace_cluster::leadership::election_slots::is_own_slot;
 use millrace_cluster::quorum::voters::{VoteHandover, plan_handover, plan_voter_changes};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand};
 use millrace_raft::{PeerProgress, RaftRole, Reply};
 use std::time::Duration;

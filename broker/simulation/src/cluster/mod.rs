@@ -19,7 +19,7 @@ use crate::oracle::CheckResult;
 use crate::world::World;
 use balancing::BalancerState;
 use controller_requests::PendingRequest;
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, GROUP, MetadataImage};
 use replicas::Reconciliation;
 use std::collections::BTreeMap;

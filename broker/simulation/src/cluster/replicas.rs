@@ -8,7 +8,7 @@ use crate::plan::InjectedBug;
 use millrace_cluster::reconcile::action::{
     LocalReplicas, ReplicaAction, replica_action, unassigned,
 };
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, GROUP, MetadataCommand, MetadataImage, Partition};
 use millrace_partition::TopicConfig;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,7 +8,7 @@ use crate::state_machine::Observation;
 use bytes::Bytes;
 use history::History;
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata as metadata;
 use millrace_tiered::Manifest;
 use millrace_wire::{Batch as WireBatch, BatchHeader};
@@ -128,7 +128,10 @@ pub fn checksum(batch: &[u8]) -> CheckResult<u32> {
 }
 
 impl Oracle {
-    pub fn new(groups: impl Iterator<Item = RaftGroupId>, compacted: BTreeMap<RaftGroupId, i64>) -> Oracle {
+    pub fn new(
+        groups: impl Iterator<Item = RaftGroupId>,
+        compacted: BTreeMap<RaftGroupId, i64>,
+    ) -> Oracle {
         Oracle {
             groups: groups.map(|group| (group, GroupModel::default())).collect(),
             compacted,

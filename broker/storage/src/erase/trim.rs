@@ -95,7 +95,11 @@ fn trim_run(
                 is_changed |= kept != data;
                 if !kept.is_empty() {
                     // The run keeps its timestamp, so that it expires when it would have.
-                    entries.push(RunEntry { base, batches: Bytes::from(kept), max_timestamp_ms: run.max_timestamp_ms });
+                    entries.push(RunEntry {
+                        base,
+                        batches: Bytes::from(kept),
+                        max_timestamp_ms: run.max_timestamp_ms,
+                    });
                 }
             }
             Err(error) => failure = Some(format!("cannot trim offset {base}: {error}")),

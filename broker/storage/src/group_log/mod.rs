@@ -169,7 +169,10 @@ impl GroupLog {
             return Ok(());
         }
         if entry.index > slots.last_index() + 1 {
-            inner.gap = Some(Gap { before: slots.last_index(), after: entry.index });
+            inner.gap = Some(Gap {
+                before: slots.last_index(),
+                after: entry.index,
+            });
             return Ok(());
         }
         // The same index and term identify the same entry (Log Matching). This is a copy made by a

@@ -1,12 +1,12 @@
 //! Lookups in a group's log for readers and the sealer: which entries hold which offsets, and where
 //! the log can be truncated.
 
-use millrace_common::ports::{Term, Index};
 use super::GroupLog;
 use super::slots::{Slot, Slots};
 use crate::log::{self, Position, RecordLocation};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Index, Term};
 use raft::eraftpb::HardState;
 
 /// From this average size on, one system call for each entry costs less than the extra copy that
@@ -127,7 +127,11 @@ impl GroupLog {
             .slots
             .iter_from(0)
             .filter(|(_, slot)| slot.has_records)
-            .map(|(_, slot)| EntrySpan { next_offset: slot.next_offset, bytes: u64::from(slot.data_len), max_timestamp_ms: slot.max_timestamp_ms })
+            .map(|(_, slot)| EntrySpan {
+                next_offset: slot.next_offset,
+                bytes: u64::from(slot.data_len),
+                max_timestamp_ms: slot.max_timestamp_ms,
+            })
             .collect()
     }
 

@@ -1,11 +1,11 @@
 //! The in-memory index of a group's entries after its truncation point: the location of each, and
 //! the data of the newest.
 
-use millrace_common::ports::{Index, Term};
 use crate::log::{Position, RecordLocation};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Index, Term};
 use raft::eraftpb::{Entry, EntryType, Snapshot};
 use std::collections::VecDeque;
 

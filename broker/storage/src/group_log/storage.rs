@@ -3,7 +3,7 @@
 use super::GroupLog;
 use super::slots::StoredEntry;
 use crate::log::{self, LogReader, RecordLocation};
-use millrace_common::ports::{Index, Term, PeerId, self, GroupWrite};
+use millrace_common::ports::{self, GroupWrite, Index, PeerId, Term};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 use std::sync::atomic::Ordering;
@@ -11,7 +11,12 @@ use std::sync::atomic::Ordering;
 impl GroupLog {
     /// Looks up the entries in `low..high` that fit in `max_bytes`, and at least one. Does not read
     /// from disk.
-    fn lookup(&self, low: Index, high: Index, max_bytes: u64) -> raft::Result<Vec<(Index, StoredEntry)>> {
+    fn lookup(
+        &self,
+        low: Index,
+        high: Index,
+        max_bytes: u64,
+    ) -> raft::Result<Vec<(Index, StoredEntry)>> {
         let slots = &self.shared.inner.lock().slots;
         if low <= slots.truncated_index {
             return Err(raft::Error::Store(StorageError::Compacted));
@@ -35,7 +40,12 @@ impl GroupLog {
         Ok(found)
     }
 
-    fn load_entry(&self, index: Index, stored: StoredEntry, can_retry: bool) -> raft::Result<Entry> {
+    fn load_entry(
+        &self,
+        index: Index,
+        stored: StoredEntry,
+        can_retry: bool,
+    ) -> raft::Result<Entry> {
         let location = match stored {
             StoredEntry::InMemory(entry) => return Ok(entry),
             StoredEntry::OnDisk(location) => location,

@@ -1,10 +1,10 @@
 //! Access to the whole of a group's log, for relocating it or salvaging it.
 
-use millrace_common::ports::{Index};
 use super::slots::StoredEntry;
 use super::{GroupLog, Inner};
 use crate::log::{self, RecordLocation};
 use crate::rows::GroupRow;
+use millrace_common::ports::Index;
 use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
 

@@ -229,7 +229,10 @@ impl SegmentFile {
             return Ok(next);
         }
         if end > at {
-            findings.torn_tail = Some(TornTail { position: at, bytes: end.min(self.segment.len) - at });
+            findings.torn_tail = Some(TornTail {
+                position: at,
+                bytes: end.min(self.segment.len) - at,
+            });
         }
         Ok(None)
     }

@@ -130,19 +130,13 @@ pub struct RecordLocation {
 pub enum Record {
     /// A raft entry. If its index is not above the group's last index, it replaces the entries from
     /// that index onward. The `sync_log` field, which raft 0.7 ignores, is not stored.
-    Entry {
-        group: RaftGroupId,
-        entry: Entry,
-    },
+    Entry { group: RaftGroupId, entry: Entry },
     HardState {
         group: RaftGroupId,
         state: HardState,
     },
     /// The locations of the entries of an [indexed run](crate::indexed). Replay ignores it.
-    RunIndex {
-        group: RaftGroupId,
-        data: Bytes,
-    },
+    RunIndex { group: RaftGroupId, data: Bytes },
 }
 
 /// A borrowed [`Record`], so that appending does not need to copy it.

@@ -81,7 +81,11 @@ impl LogReader {
     }
 
     /// Reads the data of the run index at `location`, which must belong to `group`.
-    pub fn read_run_index(&self, location: RecordLocation, group: RaftGroupId) -> Result<Bytes, Error> {
+    pub fn read_run_index(
+        &self,
+        location: RecordLocation,
+        group: RaftGroupId,
+    ) -> Result<Bytes, Error> {
         let segment = self.segment(location)?;
         let bytes = self.bytes(&segment, u64::from(location.position.offset), location.len)?;
         self.record(&segment, location, &bytes, 0, |record| match record {

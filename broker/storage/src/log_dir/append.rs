@@ -6,7 +6,7 @@ use crate::keys;
 use crate::log::Position;
 use crate::rows::{Applied, GroupRow};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{RaftGroupId, GroupWrite};
+use millrace_common::ports::{GroupWrite, RaftGroupId};
 use raft::eraftpb::{HardState, Snapshot};
 
 impl LogDir {

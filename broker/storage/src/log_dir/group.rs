@@ -9,7 +9,7 @@ use crate::rows::{Applied, GroupRow, SealedRun};
 use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Index, BOOTSTRAP_TERM, PeerId};
+use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId};
 use parking_lot::{Mutex, MutexGuard};
 use raft::eraftpb::{ConfState, HardState};
 

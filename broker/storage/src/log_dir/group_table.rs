@@ -3,14 +3,14 @@
 //! Nothing here reads or writes the disk. Callers change the table once the matching rows are
 //! durable.
 
-use super::labels::{ReplicaOrigin};
+use super::labels::ReplicaOrigin;
 use super::{GroupStartState, GroupStorage, ReplicaLabel};
 use crate::error::Error;
 use crate::moving::{CopyProgress, IncomingCopy};
 use crate::rows::SealedRun;
 use crate::seal::Checkpoint;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, GroupWrite};
+use millrace_common::ports::{GroupWrite, RaftGroupId};
 use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +39,10 @@ impl GroupTable {
         }
     }
 
-    pub(crate) fn extend(&self, groups: impl IntoIterator<Item = (RaftGroupId, Arc<GroupStorage>)>) {
+    pub(crate) fn extend(
+        &self,
+        groups: impl IntoIterator<Item = (RaftGroupId, Arc<GroupStorage>)>,
+    ) {
         self.online.write().extend(groups);
     }
 

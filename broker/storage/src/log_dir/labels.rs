@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::keys;
 use crate::rows::{self, RowError};
 use bytes::{BufMut, BytesMut};
-use millrace_common::ports::{Index, RaftGroupId, PeerId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_wire::uuid::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,8 +47,10 @@ pub struct GroupRange {
 }
 
 impl GroupRange {
-/// Returns the ID after the last one in the range.
-pub fn end(&self) -> RaftGroupId { RaftGroupId(self.first.0 + u64::from(self.length)) }
+    /// Returns the ID after the last one in the range.
+    pub fn end(&self) -> RaftGroupId {
+        RaftGroupId(self.first.0 + u64::from(self.length))
+    }
 }
 
 impl ReplicaLabel {
@@ -56,7 +58,11 @@ impl ReplicaLabel {
     /// assigned peer, and can run again only under a new peer ID.
     pub const RETIRED_PEER: PeerId = 1 << 63;
 
-    pub fn origin(&self) -> ReplicaOrigin { ReplicaOrigin { history_id: self.history_id, rewind_index: self.rewind_index }
+    pub fn origin(&self) -> ReplicaOrigin {
+        ReplicaOrigin {
+            history_id: self.history_id,
+            rewind_index: self.rewind_index,
+        }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -90,7 +96,10 @@ impl ReplicaLabel {
             group_ranges: Vec::new(),
         };
         while !row.is_empty() {
-            let range = GroupRange { first: RaftGroupId(rows::get_u64(row)?), length: rows::get_u32(row)? };
+            let range = GroupRange {
+                first: RaftGroupId(rows::get_u64(row)?),
+                length: rows::get_u32(row)?,
+            };
             label.group_ranges.push(range);
         }
         Ok(label)

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::keys;
 use crate::rows::{Applied, GroupRow};
-use millrace_common::ports::{RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::keys;
 use crate::rows::{Applied, GroupRow};
 use bytes::Bytes;
-use millrace_common::ports::{Index, Term, EntryId, RaftGroupId};
+use millrace_common::ports::{EntryId, Index, RaftGroupId, Term};
 use raft::Storage as _;
 use raft::eraftpb::{ConfState, HardState};
 
@@ -55,7 +55,7 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
             // Supersede all hard states in the log.
             hard_state_from: position,
             conf_state: change.conf_state.clone(),
-applied: Applied::from_index(applied),
+            applied: Applied::from_index(applied),
             state_machine: change.state_machine.clone(),
             ..group.sealed.lock().row.clone()
         };
@@ -105,8 +105,11 @@ pub fn create_at(
         return Err(Error::GroupExists(id));
     }
     let position = log_dir.log.lock().position();
-    let EntryId { term, index: applied } = last_applied;
-let row = GroupRow {
+    let EntryId {
+        term,
+        index: applied,
+    } = last_applied;
+    let row = GroupRow {
         hard_state: HardState {
             term,
             commit: applied,
@@ -115,7 +118,7 @@ let row = GroupRow {
         truncated_index: applied,
         truncated_term: term,
         conf_state,
-applied: Applied::from_index(applied),
+        applied: Applied::from_index(applied),
         state_machine,
         ..initial_row(&[], position)
     };

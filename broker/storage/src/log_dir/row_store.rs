@@ -102,7 +102,11 @@ impl RowStore {
         Ok(changes)
     }
 
-    pub(crate) fn first_group_in(&self, from: &[u8], to: &[u8]) -> Result<Option<RaftGroupId>, Error> {
+    pub(crate) fn first_group_in(
+        &self,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<Option<RaftGroupId>, Error> {
         let mut first = None;
         self.scan(from, to, &mut |key, _| {
             first = keys::parse_group(key);

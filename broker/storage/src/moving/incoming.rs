@@ -194,7 +194,11 @@ fn store_runs(
 }
 
 /// Drops copied runs: first their rows, then their files.
-fn drop_copied_runs(log_dir: &LogDir, id: RaftGroupId, obsolete: &[SealedRun]) -> Result<(), Error> {
+fn drop_copied_runs(
+    log_dir: &LogDir,
+    id: RaftGroupId,
+    obsolete: &[SealedRun],
+) -> Result<(), Error> {
     let _rows = log_dir.rows.lock()?;
     let mut changes = aborted::removals(log_dir, id, obsolete)?;
     changes.extend(obsolete.iter().map(|run| (keys::run(id, run), None)));

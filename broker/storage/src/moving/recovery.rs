@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::log_dir::LogDir;
 use crate::rows::MoveId;
 use crate::{keys, moving};
-use millrace_common::ports::{Index, Term, RaftGroupId, PeerId, all_members};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term, all_members};
 use std::collections::{BTreeMap, BTreeSet};
 
 const MOVED_REASON: &str = "the replica has moved to another log directory";
@@ -72,14 +72,24 @@ impl DuplicatePolicy {
     /// Returns the directory whose copy has the highest peer ID in its membership, provided that
     /// its term and log are also at least as recent as all others. Returns `None` if that does not
     /// hold or a copy cannot be inspected.
-    fn newest(self, log_dirs: &[&LogDir], group: RaftGroupId, dir_indexes: &[usize]) -> Option<usize> {
+    fn newest(
+        self,
+        log_dirs: &[&LogDir],
+        group: RaftGroupId,
+        dir_indexes: &[usize],
+    ) -> Option<usize> {
         if !matches!(self, DuplicatePolicy::DropOlder { except } if group != except) {
             return None;
         }
         let rank = |at: &usize| {
             let log = log_dirs[*at].groups.start_state(group).ok()?.log;
             let newest_member = all_members(&log.conf_state()).max()?;
-            Some(CopyRank { newest_member, term: log.hard_state().term, last_index: log.last_index(), dir_index: *at })
+            Some(CopyRank {
+                newest_member,
+                term: log.hard_state().term,
+                last_index: log.last_index(),
+                dir_index: *at,
+            })
         };
         let mut found: Vec<_> = dir_indexes.iter().map(rank).collect::<Option<_>>()?;
         found.sort_unstable();
@@ -90,7 +100,9 @@ impl DuplicatePolicy {
             label.is_some_and(|label| label.assigned_at.is_none())
         };
         let is_older = |other: &CopyRank| {
-            other.newest_member < newest.newest_member && (other.term, other.last_index) <= (newest.term, newest.last_index) && !may_be_stray(other.dir_index)
+            other.newest_member < newest.newest_member
+                && (other.term, other.last_index) <= (newest.term, newest.last_index)
+                && !may_be_stray(other.dir_index)
         };
         others.iter().all(is_older).then_some(newest.dir_index)
     }

@@ -8,7 +8,7 @@ use crate::log_dir::{GroupStartState, GroupStorage, LogDir, ReplicaLabel};
 use crate::rows::{Applied, GroupRow, MoveId, SealedRun};
 use crate::seal::Checkpoint;
 use crate::{column_families, keys};
-use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
 use std::sync::Arc;
 
 /// The reason why a takeover failed.

@@ -1,7 +1,6 @@
 //! One batch of a sealing round: selects the entries of its groups, stores them as runs, and writes
 //! all rows in one update.
 
-use millrace_common::ports::{Index};
 use super::{
     Checkpoint, MAX_SEAL_BATCH_GROUPS, PlannedRun, RowUpdate, SealReport, Throttle, copy_runs,
     max_batch_bytes, write_rows,
@@ -11,6 +10,7 @@ use crate::group_log::{EntryRefs, SealBounds};
 use crate::indexed;
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{Placement, SealedRun};
+use millrace_common::ports::Index;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,7 +1,6 @@
 //! Writes the result of sealing or retention to the metadata rows in RocksDB. One atomic update has
 //! each group's state machine checkpoint, its raft log's new start, and its added or removed runs.
 
-use millrace_common::ports::{Index};
 use super::{Checkpoint, SealReport};
 use crate::column_families::RowChange;
 use crate::error::Error;
@@ -11,6 +10,7 @@ use crate::log::Position;
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{Applied, GroupRow, SealedRun};
 use millrace_common::ids::Offset;
+use millrace_common::ports::Index;
 use std::sync::Arc;
 
 /// A pending update of one group's metadata rows.

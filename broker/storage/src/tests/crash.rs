@@ -189,7 +189,11 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
         for run in &runs {
             let keep = &mut |base: Offset, data: &[u8]| {
                 if base.0 % 4 == 0 {
-                    kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 });
+                    kept.push(compact::RunEntry {
+                        base,
+                        batches: Bytes::copy_from_slice(data),
+                        max_timestamp_ms: base.0,
+                    });
                 }
                 true
             };

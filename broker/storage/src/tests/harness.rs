@@ -14,7 +14,7 @@ use crate::{indexed, keys};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
 use millrace_wire::batch::BatchHeader;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
@@ -285,7 +285,9 @@ impl Harness {
         let to = keys::record(group(id + 1), 0, Offset(0));
         for family in keys::column_families(group(id)) {
             let check = &mut |key: &[u8], _: &[u8]| {
-                let keys::RecordKey { generation, base, .. } = keys::parse_record(key).expect("a valid record key");
+                let keys::RecordKey {
+                    generation, base, ..
+                } = keys::parse_record(key).expect("a valid record key");
                 let covers = |run: &SealedRun| {
                     run.generation == generation
                         && run.base_offset <= base

@@ -230,7 +230,11 @@ fn compacted_run_does_not_hide_later_runs() {
         assert!(cleaned.expect("clean"));
     };
     // The run's largest timestamp belongs to a removed record.
-    clean(vec![compact::RunEntry { base: Offset(0), batches: batch(Offset(0), 1, 1000), max_timestamp_ms: 15 }]);
+    clean(vec![compact::RunEntry {
+        base: Offset(0),
+        batches: batch(Offset(0), 1, 1000),
+        max_timestamp_ms: 15,
+    }]);
     let range = ReadRange {
         from: Offset(0),
         upto: Offset(20),
@@ -549,7 +553,11 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
             .runs
             .scan(group(1), run, &mut |base, data| {
                 if base.0 % 4 == 2 {
-                    kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 + 1 });
+                    kept.push(compact::RunEntry {
+                        base,
+                        batches: Bytes::copy_from_slice(data),
+                        max_timestamp_ms: base.0 + 1,
+                    });
                 }
                 true
             })

@@ -19,7 +19,9 @@ use std::time::Duration;
 /// The group that moves. The other groups stay put, and share its log and column families.
 const MOVED: u64 = 1;
 
-const DUPLICATE_POLICY: DuplicatePolicy = DuplicatePolicy::DropOlder { except: RaftGroupId(0) };
+const DUPLICATE_POLICY: DuplicatePolicy = DuplicatePolicy::DropOlder {
+    except: RaftGroupId(0),
+};
 
 struct DirPair {
     a: Harness,
@@ -508,7 +510,11 @@ fn runs_compacted_during_a_move_reach_the_target() {
     for run in &runs {
         let keep = &mut |base: Offset, data: &[u8]| {
             if base.0 % 4 == 0 {
-                kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 });
+                kept.push(compact::RunEntry {
+                    base,
+                    batches: Bytes::copy_from_slice(data),
+                    max_timestamp_ms: base.0,
+                });
             }
             true
         };

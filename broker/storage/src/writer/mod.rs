@@ -18,7 +18,7 @@ use super::group_log::GroupLog;
 use super::log;
 use super::log_dir::LogDir;
 use millrace_common::injected;
-use millrace_common::ports::{RaftGroupId, GroupWrite, LogStore};
+use millrace_common::ports::{GroupWrite, LogStore, RaftGroupId};
 use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,6 @@
 //! A pool of bytes in which small reservations do not wait behind large ones.
 
-use super::{Holdings, Ledger, Pool, Reservation, AllowanceRule};
+use super::{AllowanceRule, Holdings, Ledger, Pool, Reservation};
 use crate::Holder;
 
 /// The least that a reservation is charged, which covers the state that goes with any buffer.

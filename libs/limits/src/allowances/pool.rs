@@ -11,7 +11,7 @@
 //! three overdrafts.
 
 use super::wait_queue::{WaitQueue, Waiter};
-use super::{Holdings, Ledger, AllowanceExceeded, AllowanceRule};
+use super::{AllowanceExceeded, AllowanceRule, Holdings, Ledger};
 use crate::Holder;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;

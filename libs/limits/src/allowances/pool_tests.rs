@@ -1,4 +1,4 @@
-use super::{Pool, Reservation, AllowanceRule};
+use super::{AllowanceRule, Pool, Reservation};
 use crate::Holder;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};

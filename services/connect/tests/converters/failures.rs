@@ -84,8 +84,7 @@ async fn assert_expands_too_much(class: &str, format: &str, schema: &str, payloa
     let bytes = framing::join(registry.add("t", format, schema, &[]), payload);
     let error = decode(&mut registry.converter(class, ""), bytes)
         .await
-        .err()
-        .expect("too large");
+        .expect_err("too large");
     assert!(error.contains("expand"), "{error}");
 }
 

@@ -30,7 +30,7 @@ pub use writer::execute_forwarded;
 
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use millrace_limits::{Ledger, Pool, AllowanceRule, WorkBudget};
+use millrace_limits::{AllowanceRule, Ledger, Pool, WorkBudget};
 use millrace_schema::{Format, Schema};
 use model::{Command, Registration, SchemaCache, SchemaParser, State, VersionRef, context};
 use std::sync::{Arc, LazyLock};

@@ -4,7 +4,7 @@
 use crate::leadership::leaders::SUCCESSOR_TIMEOUT;
 use crate::leadership::{LeaderAndIsr, Leadership};
 use crate::statuses::leader_statuses;
-use millrace_common::ports::{Term, RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::RaftStatus;

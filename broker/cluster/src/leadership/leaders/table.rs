@@ -5,7 +5,7 @@
 use super::change_log::ChangeLog;
 use super::{LeaderAndIsr, SUCCESSOR_TIMEOUT};
 use crate::leadership::announcements::Announcement;
-use millrace_common::ports::{Term, RaftGroupId};
+use millrace_common::ports::{RaftGroupId, Term};
 use millrace_metadata::BrokerId;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::choice::choose_survivor;
 use super::{Leadership, SKIPPED_TERMS, UncleanElectionError};
-use millrace_common::ports::{Term, RaftGroupId};
+use millrace_common::ports::{RaftGroupId, Term};
 use millrace_metadata::MetadataImage;
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_replica::StoredLog;

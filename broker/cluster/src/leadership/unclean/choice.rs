@@ -2,7 +2,7 @@
 //! replica survives it.
 
 use super::UncleanElectionError;
-use millrace_common::ports::{Index, Term, PeerId};
+use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::BrokerId;
 use millrace_replica::LogSummary;
 use serde::{Deserialize, Serialize};

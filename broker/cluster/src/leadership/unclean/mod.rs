@@ -9,7 +9,7 @@ use super::Leadership;
 use crate::connections::dispatcher::{SURVEY_REPLICA, decode, encode};
 use crate::reconcile::evidence;
 use choice::{ReplicaReport, choose_survivor};
-use millrace_common::ports::{Term, RaftGroupId, PeerId};
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataError, Partition, Topic};
 use millrace_partition::epochs::leader_epoch_of;
 use serde::{Deserialize, Serialize};

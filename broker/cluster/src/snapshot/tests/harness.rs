@@ -7,7 +7,7 @@ use crate::snapshot::{
 };
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, PeerId, Transport};
+use millrace_common::ports::{PeerId, RaftGroupId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_partition::{FetchIsolation, TopicConfig};
 use millrace_replica::test_util::{append, batch, contents, is_leader, options, wait_until};

@@ -6,7 +6,7 @@ use crate::compaction::{self, CompactionParams};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{
-    BOOTSTRAP_TERM, RaftGroupId, GroupLog as _, GroupWrite, PreparedCommand, StateMachine as _,
+    BOOTSTRAP_TERM, GroupLog as _, GroupWrite, PreparedCommand, RaftGroupId, StateMachine as _,
 };
 use millrace_partition::{
     Append, AppendOrigin, Command, Partition, Positions, SetLogStart, TopicConfig,

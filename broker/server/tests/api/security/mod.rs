@@ -1,10 +1,10 @@
 //! TLS, SASL and ACLs.
 
 mod acls;
+mod allowances;
 mod coordinator_allowances;
 mod metadata_allowances;
 mod sasl;
-mod allowances;
 mod tls;
 mod work;
 

@@ -119,7 +119,11 @@ pub fn run(
         .collect();
     engine.create(&missing).expect("partitions are created");
     let handles: Vec<PartitionHandle> = plan::PARTITIONS
-        .map(|id| engine.partition(RaftGroupId(id)).expect("the partition exists"))
+        .map(|id| {
+            engine
+                .partition(RaftGroupId(id))
+                .expect("the partition exists")
+        })
         .collect();
     for handle in &handles {
         wait_until("a leader", || handle.positions().role == Role::Leader);

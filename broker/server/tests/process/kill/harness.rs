@@ -5,7 +5,7 @@ use super::ports::{CrashInjector, CrashingColumnFamilies, CrashingDisk};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::Error;
 use millrace_storage::compact;
@@ -159,19 +159,29 @@ impl Harness {
                 .runs
                 .scan(RaftGroupId(id), run, &mut |base, data| {
                     if is_kept(base) {
-                        kept.push(compact::RunEntry { base, batches: Bytes::copy_from_slice(data), max_timestamp_ms: base.0 });
+                        kept.push(compact::RunEntry {
+                            base,
+                            batches: Bytes::copy_from_slice(data),
+                            max_timestamp_ms: base.0,
+                        });
                     }
                     true
                 })?;
         }
         let upto = runs.last().expect("something is sealed").next_offset;
-        let replaced = compact::replace_runs(&self.log_dir, RaftGroupId(id), &runs, kept, upto, None)?;
+        let replaced =
+            compact::replace_runs(&self.log_dir, RaftGroupId(id), &runs, kept, upto, None)?;
         assert!(replaced, "the runs are not modified concurrently");
         Ok(())
     }
 
     pub fn log_end(&self, id: u64) -> Result<Offset, Error> {
-        Ok(self.log_dir.groups.start_state(RaftGroupId(id))?.log.log_end())
+        Ok(self
+            .log_dir
+            .groups
+            .start_state(RaftGroupId(id))?
+            .log
+            .log_end())
     }
 
     /// Returns the offsets of all records from `from` onward, and verifies each record's value.

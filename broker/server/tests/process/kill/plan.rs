@@ -73,7 +73,9 @@ pub fn config_of(group: RaftGroupId) -> TopicConfig {
 }
 
 pub fn is_compacted(partition: u64) -> bool {
-    config_of(RaftGroupId(partition)).cleanup_policy.is_compact()
+    config_of(RaftGroupId(partition))
+        .cleanup_policy
+        .is_compact()
 }
 
 /// Returns limits so small that sealing, recycling, retention and compaction run constantly.

@@ -13,7 +13,7 @@ use crate::tests::harness::{Harness, group, options};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{RaftGroupId, GroupLog as _, GroupWrite};
+use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};

@@ -5,7 +5,7 @@
 //! A tenant therefore cannot flush the few schemas of another.
 
 use crate::error::Result;
-use millrace_limits::{Holder, Ledger, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Ledger};
 use millrace_schema::Schema;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};

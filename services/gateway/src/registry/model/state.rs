@@ -206,9 +206,11 @@ impl State {
 
     pub fn by_id(&self, context: &str, id: i32) -> Result<&SubjectVersion> {
         self.versions_of_id(context, id).next().ok_or_else(|| {
-            let place = (context != context::DEFAULT)
-                .then(|| format!(" in context {context}"))
-                .unwrap_or_default();
+            let place = if context == context::DEFAULT {
+                String::new()
+            } else {
+                format!(" in context {context}")
+            };
             ApiError::SchemaNotFound(format!("schema {id} does not exist{place}"))
         })
     }

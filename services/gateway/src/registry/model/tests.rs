@@ -1,7 +1,7 @@
 //! Tests the rules of the registry by planning commands and replaying their encoded records.
 
 use super::*;
-use millrace_limits::{Holder, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -326,7 +326,12 @@ fn tenant_fills_only_its_allowance_until_it_deletes_permanently() -> Result<()> 
         registry
             .state()
             .usage
-            .check(&changes, &Holder::tenant(name), 3200, AllowanceRule::DEFAULT)
+            .check(
+                &changes,
+                &Holder::tenant(name),
+                3200,
+                AllowanceRule::DEFAULT,
+            )
             .is_ok()
     };
     assert!(!fits(&registry, "alice") && fits(&registry, "bob"));

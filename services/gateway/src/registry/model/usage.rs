@@ -6,7 +6,7 @@
 
 use super::{Change, context};
 use crate::error::{ApiError, Result};
-use millrace_limits::{Holder, Holdings, AllowanceRule};
+use millrace_limits::{AllowanceRule, Holder, Holdings};
 use rpds::RedBlackTreeMapSync as Map;
 use std::sync::Arc;
 

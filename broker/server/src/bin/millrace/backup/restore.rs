@@ -67,7 +67,10 @@ pub fn restore(
         voters: vec![meta.metadata_replica],
         ..ConfState::default()
     };
-    let last_entry = EntryId { term: image.last_rewind.term.max(header.term), index: image.last_rewind.index };
+    let last_entry = EntryId {
+        term: image.last_rewind.term.max(header.term),
+        index: image.last_rewind.index,
+    };
 
     if has_empty_replica {
         let deleted = first.delete(GROUP);

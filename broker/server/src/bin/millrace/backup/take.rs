@@ -1,7 +1,7 @@
 //! Reads the metadata from a broker's first log directory. It is read-only, and works while the
 //! broker is running.
 
-use millrace_common::ports::{Index, EntryId, StateMachine as _};
+use millrace_common::ports::{EntryId, Index, StateMachine as _};
 use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::{GROUP, MetadataStateMachine};
 use millrace_rocksdb::directory::{ReadOnlyLogDir, SegmentFile};
@@ -61,7 +61,10 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, EntryId), String> {
             .map_err(|fault| fault.to_string())?
     };
 
-    let mut last = EntryId { term: row.truncated_term, index: row.truncated_index };
+    let mut last = EntryId {
+        term: row.truncated_term,
+        index: row.truncated_index,
+    };
     let entries = entries(&directory, row)?;
     for (next, (index, entry)) in (row.truncated_index + 1..).zip(entries) {
         if index != next {
@@ -70,7 +73,10 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, EntryId), String> {
                  the broker first"
             ));
         }
-        last = EntryId { term: entry.term, index };
+        last = EntryId {
+            term: entry.term,
+            index,
+        };
         if index > row.applied.index() && entry.get_entry_type() == EntryType::EntryNormal {
             state_machine
                 .apply(&entry)

@@ -1,12 +1,12 @@
 //! Dumps a shared log segment, a table file or a log directory, partition by partition.
 
-use millrace_storage::log::inspect::{TornTail};
 use super::names::PartitionNames;
 use super::print::Printer;
-use millrace_common::ports::{Index, Term, RaftGroupId};
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use millrace_metadata::GROUP;
 use millrace_rocksdb::directory::{OpenError, ReadOnlyLogDir, SegmentFile};
 use millrace_storage::column_families;
+use millrace_storage::log::inspect::TornTail;
 use millrace_storage::log::{self, Position, Record, RecordLocation};
 use millrace_storage::rows::GroupRow;
 use millrace_wire::meta_properties::MetaProperties;

@@ -99,10 +99,9 @@ fn is_alone(report: &BrokerReport) -> bool {
 fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let (path, first) = log_dirs.first()?;
     let report = log_dirs.report()?;
-    let replica = report
-        .metadata
-        .as_ref()
-        .ok_or("the metadata is unreadable; see \"Restore the metadata\" in docs/operations/recover.md")?;
+    let replica = report.metadata.as_ref().ok_or(
+        "the metadata is unreadable; see \"Restore the metadata\" in docs/operations/recover.md",
+    )?;
     if !is_alone(&report) {
         return Err("the cluster has other nodes; run again with the correct --nodes".to_owned());
     }
@@ -154,7 +153,12 @@ fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let meta = &log_dirs.meta;
     let now_s = clock::now_ms().unsigned_abs() / 1_000;
     let backup = Backup {
-        header: BackupHeader::new(meta.cluster_id.clone(), meta.node_id, EntryId { term, index }, now_s),
+        header: BackupHeader::new(
+            meta.cluster_id.clone(),
+            meta.node_id,
+            EntryId { term, index },
+            now_s,
+        ),
         snapshot: state_machine
             .snapshot()
             .map_err(|fault| fault.to_string())?,

@@ -12,7 +12,7 @@
 //! The broker refuses to start between the first step and the last.
 
 use super::survey::{OfflineLogDirs, for_each_entry};
-use millrace_common::ports::{Index, RaftGroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, StateMachine as _};
 use millrace_metadata::{self as metadata, MetadataStateMachine, Rewind, RewindMode};
 use millrace_partition::{Partition, TopicConfig};
 use millrace_process::clock;

@@ -11,7 +11,7 @@
 //! either reported or been declared lost.
 
 use super::report::{BrokerReport, Membership, ReplicaReport};
-use millrace_common::ports::{Index, Term, PeerId};
+use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_server::recovery::{RecoveryAction, RecoveryStep};
 use std::collections::BTreeSet;
@@ -286,7 +286,11 @@ fn assess(
                     .collect(),
                 survivors: survivors
                     .iter()
-                    .map(|(broker, replica)| Survivor { broker: *broker, term: replica.last_term, index: replica.last_index })
+                    .map(|(broker, replica)| Survivor {
+                        broker: *broker,
+                        term: replica.last_term,
+                        index: replica.last_index,
+                    })
                     .collect(),
                 chosen: *chosen,
                 replica: (*replica).clone(),

@@ -1,8 +1,8 @@
 //! Prints a recovery plan for the user to review.
 
-use millrace_common::ports::{PeerId};
-use super::plan::{Survivor, GroupRecovery, RecoveryPlan};
+use super::plan::{GroupRecovery, RecoveryPlan, Survivor};
 use super::report::BrokerReport;
+use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use millrace_server::recovery::RecoveryAction;
 use std::collections::{BTreeMap, BTreeSet};
@@ -182,7 +182,12 @@ fn voters(finding: &GroupRecovery, lost: &BTreeSet<BrokerId>) -> String {
 }
 
 fn logs(out: &mut impl Write, finding: &GroupRecovery) -> io::Result<()> {
-    for Survivor { broker, term, index } in &finding.survivors {
+    for Survivor {
+        broker,
+        term,
+        index,
+    } in &finding.survivors
+    {
         writeln!(
             out,
             "  The log on broker {broker} ends at entry {index} of term {term}."

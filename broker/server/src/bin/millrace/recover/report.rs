@@ -1,7 +1,7 @@
 //! A JSON report of the raft state in one broker's log directories, to be copied to the other
 //! surviving brokers.
 
-use millrace_common::ports::{Index, Term, PeerId};
+use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::BrokerId;
 use raft::eraftpb::ConfState;
 use serde::{Deserialize, Serialize};

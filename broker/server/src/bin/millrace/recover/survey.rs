@@ -3,7 +3,7 @@
 use super::report::{BrokerReport, FORMAT, Membership, PartitionReport, ReplicaReport};
 use millrace_cluster::reconcile::evidence;
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{RaftGroupId, PeerId, StateMachine as _};
+use millrace_common::ports::{PeerId, RaftGroupId, StateMachine as _};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{self as metadata, MetadataStateMachine, UncleanElection};
 use millrace_replica::survivor_membership;
