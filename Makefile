@@ -30,6 +30,8 @@ BUILD_QUICK := $(WITH_ROCKSDB) cargo build $(WORKSPACE) --examples
 BUILD_RELEASE := cargo build $(WORKSPACE) --release
 BUILD_LOCAL = $(or $(call flag,RELEASE,$(BUILD_RELEASE)),$(BUILD_QUICK))
 
+# Many tests wait for timers and disks, so two run on each core.
+export NEXTEST_TEST_THREADS ?= $(shell echo $$((2 * $$(nproc 2>/dev/null || echo 2))))
 NEXTEST := $(WITH_ROCKSDB) "$$(tools/tool.sh cargo-nextest)" nextest run
 MAVEN := services/mvnw --batch-mode --no-transfer-progress
 
@@ -146,6 +148,7 @@ check: deps java-deps ## Check formatting, lints, links and dependency licenses
 	cargo fmt --all -- --check
 	$(MAVEN) --quiet spotless:check
 	tools/lint-scripts.sh
+	tools/check-paths.py
 	tools/docs.sh check
 	tools/console.sh check
 	tools/release.sh check

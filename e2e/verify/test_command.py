@@ -4,6 +4,7 @@ import re
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from harness import wait_until
@@ -37,7 +38,7 @@ class Repository:
     def add_pytest_suite(self, source):
         self.write("e2e/suites.toml", TABLE + 'third = { tests = ["third"] }')
         self.write(".gitignore", "__pycache__")
-        self.write("e2e/third/test_third.py", source)
+        self.write(Path("e2e", "third", "test_third.py"), source)
 
     def runs(self):
         """Returns the suites that the latest command has started."""

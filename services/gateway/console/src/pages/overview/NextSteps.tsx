@@ -37,7 +37,7 @@ export function NextSteps({ cluster }: { cluster: Overview }) {
         <div>
           <h3>Use the command line</h3>
           <p className="muted">
-            <code>make tools</code> builds it into <code>target/release</code>.
+            After <code>make run</code>, it is in the directory <code>bin</code>.
           </p>
           <Code
             label="Commands"
