@@ -252,6 +252,20 @@ def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket, in
     assert restored.read_values() == written[:-3] + later
 
 
+def test_restore_of_a_topic_names_an_older_backup_format(start_tiered, bucket):
+    original = start_tiered()
+    Partition.create(original, "orders").write_objects(1)
+    wait_for_backup(bucket, b"orders", "/metadata/")
+    original.close()
+    for backup in bucket.directory.glob("**/metadata/*"):
+        backup.write_text("millrace-metadata 1\n")
+
+    command = f"restore server.properties --topic orders --cluster={original.id}"
+    error = millrace(start_tiered().nodes[1], command, succeeds=False)
+
+    assert 'has format "millrace-metadata 1"' in error
+
+
 def test_deleted_topic_is_restored_after_its_name_was_reused(start_tiered, bucket):
     cluster = start_tiered({"millrace.remote.storage.delete.delay.ms": 3_600_000})
     deleted = Partition.create(cluster, "orders").write_objects(2)

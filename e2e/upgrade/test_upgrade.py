@@ -201,7 +201,7 @@ def test_upgrade_and_rollback_under_load(
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_finalizing_a_level_enables_its_record_and_ends_rollbacks(system, start_cluster, tmp_path):
-    if system.programs.name == "release":
+    if system.programs.name in ("release", "dist"):
         pytest.skip("the test level needs a build with debug assertions")
     old = OldMillrace()
     new = MillraceWithTestLevel()

@@ -334,7 +334,7 @@ impl<K: Recorded> OwnershipLedger<K> {
         let owner = owner_of(object);
         let mut ledger = self.open(cluster).await?;
         if !is_owned_by(&ledger.staged, &key, object) {
-            return Err(preconditions::conflict("the claim to", owned_id));
+            return Err(preconditions::conflict("the owner of", owned_id));
         }
         let recorded_bytes = split_value(&ledger.staged[&key]).1;
         let fits = wanted_bytes <= existing_bytes.max(recorded_bytes)

@@ -157,7 +157,16 @@ impl Source {
                 return Ok(newest);
             }
         }
+
         let with_id = id.map(|id| format!(" with ID {id}")).unwrap_or_default();
+        if !report.gaps.is_empty() {
+            return Err(TaskError::Other(format!(
+                "cannot tell whether {} has the topic {name}{with_id}, because some backups are \
+                 unreadable: {}",
+                report.source,
+                report.gaps.join("; ")
+            )));
+        }
         Err(TaskError::Other(format!(
             "{} has no topic {name}{with_id}, or the topic never uploaded",
             report.source
