@@ -169,7 +169,8 @@ test-rust: deps console ## Run only the Rust tests, except the slow ones (NEXTES
 
 .PHONY: test-simulation
 test-simulation: deps ## Run the simulation in an optimized build (MILLRACE_SEEDS=1000)
-	$(NEXTEST) --package millrace-simulation --cargo-profile optimized --profile full
+	$(NEXTEST) --package millrace-simulation --cargo-profile optimized --profile full \
+		--ignore-default-filter
 
 .PHONY: test-java
 test-java: sql-deps programs ## Run the unit tests of the Java services, and one SQL job

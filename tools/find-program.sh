@@ -50,5 +50,5 @@ fi
 search_target "$root/target"
 use_if_present "$root/bin"
 
-echo "$name is not built: run \`make programs\` first" >&2
+echo "$name is not built: wait until \`make run\` prints its addresses, or run \`make programs\`" >&2
 exit 1

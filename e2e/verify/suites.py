@@ -69,10 +69,12 @@ class Suites:
             files |= {path for path in shared if not path.endswith("README.md")}
             files |= self.list_files(self._common["inputs"])
             files |= self.list_files([f"e2e/{path}" for path in suite.tests])
-            for program in (*self._common["programs"], *suite.programs):
-                for path in self.list_files(self._with_linked_crates(self._programs[program])):
-                    if not any(fnmatch(path, pattern) for pattern in CRATE_TESTS):
-                        files.add(path)
+
+        programs = suite.programs + (self._common["programs"] if suite.tests else [])
+        for program in programs:
+            for path in self.list_files(self._with_linked_crates(self._programs[program])):
+                if not any(fnmatch(path, pattern) for pattern in CRATE_TESTS):
+                    files.add(path)
         return sorted(files - {RECORD})
 
     def _with_linked_crates(self, paths):

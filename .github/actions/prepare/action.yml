@@ -26,6 +26,7 @@ runs:
         path: |
           ~/.cargo/registry/cache
           ~/.cargo/registry/index
+          ~/.cache/millrace/conda
           ~/.cache/millrace/rocksdb-*
           ~/.cache/millrace/tools
         key: >-
