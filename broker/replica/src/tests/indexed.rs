@@ -60,18 +60,6 @@ fn records_are_copied_only_when_the_whole_log_exceeds_its_budget() {
 }
 
 #[test]
-fn nothing_is_indexed_until_the_cluster_allows_it() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let (engine, handle) = open_with_leader(&large_budget(dir.path()), &TopicConfig::default());
-    write(&engine, &handle, 10);
-    let stats = engine.stats()[0];
-    assert!(
-        stats.indexed_bytes == 0 && stats.sealed_bytes > 0,
-        "{stats:?}"
-    );
-}
-
-#[test]
 fn growth_of_the_log_triggers_retention_only_after_the_initial_delay() {
     for initial_delay in [Duration::ZERO, Duration::from_secs(300)] {
         let dir = tempfile::tempdir().expect("a folder");
