@@ -32,6 +32,7 @@ impl Meter for TokenBucket {
 pub struct Meters<K, M> {
     /// Each meter, with the name of the holder that it is charged to.
     by_key: HashMap<K, (M, Arc<str>)>,
+    /// Counts the meters of each holder (a principal or an IP address), so that none fills the map.
     ledger: Ledger,
     /// For each holder, the meter of all its clients beyond its allowance. If this map is full too,
     /// further holders share the meter with the key `None`.

@@ -60,7 +60,8 @@ impl Inbox {
             {
                 return Err(ReplicaFault::new(format!(
                     "the log directories are stale (rolled back) or have lost writes: this replica \
-                     acknowledged index {}, but its log ends at {}; see docs/operations/cluster.md for how to \
+                     acknowledged index {}, but its log ends at {}; \
+                     see docs/operations/cluster.md for how to \
                      recover from a stale disk",
                     message.commit,
                     log.last_index()

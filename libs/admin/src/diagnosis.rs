@@ -172,7 +172,8 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
         QuorumState::Led(_) => {}
         QuorumState::Lost => findings.push(Severity::Unavailable.finding(
             "The metadata quorum is lost, so topics, settings and ACLs cannot change.",
-            "Start a majority of the controllers with their own disks. Follow docs/operations/recover.md only \
+            "Start a majority of the controllers with their own disks. \
+             Follow docs/operations/recover.md only \
              if those disks are gone for good.",
         )),
         QuorumState::Unknown => findings.push(Severity::Unknown.finding(
@@ -196,7 +197,8 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
             ),
             BrokerStatus::Refusing => (
                 "closes new connections".to_owned(),
-                "Check its limits on connections (docs/operations/runbooks.md#millraceconnectionsrejected).",
+                "Check its limits on connections \
+                 (docs/operations/runbooks.md#millraceconnectionsrejected).",
             ),
         };
         let problem = format!("Broker {id} at {} {problem}.", broker.address);

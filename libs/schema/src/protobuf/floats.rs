@@ -1,4 +1,4 @@
-//! A serializer that writes each float so that `prost-reflect` reads the same value back.
+//! A JSON serializer that writes each float so that `prost-reflect` reads the same value back.
 //!
 //! Without it, NaN or an infinity in a `FloatValue` or `DoubleValue` would become `null`, which
 //! means that the field is absent. The shortest text of the largest `float` would be rejected as

@@ -33,7 +33,8 @@ impl ClusterReconciler {
             // Restored metadata can be older than a restored volume, and not know its replicas.
             let is_restored = claim.created_at <= *created_at && !claim.is_blank();
             if health.with_strays.contains(&id) {
-                Some(format!("broker {id} has strays; adopt or delete them (see docs/operations/recover.md)"))
+                Some(format!("broker {id} has strays; adopt or delete them \
+                     (see docs/operations/recover.md)"))
             } else if is_restored && !claim.is_terminating && !health.serving.contains(&id) {
                 Some(format!(
                     "waiting for broker {id} to report what its restored volume holds; if it cannot \

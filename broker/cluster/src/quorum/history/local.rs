@@ -23,7 +23,8 @@ pub enum HistoryError {
     BootstrappedTwice,
     #[error(
         "the two brokers have the same cluster ID, but their clusters were bootstrapped or \
-         restored separately (see \"A cluster was bootstrapped twice\" in docs/operations/cluster.md)"
+         restored separately (see \"A cluster was bootstrapped twice\" in \
+         docs/operations/cluster.md)"
     )]
     Conflict,
 }

@@ -32,7 +32,8 @@ const MAX_CLAIMED_FENCED_REPLICAS: usize = 256;
 const BOOTSTRAPPED_TWICE_ADVICE: &str = "the cluster was bootstrapped twice, and an older cluster \
      with the same ID still exists. To join it, move this broker's log directories away, list the \
      other brokers in controller.quorum.bootstrap.servers, and format with \
-     --no-initial-controllers (see \"A cluster was bootstrapped twice\" in docs/operations/cluster.md)";
+     --no-initial-controllers (see \"A cluster was bootstrapped twice\" in \
+     docs/operations/cluster.md)";
 
 /// The identity of one bootstrap or restore of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

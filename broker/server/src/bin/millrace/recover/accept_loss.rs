@@ -62,7 +62,8 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
     } else if log_dirs.report().is_ok_and(|report| is_alone(&report)) {
         return Err(
             "the metadata lists no other node, so this may be its only copy; run again with \
-             --nodes 1, or see \"Replace a broker's first log directory\" in docs/operations/recover.md"
+             --nodes 1, or see \"Replace a broker's first log directory\" in \
+             docs/operations/recover.md"
                 .to_owned(),
         );
     } else {
