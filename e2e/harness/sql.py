@@ -6,6 +6,7 @@ from typing import NamedTuple
 from .admin import Admin
 from .installed import REPOSITORY
 from .program import Program
+from .systems import FAST_FRAMEWORK_STARTUP
 from .tables import TableReader
 from .tools import connection_options, run
 from .wait import wait_until
@@ -13,8 +14,8 @@ from .wait import wait_until
 LAUNCHER = REPOSITORY / "bin" / "millrace-sql.sh"
 GUIDE = REPOSITORY / "docs" / "stream-processing.md"
 EXIT_TIMEOUT_S = 240
-# A single compiler tier and fewer garbage collections shorten the startup.
-JAVA_OPTIONS = ("-Xms1G", "-Xmx1G", "-XX:MetaspaceSize=256M", "-XX:TieredStopAtLevel=1")
+# A heap of fixed size needs fewer garbage collections during the startup.
+JAVA_OPTIONS = ("-Xms1G", "-Xmx1G", *FAST_FRAMEWORK_STARTUP.split())
 
 
 class Summary(NamedTuple):

@@ -143,6 +143,7 @@ def test_kills_lose_and_duplicate_nothing(run_with_kills, is_long):
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.long
 def test_kills_duplicate_records_with_at_least_once(run_with_kills):
     outcome = run_with_kills(2, "--guarantee", "at-least-once")
 

@@ -54,7 +54,14 @@ def test_tampered_maven_is_rejected(mirror, cache):
     assert [path.name for path in cache.iterdir()] == ["lock"]
 
 
-@pytest.mark.parametrize("pattern", ["maven-compiler-plugin-*.jar", "avro-1*.pom", "avro-1*.jar"])
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        "maven-compiler-plugin-*.jar",
+        pytest.param("avro-1*.pom", marks=pytest.mark.long),
+        "avro-1*.jar",
+    ],
+)
 def test_tampered_download_is_rejected(mirror, cache, pattern):
     digests = []
     for path in list(mirror.rglob(pattern)):

@@ -11,7 +11,9 @@ SEED = 1
 PARTITIONS = 4
 
 
-@pytest.mark.parametrize(("order", "parallelism"), [("ordered", 1), ("shuffled", 2)])
+@pytest.mark.parametrize(
+    ("order", "parallelism"), [pytest.param("ordered", 1, marks=pytest.mark.long), ("shuffled", 2)]
+)
 def test_auction_queries_equal_the_batch_results(cluster, sql, is_long, order, parallelism):
     tables = auctions.generate(100_000 if is_long else 10_000, SEED)
     for topic, rows in tables.items():

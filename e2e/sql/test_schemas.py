@@ -154,7 +154,10 @@ def json_versions():
     ], None
 
 
-@pytest.mark.parametrize("versions", [avro_versions, protobuf_versions, json_versions])
+@pytest.mark.parametrize(
+    "versions",
+    [avro_versions, protobuf_versions, pytest.param(json_versions, marks=pytest.mark.long)],
+)
 def test_running_job_reads_older_and_newer_versions(cluster, sql, client, start, versions):
     (old, current, new), default_unit = versions()
     create_topic(cluster, "items")
@@ -289,8 +292,20 @@ NULL_ID = "INSERT INTO orders (id) VALUES (CAST(NULL AS BIGINT))"
 @pytest.mark.parametrize(
     "schema, order, script, message",
     [
-        (AVRO, AVRO_ORDER, "INSERT INTO orders (id) VALUES (1)", "field `address`: it is NULL"),
-        (PROTOBUF, PROTOBUF_ORDER, "INSERT INTO orders (state) VALUES ('LOST')", "[NEW, PAID]"),
+        pytest.param(
+            AVRO,
+            AVRO_ORDER,
+            "INSERT INTO orders (id) VALUES (1)",
+            "field `address`: it is NULL",
+            marks=pytest.mark.long,
+        ),
+        pytest.param(
+            PROTOBUF,
+            PROTOBUF_ORDER,
+            "INSERT INTO orders (state) VALUES ('LOST')",
+            "[NEW, PAID]",
+            marks=pytest.mark.long,
+        ),
         (PROTOBUF, PROTOBUF_ORDER, NULL_ID, "'write-null-as-default' = 'true'"),
         (JSON, JSON_ORDER, "INSERT INTO orders (id) VALUES (0)", "minimum value of 1"),
         (AVRO, AVRO_ORDER, "CREATE TABLE orders AS SELECT 1 AS other", "has no fields [other]"),

@@ -2,6 +2,7 @@
 
 import signal
 
+import pytest
 from confluent_kafka import OFFSET_END, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 from harness import wait_until
@@ -136,6 +137,7 @@ def test_running_job_stops_for_a_recreated_topic_that_is_longer_than_its_offset(
     assert "topic numbers was deleted and created again" in job.fail()
 
 
+@pytest.mark.long
 def test_only_the_recreated_topic_of_a_table_is_read_again(cluster, sql):
     # Without discovery, the job does not restart while the topic is missing.
     options = """WITH (

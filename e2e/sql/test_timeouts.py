@@ -67,6 +67,7 @@ def test_output_that_times_out_before_its_checkpoint_is_written_again(cluster, s
     assert copies.rows() == [(1,), (2,)]
 
 
+@pytest.mark.long
 def test_outage_of_the_broker_leaves_exact_output_or_stops_the_job(cluster, sql):
     rows = []
 
@@ -158,6 +159,7 @@ def test_output_that_times_out_after_its_checkpoint_stops_the_job(cluster, start
 
 
 @pytest.mark.parametrize("settings", [EXPIRING_IDS], ids=["expiring-ids"])
+@pytest.mark.long
 def test_committed_output_is_recognized_after_any_time(cluster, sql):
     def copy_in_savepoint(number):
         write(cluster, number)

@@ -126,8 +126,12 @@ def orders(kafka):
 @pytest.fixture(scope="module")
 def shared_job(kafka, s3, orders):
     kafka.namespace.apply_secret("s3", CREDENTIALS)
-    endpoint = {"credentialsRef:": f"endpoint: {s3.endpoint}\n      credentialsRef:"}
-    kafka.namespace.apply(example("streams/totals", endpoint))
+    replacements = {
+        "credentialsRef:": f"endpoint: {s3.endpoint}\n      credentialsRef:",
+        # Each check of the output waits for a checkpoint.
+        "  checkpoints:": "  checkpoints:\n    intervalSeconds: 4",
+    }
+    kafka.namespace.apply(example("streams/totals", replacements))
     return Job(kafka.namespace, "totals")
 
 

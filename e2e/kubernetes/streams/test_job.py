@@ -54,6 +54,7 @@ def test_invalid_sql_is_reported_with_its_position(job, orders):
     assert message.startswith("spec.sql:7:41: Column 'price' not found")
 
 
+@pytest.mark.long
 def test_sql_that_would_lose_state_is_not_started(job, orders):
     message = rejection_of(job, orders, INCOMPATIBLE_SQL)
     assert "GroupAggregate" in message and "spec.allowStateLoss" in message
@@ -93,6 +94,7 @@ def test_job_survives_the_loss_of_a_task_manager(kind, kafka, job, orders):
     orders.assert_exactly_once()
 
 
+@pytest.mark.long
 def test_job_survives_the_loss_of_its_job_manager(kind, job, orders):
     name, pod = job.pods("jobmanager").popitem()
     kind.signal(pod, "KILL")
@@ -135,6 +137,7 @@ def test_orphaned_job_keeps_running_and_is_adopted(job, orders):
     orders.assert_exactly_once()
 
 
+@pytest.mark.long
 def test_renamed_stream_continues_from_the_state(job, orders):
     job.namespace.apply_resource("KafkaStream", "sums", job.spec())
     job.namespace.wait_until_not_ready("kafkastreams", "sums", "Taken")

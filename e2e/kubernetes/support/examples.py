@@ -3,11 +3,12 @@
 import json
 import re
 
+from harness.systems import FAST_FRAMEWORK_STARTUP
+
 from .commands import EXAMPLES
 from .kafka import KafkaCluster
 
-# A single compiler tier shortens the start of a JVM.
-JVM_OPTIONS = {"name": "JDK_JAVA_OPTIONS", "value": "-XX:TieredStopAtLevel=1"}
+JVM_OPTIONS = {"name": "JDK_JAVA_OPTIONS", "value": FAST_FRAMEWORK_STARTUP}
 # IDs such as OpenShift assigns. No image has them in /etc/passwd.
 ASSIGNED_IDS = {"runAsUser": 1000650000, "runAsGroup": 0, "fsGroup": 1000650000}
 JVM_POD = {"securityContext": ASSIGNED_IDS, "containers": [{"name": "main", "env": [JVM_OPTIONS]}]}
