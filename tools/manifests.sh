@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes manifests/install.yaml for installing without Helm: the chart rendered with its default
 # values, plus the namespace. `tools/manifests.sh -` prints it instead. If helm is missing,
-# e2e/kubernetes/node/programs.sh builds it.
+# e2e/kubernetes/node/programs.sh installs it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -24,7 +24,7 @@ state=$(../../tools/cache-dir.sh)/kubernetes
 mkdir -p "$state"
 export KUBECONFIG=$state/$CLUSTER.kubeconfig
 
-# Build the tools that are not installed.
+# Install the missing tools in the cache.
 missing=()
 for program in kind kubectl helm; do
     command -v "$program" >/dev/null || missing+=("$program")

@@ -1,4 +1,4 @@
-"""etcd and kube-apiserver as local processes, which node/programs.sh builds on first use."""
+"""etcd and kube-apiserver as local processes, which node/programs.sh installs on first use."""
 
 import secrets
 import socket

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds a kind node image from Debian packages and the Kubernetes Go modules, for machines that
+# Builds a kind node image from Debian packages and the output of programs.sh, for machines that
 # cannot reach a registry, and prints its name. Needs root for debootstrap. The tag includes a hash
 # of the inputs, and an existing image is reused.
 set -euo pipefail
@@ -41,6 +41,7 @@ echo "kubernetes: packing the node image"
 images=$work/context/root/kind/images
 mkdir -p "$images"/{common,control-plane}
 kubeadm_images=$("$programs/kubeadm" config images list --image-repository e2e.local --kubernetes-version "$KUBERNETES_VERSION")
+loader=$(ldd /bin/sh | grep -o '/[^ ]*/ld-[^ ]*' | head -n 1)
 # Builds an image from $work/PROGRAM, which may already contain other files.
 image() { # directory program [--change LINE]...
     local directory=$1 program=$2 name
@@ -48,6 +49,9 @@ image() { # directory program [--change LINE]...
     name=$(grep "/$program:" <<<"$kubeadm_images") || name=e2e.local/$program:1
     mkdir -p "$work/$program"/{tmp,usr/local/bin}
     ln "$programs/$program" "$work/$program/usr/local/bin/" 2>/dev/null || cp "$(command -v "$program")" "$work/$program/usr/local/bin/"
+    # conda-forge's programs are position-independent, so they need the dynamic loader. The image of
+    # kube-proxy already has the loader that matches its libraries.
+    [[ -e $work/$program$loader ]] || install -D "$loader" "$work/$program$loader"
     tar -C "$work/$program" -c . | docker import --change 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' "$@" - "$name" >/dev/null
     docker tag "$name" "e2e.local/$program:1"
     docker save -o "$images/$directory/$program.tar" "$name" "e2e.local/$program:1"

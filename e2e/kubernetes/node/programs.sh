@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Usage: programs.sh [PROGRAM...]
 #
-# Builds Kubernetes components, etcd, kind and helm from their Go modules unless they are cached,
-# and prints the directory that contains them. By default it builds everything that a cluster needs,
-# which takes about ten minutes on two cores.
+# Installs programs in the cache, by default all that a cluster needs, and prints their directory.
+# Kubernetes, kind and helm come from conda-forge if tools/conda.sh works. Otherwise Go compiles
+# them, which takes about ten minutes on two cores. The other programs are always compiled:
+# conda-forge lacks the volume provisioner, and its etcd and CoreDNS are too old for kubeadm.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+tools=$here/../../../tools
 . "$here/../versions.env"
 
 ALL=(kube-apiserver etcd helm kubectl kubeadm kubelet kube-controller-manager kube-scheduler
@@ -16,7 +18,7 @@ key=$({
     echo "$KUBERNETES_VERSION $KIND_VERSION $HELM_VERSION"
     cat "$here"/go/go.* "$here"/go/*/*.go "$here/pause.c"
 } | sha256sum | cut -c 1-16)
-directory=$("$here/../../../tools/cache-dir.sh")/kubernetes/programs-$key
+directory=$("$tools/cache-dir.sh")/kubernetes/programs-$key
 mkdir -p "$directory"
 # Lock, so that concurrent callers do not build the same program twice.
 exec 8>"$directory/.lock"
@@ -27,6 +29,20 @@ version=k8s.io/component-base/version
 minor=${KUBERNETES_VERSION#v1.}
 stamp="-X $version.gitVersion=$KUBERNETES_VERSION -X $version.gitMajor=1 -X $version.gitMinor=${minor%%.*} -X $version.gitTreeState=clean"
 
+# Fails if conda-forge cannot provide the program. The programs need no other file of their
+# packages, so the directory stays usable without those.
+from_conda_forge() {
+    local package prefix
+    case $program in
+    kubectl) package=(kubernetes-client "${KUBERNETES_VERSION#v}") ;;
+    kube*) package=(kubernetes-server "${KUBERNETES_VERSION#v}") ;;
+    kind) package=(kubernetes-kind "${KIND_VERSION#v}") ;;
+    helm) package=(kubernetes-helm "${HELM_VERSION#v}") ;;
+    *) return 1 ;;
+    esac
+    "$tools/conda.sh" --available && prefix=$("$tools/conda.sh" "${package[@]}") &&
+        ln "$prefix/bin/$program" "$directory"
+}
 from_module() { # package (built at the version that go/go.mod pins)
     (cd "$here/go" && go build -ldflags "-s -w $stamp" -o "$directory/$program.part" "$1") &&
         mv "$directory/$program.part" "$directory/$program"
@@ -38,6 +54,7 @@ from_release() { # package@version [VARIABLE=VALUE...] (built with its own depen
 
 for program in "$@"; do
     [[ -x $directory/$program ]] && continue
+    from_conda_forge && continue
     command -v go >/dev/null || {
         echo "kubernetes: Go is needed to build $program: https://go.dev/dl" >&2
         exit 1
