@@ -30,6 +30,8 @@ build_root() { # image program...: sets `root` and `bin`
         # provided by the kernel.
         ldd "$release/$program" | grep -o '/[^ ]*' | while read -r library; do
             install -D -m 755 "$(readlink -f "$library")" "$root$library"
+            # A quick build may link conda-forge's RocksDB, whose libraries have debug information.
+            [[ $library != */conda/* ]] || strip "$root$library"
         done
     done
     echo 'millrace:x:10001:10001::/var/lib/millrace:/nonexistent' >"$root/etc/passwd"

@@ -49,6 +49,9 @@ ensure_helm() { command -v helm >/dev/null || PATH=$(e2e/kubernetes/node/program
 build() {
     local name container
     if [[ -n ${PROGRAMS-} ]]; then
+        if [[ $(realpath "$PROGRAMS") == */debug || $(ldd "$PROGRAMS/millrace") == *librocksdb* ]]; then
+            fail "$PROGRAMS has a quick build, which is only for tests: use make build-dist"
+        fi
         tools/image-root.sh
         for name in streams connect-jvm; do tools/jvm-image-root.sh "$name"; done
     fi

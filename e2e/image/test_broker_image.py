@@ -9,8 +9,8 @@ from harness.tools import run
 from .container import USER, BrokerContainer, inspect
 
 # These limits detect growth. The image already misses its target (docs/limitations.md).
-# Releases use the profile `dist`, whose link-time optimization makes the binaries smaller.
-MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 110_000_000, 130_000_000
+# Releases use the profile `dist`, whose binaries are half the size of the unoptimized ones.
+MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 110_000_000, 210_000_000
 RECORDS = sorted(str(number) for number in range(1000))
 
 

@@ -6,12 +6,14 @@ from harness.installed import REPOSITORY, ensure_installed, execute
 from harness.systems import Millrace
 
 from .machine import Machine
+from .prebuilt_rocksdb import relocated
 
 
 @pytest.fixture(scope="session")
 def artifacts(tmp_path_factory):
     directory = tmp_path_factory.mktemp("artifacts")
-    variables = [f"PROGRAMS={Millrace().programs}", f"OUT={directory}", "COMPRESSION=1"]
+    programs = relocated(Millrace().programs, tmp_path_factory.mktemp("programs"), directory)
+    variables = [f"PROGRAMS={programs}", f"OUT={directory}", "COMPRESSION=1"]
     execute("env", *variables, REPOSITORY / "tools" / "packages.sh")
     return directory
 
