@@ -25,15 +25,18 @@ def operator(kind):
     """A newly started operator with the default values, whatever an earlier run has left behind."""
     load_images(kind, "broker", "operator")
     operator = Operator(kind)
-    operator.discard_installation()
-    if leftovers := leftover_namespaces(kind):
-        # Their resources have finalizers, which only an operator removes.
-        operator.install()
-        for namespace in leftovers:
-            namespace.delete()
+
+    # Leftover namespaces reveal an interrupted run, which may have modified the release's objects.
+    leftovers = leftover_namespaces(kind)
+    if leftovers or not operator.has_default_installation():
         operator.discard_installation()
+        operator.install()
+    for namespace in leftovers:
+        namespace.delete()
+
+    # A new pod has the current image, and no metrics or log lines from earlier tests.
     log = PodLogs(kind, operator.namespace.name)
-    operator.install()
+    operator.restart()
     logs.watch(log)
     yield operator
     logs.unwatch(log)

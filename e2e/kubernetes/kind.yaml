@@ -19,7 +19,12 @@ kubeadmConfigPatches:
   etcd: {local: {extraArgs: {unsafe-no-fsync: "true"}}}
   # Each has one instance, which would exit if a busy machine delayed the renewal of its lease.
   scheduler: {extraArgs: {leader-elect: "false"}}
-  controllerManager: {extraArgs: {leader-elect: "false", node-monitor-grace-period: 30s}}
+  controllerManager:
+    extraArgs:
+      leader-elect: "false"
+      node-monitor-grace-period: 30s
+      # By default, a claim whose binding has met a conflict waits for up to 15 seconds.
+      pvclaimbinder-sync-period: 2s
   apiServer:
     extraArgs:
       # The first plugin is kubeadm's default, and OpenShift enables the second.

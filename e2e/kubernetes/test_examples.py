@@ -9,7 +9,12 @@ from .support.examples import example
 from .support.kafka import KafkaCluster
 from .support.tools import numbers, pod_clients
 
-PLAINTEXT_EXAMPLES = sorted({path.stem for path in EXAMPLES.glob("*.yaml")} - {"secure"})
+# The other examples differ from these, or from the cluster of another suite, only in their values.
+BRIEF_EXAMPLES = ("event-sourcing", "topics-as-code")
+PLAINTEXT_EXAMPLES = [
+    pytest.param(name, marks=() if name in BRIEF_EXAMPLES else pytest.mark.long)
+    for name in sorted({path.stem for path in EXAMPLES.glob("*.yaml")} - {"secure"})
+]
 
 
 def start_example(namespace, name):

@@ -78,11 +78,15 @@ def assert_intact(kafka):
 
 
 @pytest.mark.expect_warnings(*DISK_REPLACED)
-def test_all_volumes_are_replaced_in_turn(kafka, follow):
+def test_volumes_are_replaced_in_turn(kafka, follow, is_long):
     def for_each_broker(script):
-        return "".join(script.replace("demo-broker-1", kafka.pod_name(n)) for n in (1, 2, 0))
+        return "".join(script.replace("demo-broker-1", pod) for pod in pods)
 
-    before = kafka.namespace.uids("persistentvolumeclaims").values()
+    # Two volumes are a majority, which is lost unless the guide waits for the first rebuild.
+    pods = [kafka.pod_name(broker) for broker in ((1, 2, 0) if is_long else (1, 2))]
+    claims = kafka.namespace.uids("persistentvolumeclaims")
+    before = {claims[f"data-{pod}"] for pod in pods}
+
     with ThreadPoolExecutor() as pool:
         heading = "Replace a lost node or volume"
         replaced = pool.submit(follow, "kubernetes.md", heading, edit=for_each_broker)
@@ -93,7 +97,7 @@ def test_all_volumes_are_replaced_in_turn(kafka, follow):
         assert kafka.namespace.ready_condition("kafkaclusters", "demo")["reason"] == "Rebuilding"
         replaced.result()
     assert_intact(kafka)
-    assert set(before).isdisjoint(kafka.namespace.uids("persistentvolumeclaims").values())
+    assert before.isdisjoint(kafka.namespace.uids("persistentvolumeclaims").values())
 
 
 @pytest.mark.expect_warnings(*DISK_REPLACED, "RECOVERED", "forced to be authoritative")

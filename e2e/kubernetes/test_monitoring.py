@@ -94,9 +94,12 @@ def test_every_query_of_every_dashboard_returns_data(kafka, prometheus):
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
-def test_alert_fires_while_a_broker_is_down(kafka, prometheus):
+@pytest.mark.parametrize("state", ["pending", pytest.param("firing", marks=pytest.mark.long)])
+def test_alert_is_raised_while_a_broker_is_down(kafka, prometheus, state):
     wait_for("a healthy cluster has no such alert", lambda: ALERT not in prometheus.alerts())
-    firing = f'ALERTS{{alertname="{ALERT}",alertstate="firing",job="{JOB}"}}'
+    query = f'ALERTS{{alertname="{ALERT}",alertstate="{state}",job="{JOB}"}}'
     with kafka.evicted(2):
-        wait_for("the alert fires", lambda: prometheus.query(firing), timeout_s=FIRING_TIMEOUT_S)
+        wait_for(
+            f"the alert is {state}", lambda: prometheus.query(query), timeout_s=FIRING_TIMEOUT_S
+        )
     wait_for("the alert resolves", lambda: ALERT not in prometheus.alerts())

@@ -99,7 +99,10 @@ def test_impossible_change_is_explained_and_leaves_the_topic_unchanged(kafka):
     assert describe(kafka, "fixed") == Topic(2, 3, {})
 
 
-def test_manual_change_to_the_config_is_reverted(operator, kafka):
+@pytest.mark.parametrize(
+    "reconcile", ["triggered", pytest.param("periodic", marks=pytest.mark.long)]
+)
+def test_manual_change_to_the_config_is_reverted(operator, kafka, reconcile):
     kafka.add("KafkaTopic", "drifting", config=RETENTION)
     operator.wait_until_idle()
     changes = "retention.ms=1000,cleanup.policy=compact"
@@ -109,7 +112,9 @@ def test_manual_change_to_the_config_is_reverted(operator, kafka):
         return describe(kafka, "drifting").config
 
     assert config() == {"retention.ms": "1000", "cleanup.policy": "compact"}
-    wait_for_value("the config", config, RETENTION, timeout_s=DRIFT_TIMEOUT_S, interval_s=3)
+    if reconcile == "triggered":
+        kafka.namespace.trigger_reconcile("kafkatopics", "drifting")
+    wait_for_value("the config", config, RETENTION, timeout_s=DRIFT_TIMEOUT_S, interval_s=1)
 
 
 def test_another_namespace_is_accepted_once_the_cluster_allows_it(kafka, shop):

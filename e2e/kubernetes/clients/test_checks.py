@@ -29,6 +29,7 @@ class TestJava(ProgramChecks):
         return [*in_pod, "env", encoding, *java_command("Clients"), bootstrap]
 
 
+@pytest.mark.long
 class TestSarama(ProgramChecks):
     name = "sarama"
 
@@ -38,6 +39,7 @@ class TestSarama(ProgramChecks):
         return [*in_pod, *go_command("sarama"), bootstrap]
 
 
+@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_librdkafka_checks_pass(in_pod, bootstrap):
     command = [

@@ -18,6 +18,7 @@ RECORDS = [(b"key", b"%d" % number) for number in range(1000)]
 # The source has deleted its first records, so the offsets in the two clusters differ.
 LOG_START, COMMITTED = 300, 600
 GROUP = {"group.id": "accounting", "enable.auto.commit": False, "auto.offset.reset": "error"}
+SHORT_INTERVALS = {"interval.seconds: 10": "interval.seconds: 2"}
 
 
 @pytest.fixture
@@ -50,7 +51,8 @@ def source_address(request, kind, start_cluster):
 @pytest.mark.timeout(600)
 def test_consumer_moves_to_millrace_without_skipping_a_record(kafka, source_address):
     namespace = kafka.namespace
-    namespace.apply(example("connect/mirror", {"kafka.example.com:9092": source_address}))
+    replacements = SHORT_INTERVALS | {"kafka.example.com:9092": source_address}
+    namespace.apply(example("connect/mirror", replacements))
     namespace.wait_until_ready("kafkaconnectors", "records", "offsets")
     with closing(Consumer(Credentials(namespace, SUPER_USER).client_config() | GROUP)) as consumer:
         wait_for(

@@ -12,6 +12,7 @@ from .client import (
     METRICS,
     REGISTRY,
     REST,
+    SELECTOR,
     SERVICE_HOST,
     VERSIONS,
     Gateway,
@@ -86,6 +87,8 @@ def test_console_has_the_metrics_of_the_brokers_and_the_gateway_has_its_own(gate
 @pytest.mark.expect_warnings(PRINTED)
 def test_connector_decodes_avro_and_appears_read_only_in_the_console(gateway, avro_sink):
     def connectors():
+        # A change to a pod makes the kubelet refresh its Secrets, which otherwise takes a minute.
+        gateway.namespace.trigger_reconcile("pods", f"--selector={SELECTOR}")
         return [
             (cluster["read_only"], [connector["state"] for connector in cluster["connectors"]])
             for cluster in gateway.service(REST, "admin").get("/api/connect")
@@ -100,9 +103,9 @@ def test_connector_decodes_avro_and_appears_read_only_in_the_console(gateway, av
     assert gateway.pods() == avro_sink
 
 
-def test_idle_operator_writes_nothing(operator, gateway, avro_sink):
+def test_idle_operator_writes_nothing(operator, gateway, avro_sink, is_long):
     # The operator polls every 15 seconds, and compares all objects again every minute.
-    operator.assert_no_writes(80)
+    operator.assert_no_writes(80 if is_long else 16)
 
 
 def test_cluster_with_only_client_certificates_is_rejected_with_the_remedy(kafka):

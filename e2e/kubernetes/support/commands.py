@@ -24,7 +24,8 @@ def environment():
     """Returns the environment in which kubectl and helm exist and use the kind cluster."""
     script = 'exports=$("$0" env) && eval "$exports" && printenv KUBECONFIG PATH'
     kubeconfig, path = execute("bash", "-c", script, CLUSTER_SCRIPT).splitlines()
-    return os.environ | {"KUBECONFIG": kubeconfig, "PATH": path}
+    # These short-lived Go programs otherwise spend much of their time collecting garbage.
+    return os.environ | {"KUBECONFIG": kubeconfig, "PATH": path, "GOGC": "800"}
 
 
 def run(*command, stdin="", timeout_s=TIMEOUT_S):

@@ -67,11 +67,21 @@ class Namespace:
             api.request("DELETE", path)
         if not is_graceful:
             # If Kubernetes finds a pod, it checks again only after half of the pod's grace period.
-            for plural in ("kafkaclusters", "pods", "persistentvolumeclaims"):
+            # An object with a finalizer also delays the deletion by several seconds.
+            resources = ("kafkaclusters", "kafkatopics", "kafkausers")
+            for plural in (*resources, "pods", "persistentvolumeclaims"):
                 api.request("DELETE", self.path(plural), gracePeriodSeconds=0)
+
+        def poll():
+            if is_graceful:
+                # Kubernetes also checks again five seconds after any change to the namespace.
+                patch = {"metadata": {"annotations": {"example.com/at": str(int(time.time()))}}}
+                api.request("PATCH", path, patch, {"Content-Type": "application/merge-patch+json"})
+            return api.request("GET", path).json
+
         wait_for(
             f"the namespace {self.name} is gone",
-            lambda: api.request("GET", path).json,
+            poll,
             lambda response: response.get("reason") == "NotFound",
         )
 

@@ -1,12 +1,13 @@
 """The operator's Helm release, pods and metrics."""
 
+import hashlib
 import json
 import re
 from contextlib import contextmanager
 
 from harness import assert_stays, logs, wait_until
 
-from .commands import CHART, helm
+from .commands import CHART, CommandError, helm
 from .images import TAG
 from .kind import CONTROL_PLANE_LABEL
 from .namespace import Namespace, is_ready
@@ -42,9 +43,22 @@ class Operator:
     def install(self, **values):
         """Installs or upgrades the release, and waits until only its new pods run."""
         options = ["--install", "--create-namespace", "--values=-"]
+        options.append(f"--description={_digest(values)}")
         self._helm("upgrade", CHART, *options, stdin=json.dumps(VALUES | values))
         self.namespace.kubectl("rollout", "status", f"deployment/{RELEASE}")
         self.wait_until_running(values.get("replicas", 1))
+
+    def has_default_installation(self):
+        """Returns whether Helm's last operation was `install()` with the current chart."""
+        try:
+            release = json.loads(self._helm("history", "--max=1", "--output=json"))[-1]
+        except CommandError:
+            return False
+        return (release["status"], release["description"]) == ("deployed", _digest({}))
+
+    def restart(self):
+        self.namespace.kubectl("delete", "pods", "--selector", PODS)
+        self.wait_until_running()
 
     def discard_installation(self):
         """Stops the operator and deletes the release, except for the CRDs.
@@ -121,4 +135,10 @@ class Operator:
         assert_stays("the operator writes nothing", lambda: self.writes() == before, duration_s)
 
     def _helm(self, command, *arguments, stdin=""):
-        helm(command, RELEASE, *arguments, "--namespace", self.namespace.name, stdin=stdin)
+        return helm(command, RELEASE, *arguments, "--namespace", self.namespace.name, stdin=stdin)
+
+
+def _digest(values):
+    """Returns a hash of the chart's files and of the values of an installation."""
+    files = [path.read_bytes() for path in sorted(CHART.rglob("*")) if path.is_file()]
+    return hashlib.sha256(repr([files, VALUES | values]).encode()).hexdigest()

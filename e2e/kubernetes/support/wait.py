@@ -8,7 +8,7 @@ EVENT_TIMEOUT_S = 60
 
 
 def wait_for(
-    description, probe, accept=bool, timeout_s=TIMEOUT_S, interval_s=0.5, ignoring=OSError
+    description, probe, accept=bool, timeout_s=TIMEOUT_S, interval_s=0.25, ignoring=OSError
 ):
     """Polls `probe` until `accept` is true of its result, and returns that result.
 
