@@ -205,7 +205,11 @@ rsyslog)
         ensure_packages "rsyslog with its Kafka module" rsyslog-kafka
     ;;
 chromium)
-    command -v chromium >/dev/null || ensure_packages "Chromium, as chromium on PATH," chromium
+    # Debian also packages the smaller and faster headless shell.
+    package=chromium
+    if grep -qsx ID=debian /etc/os-release; then package=chromium-headless-shell; fi
+    command -v chromium-headless-shell >/dev/null || command -v chromium >/dev/null ||
+        ensure_packages "Chromium, as chromium on PATH," "$package"
     ;;
 kcat)
     command -v kcat >/dev/null || ensure_packages kcat kcat

@@ -10,6 +10,15 @@ from harness.systems import FAST_FRAMEWORK_STARTUP
 
 from .outages import Outages
 
+# The fixtures of the servers that are slow to start.
+SLOW_SERVERS = ("opensearch", "artemis", "s3")
+
+
+def pytest_itemcollected(item):
+    """Runs the tests of a slow server in one xdist process, so that the others do not start it."""
+    if servers := [name for name in SLOW_SERVERS if name in item.fixturenames]:
+        item.add_marker(pytest.mark.xdist_group(servers[0]))
+
 
 @pytest.fixture
 def outages(start_cluster, connect_worker, is_long):
@@ -30,19 +39,19 @@ def postgres(postgres_server):
     return postgres_server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def s3(tmp_path_factory):
     with S3Server(tmp_path_factory.mktemp("s3"), "archive") as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def opensearch(tmp_path_factory):
     with OpenSearchServer(tmp_path_factory.mktemp("opensearch")) as server:
         yield server
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def artemis(tmp_path_factory):
     with ArtemisServer(tmp_path_factory.mktemp("artemis")) as server:
         yield server

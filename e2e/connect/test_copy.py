@@ -20,6 +20,8 @@ from .outages import SESSION_TIMEOUT_MS
 from .task_warnings import task_failed, task_reconnects
 from .workload import Table, Workload
 
+pytestmark = pytest.mark.xdist_group("debezium")
+
 FIRST_SEED = int(os.environ.get("SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + 20)
 TRANSACTIONS_PER_KILL = 6
@@ -120,7 +122,11 @@ def test_each_default_reaches_the_existing_rows(database, source, start_copying)
 
 # PostgreSQL can still commit the last transaction of a killed task.
 @pytest.mark.expect_warnings(task_reconnects("millrace_offsets is beyond"))
-@pytest.mark.parametrize("partitions", [None, 3], ids=["example", "three partitions"])
+@pytest.mark.parametrize(
+    "partitions",
+    [None, pytest.param(3, marks=pytest.mark.long)],
+    ids=["example", "three partitions"],
+)
 def test_copy_equals_its_source_after_random_changes_and_kills(
     database, source, start_copying, partitions, is_long
 ):

@@ -168,6 +168,8 @@ def test_source_waits_for_its_new_topic_without_a_restart(start_cluster, connect
         assert worker.stop() == 0
 
 
+# A batch that is in flight behind the rejected batch has a gap in its sequence numbers.
+@pytest.mark.expect_warnings("sequence number does not follow")
 def test_source_adapts_to_a_lowered_size_limit(start_cluster, connect_worker, tmp_path):
     cluster, path = start_cluster(), tmp_path / "lines"
     path.touch()

@@ -21,6 +21,9 @@ from .rsyslog import Rsyslog
 from .task_warnings import RECORD_SKIPPED, task_failed
 from .test_gaps import delete_records
 
+# The hook in conftest.py cannot see the fixtures that `server` requests at run time.
+pytestmark = pytest.mark.xdist_group("opensearch")
+
 
 @pytest.fixture(scope="module")
 def elasticsearch(tmp_path_factory):
@@ -28,7 +31,7 @@ def elasticsearch(tmp_path_factory):
         yield server
 
 
-@pytest.fixture(params=["opensearch", "elasticsearch"])
+@pytest.fixture(params=["opensearch", pytest.param("elasticsearch", marks=pytest.mark.long)])
 def server(request):
     return request.getfixturevalue(request.param)
 

@@ -19,7 +19,8 @@ from .driver import Console
 def browser():
     if not (program := os.environ.get("CHROMIUM")):
         ensure_installed("chromium")
-        program = shutil.which("chromium")
+        # The full browser builds a window for each new profile, which takes much more CPU time.
+        program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
     with sync_playwright() as playwright:
         options = ["--disable-gpu", "--disable-quic", "--no-proxy-server"]
         with closing(playwright.chromium.launch(executable_path=program, args=options)) as browser:

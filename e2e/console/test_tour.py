@@ -1,4 +1,4 @@
-"""Visits every page and dialog in both themes. CONSOLE_SCREENSHOTS=directory keeps screenshots."""
+"""Visits every page and dialog. CONSOLE_SCREENSHOTS=directory keeps screenshots."""
 
 import os
 from pathlib import Path
@@ -48,9 +48,8 @@ BACKGROUND = "getComputedStyle(document.body).backgroundColor"
 
 
 @pytest.mark.timeout(600)
-def test_every_page_renders_in_both_themes(
-    start_cluster, connect_worker, start_gateway, open_console
-):
+@pytest.mark.parametrize("theme", ["light", pytest.param("dark", marks=pytest.mark.long)])
+def test_every_page_renders(start_cluster, connect_worker, start_gateway, open_console, theme):
     cluster = start_cluster(
         SecuredCluster,
         nodes=3,
@@ -66,9 +65,8 @@ def test_every_page_renders_in_both_themes(
     producer = open_transaction(cluster, "checkout-1", "payments")
 
     with shop.traffic(cluster):
-        for theme in ("dark", "light"):
-            console = open_console(gateway, user=None, color_scheme=theme)
-            tour(console, theme)
+        console = open_console(gateway, user=None, color_scheme=theme)
+        tour(console, theme)
     producer.abort_transaction(60)
 
 

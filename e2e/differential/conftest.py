@@ -15,6 +15,11 @@ from .explained import explain, load_explanations
 MAX_DIFFERENCES_SHOWN = 10
 
 
+def pytest_itemcollected(item):
+    """Runs each directory in one xdist process, because its tests share a pair of brokers."""
+    item.add_marker(pytest.mark.xdist_group(item.path.parent.name))
+
+
 @pytest.fixture(scope="session")
 def clusters(start_session_cluster, system):
     """Apache Kafka and the system under test, each with one broker."""

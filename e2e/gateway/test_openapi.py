@@ -73,7 +73,9 @@ def program():
 
 
 @pytest.mark.timeout(TIMEOUT_S + 300)
-@pytest.mark.parametrize("resources", ["existing", "generated"])
+@pytest.mark.parametrize(
+    "resources", ["existing", pytest.param("generated", marks=pytest.mark.long)]
+)
 @pytest.mark.parametrize("area", AREAS)
 def test_responses_match_the_document(
     start_cluster, start_gateway, program, tmp_path, is_long, area, resources

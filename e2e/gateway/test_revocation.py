@@ -16,7 +16,7 @@ from harness.http_api import Event, HttpApi
 
 from .rest_proxy import RecordStream
 
-pytestmark = pytest.mark.expect_warnings(*TOKEN_EXPIRED)
+pytestmark = [pytest.mark.expect_warnings(*TOKEN_EXPIRED), pytest.mark.xdist_group("revocation")]
 
 TOPIC = "revocation"
 TIMEOUT_S = 45

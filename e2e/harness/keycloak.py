@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 from .installed import cached, execute, maven_archive
 from .security import password
 from .server import Server, http
-from .systems import FAST_STARTUP
+from .systems import FAST_FRAMEWORK_STARTUP, FAST_STARTUP
 from .tokens import AUDIENCE, oauth_settings, token_login
 
 DISTRIBUTION = "org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz"
@@ -56,7 +56,7 @@ class Keycloak(Server):
             *(f"--http-host={self.host}", f"--http-port={port}", "--hostname-strict=false"),
         ]
         self.environment = {
-            "JAVA_OPTS": " ".join(FAST_STARTUP),
+            "JAVA_OPTS": " ".join([*FAST_STARTUP, FAST_FRAMEWORK_STARTUP]),
             "KC_BOOTSTRAP_ADMIN_USERNAME": "admin",
             "KC_BOOTSTRAP_ADMIN_PASSWORD": password("keycloak"),
         }

@@ -11,7 +11,9 @@ from harness.systems import Millrace
 from harness.terminal import Terminal
 from harness.tools import run
 
-also_on_kafka = pytest.mark.parametrize("cluster", ["secured", "kafka"], indirect=True)
+# Only the xdist process that runs this group starts Apache Kafka.
+ON_KAFKA = pytest.param("kafka", marks=pytest.mark.xdist_group("kafka"))
+also_on_kafka = pytest.mark.parametrize("cluster", ["secured", ON_KAFKA], indirect=True)
 
 
 def assert_no_secret(text):

@@ -14,7 +14,7 @@ from .avro_pairs import generate
 AVRO = "org.apache.avro:avro:1.12.2"
 BRIEF_SEEDS, LONG_SEEDS = 60, 300
 MUTANTS_PER_SEED = 5
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.timeout(900), pytest.mark.xdist_group("avro-oracle")]
 
 
 class Pair(NamedTuple):

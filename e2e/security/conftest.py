@@ -6,6 +6,15 @@ from harness.security import SecuredCluster, jaas_config, listener_settings, pla
 
 from .listeners import ListenerBroker
 
+# test_secrets.py searches the broker logs that the other three files have filled with logins.
+LOGIN_TESTS = ("test_clients", "test_oauth", "test_sasl", "test_secrets")
+
+
+def pytest_itemcollected(item):
+    """Runs each file in one xdist process. The login tests share a process, and its Keycloak."""
+    module = item.path.stem
+    item.add_marker(pytest.mark.xdist_group("logins" if module in LOGIN_TESTS else module))
+
 
 @pytest.fixture(scope="session")
 def broker(start_session_cluster, issuer):
