@@ -175,7 +175,7 @@ test-simulation: deps ## Run the simulation in an optimized build (MILLRACE_SEED
 .PHONY: test-java
 test-java: sql-deps programs ## Run the unit tests of the Java services, and one SQL job
 	$(MAVEN) test
-	e2e/pytest.sh smoke/test_sql.py
+	e2e/pytest.sh delivery/smoke/test_sql.py
 
 # The suites are in e2e/suites.toml, and e2e/README.md explains these variables.
 VERIFY_OPTIONS = $(call flag,LONG,--long) $(call flag,FORCE,--force) $(call flag,STATUS,--status) \

@@ -16,7 +16,9 @@ DIRECTORIES = (
     "bench|broker|charts|cli|crds|docs|e2e|examples|libs|manifests|operator|services|tools"
 )
 ENDING = r"\.(?:md|rs|py|sh|toml|yaml|properties|sql|xml)|/"
-CITATION = re.compile(rf"(?<![\w./$}}@-])(?:{DIRECTORIES})/[\w./-]+(?:{ENDING})(?![\w/*{{$<-]|\.\w)")
+CITATION = re.compile(
+    rf"(?<![\w./$}}@-])(?:{DIRECTORIES})/[\w./-]+(?:{ENDING})(?![\w/*{{$<-]|\.\w)"
+)
 
 
 def is_present(citation, citing_file):

@@ -60,7 +60,8 @@ final class Commits {
         producer.send(new ProducerRecord<>(topic, first, null, VALUE));
         producer.send(new ProducerRecord<>(topic, (first + 1) % partitions, null, VALUE));
         // A race in the Java client can otherwise send EndTxn before these records, and both Kafka
-        // and Millrace reject that empty commit. See e2e/exactly_once/test_commit_race.py.
+        // and Millrace reject that empty commit. See
+        // e2e/compatibility/exactly_once/test_commit_race.py.
         producer.flush();
         producer.commitTransaction();
         return System.nanoTime() - began;

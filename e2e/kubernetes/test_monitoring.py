@@ -7,11 +7,11 @@ the labels that the Prometheus operator derives from the PodMonitors.
 import itertools
 
 import pytest
+from broker.monitoring import conftest as monitoring_fixtures
+from broker.monitoring.definitions import DASHBOARDS, JOB, NAMESPACE, VARIABLES
+from broker.monitoring.prometheus import Prometheus
+from broker.monitoring.workload import run_workload
 from harness.faults import BROKER_DOWN
-from monitoring import conftest as monitoring_fixtures
-from monitoring.definitions import DASHBOARDS, JOB, NAMESPACE, VARIABLES
-from monitoring.prometheus import Prometheus
-from monitoring.workload import run_workload
 
 from .support.commands import kubectl_listener
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster

@@ -7,7 +7,6 @@ import subprocess
 import tomllib
 from dataclasses import dataclass, field
 from fnmatch import fnmatch
-from pathlib import Path
 
 TABLE = "e2e/suites.toml"
 RECORD = "e2e/verified.txt"
@@ -16,6 +15,8 @@ PARAMETERS = (
     *("CHAOS_", "CLIENTS_", "CONSOLE_", "FAULT_INJECTION_", "FUZZ_", "MILLRACE_", "OLD_PROGRAMS"),
     *("PROGRAMS", "PYTEST_ADDOPTS", "SEED", "SOAK_", "TOPICS", "UPDATE_", "UPGRADE_"),
 )
+# The directories of e2e/ that only group packages by subject.
+SUBJECTS = ("broker", "compatibility", "delivery", "services")
 # A crate's own tests are not part of its programs.
 CRATE_TESTS = ("*/tests/*", "*tests.rs", "*/benches/*")
 
@@ -36,6 +37,16 @@ class Suite:
     @property
     def is_kubernetes(self):
         return self.name.startswith("kubernetes-")
+
+    @property
+    def packages(self):
+        """The packages that hold the suite's tests, such as e2e/broker/chaos or e2e/kubernetes."""
+        packages = set()
+        for path in self.tests:
+            parts = path.split("/")
+            depth = 2 if parts[0] in SUBJECTS else 1
+            packages.add("/".join(["e2e", *parts[:depth]]))
+        return packages
 
 
 class Suites:
@@ -63,9 +74,8 @@ class Suites:
         files = self.list_files(suite.inputs)
         if suite.tests:
             # Several suites can share a package. Each depends on all of it but the others' tests.
-            packages = [f"e2e/{Path(path).parts[0]}" for path in suite.tests]
             all_tests = [f"e2e/{path}" for each in self.all for path in each.tests]
-            shared = self.list_files(packages) - self.list_files(all_tests)
+            shared = self.list_files(suite.packages) - self.list_files(all_tests)
             files |= {path for path in shared if not path.endswith("README.md")}
             files |= self.list_files(self._common["inputs"])
             files |= self.list_files([f"e2e/{path}" for path in suite.tests])

@@ -63,7 +63,7 @@ def test_files_that_a_suite_uses_are_among_its_inputs(suites):
     for suite in suites.all:
         files = suites.files(suite)
         # Every suite depends on all of the harness, but starts only some of its servers.
-        packages = tuple({f"e2e/{path.split('/')[0]}/" for path in suite.tests} - {"e2e/harness/"})
+        packages = tuple(f"{package}/" for package in suite.packages - {"e2e/harness"})
         modules = [path for path in files if path.startswith(packages) and path.endswith(".py")]
         used = {path for module in modules for path in used_paths(module)} & existing
         if unlisted := used - with_directories(files):
@@ -82,6 +82,14 @@ def test_programs_that_a_suite_runs_are_declared(suites):
         if undeclared := used - set(suite.programs):
             missing[suite.name] = undeclared
     assert missing == {}
+
+
+def test_suite_depends_on_its_package_and_not_on_others_of_the_same_subject(suites):
+    files = suites.files(Suite("example", tests=["broker/chaos/test_checker.py"]))
+
+    assert "e2e/broker/chaos/checker.py" in files
+    assert "e2e/broker/soak/ledger.py" not in files
+    assert "e2e/broker/__init__.py" not in files
 
 
 def test_suite_depends_on_the_crates_that_its_programs_link_and_on_no_others(suites):

@@ -1,5 +1,5 @@
-//! Bugs injected on purpose, to check that the chaos tests in `e2e/chaos` would detect them in real
-//! processes. The simulation injects its own bugs under the same names.
+//! Bugs injected on purpose, to check that the chaos tests in `e2e/broker/chaos` would detect them
+//! in real processes. The simulation injects its own bugs under the same names.
 //!
 //! They only exist with the `fault-injection` feature, which also enables a disk that loses
 //! unsynced writes. The feature cannot be enabled in a release build.

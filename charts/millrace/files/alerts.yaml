@@ -1,5 +1,6 @@
 # Prometheus alert rules for Millrace. Load this file with `rule_files`, or let the Helm chart wrap
-# it in a PrometheusRule. See docs/operations/monitoring.md, and e2e/monitoring for the tests.
+# it in a PrometheusRule. See docs/operations/monitoring.md, and e2e/broker/monitoring for the
+# tests.
 #
 # Each cluster must have its own `job`, as it does with the operator's PodMonitors. The `namespace`
 # and `pod` labels are optional. Aggregations keep `namespace` so that Alertmanager can route by it.

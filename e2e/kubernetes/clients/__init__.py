@@ -1,1 +1,1 @@
-"""Runs the client checks of e2e/clients, and the clients and the checker of e2e/chaos, in pods."""
+"""Runs the checks of e2e/compatibility/clients and the workloads of e2e/broker/chaos in pods."""

@@ -8,7 +8,7 @@ from ..support.tools import ClientPod
 from ..support.wait import wait_for_value
 from .image import IMAGE, load_client_image
 
-PYTHON_SOURCES = ("chaos", "clients", "harness", "conftest.py", "pyproject.toml")
+PYTHON_SOURCES = ("broker", "compatibility", "harness", "conftest.py", "pyproject.toml")
 
 
 @pytest.fixture(scope="package")

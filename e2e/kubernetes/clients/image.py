@@ -12,7 +12,7 @@ import sys
 import sysconfig
 from pathlib import Path
 
-from clients.programs import go_command
+from compatibility.clients.programs import go_command
 from harness.installed import E2E, KAFKA_FILES, execute, java_classes, kafka_jars
 
 from ..support.images import NodeImage
@@ -29,10 +29,15 @@ UNUSED = (
 
 def load_client_image(kind, node):
     jars, java_home = kafka_jars(), Path(shutil.which("java")).resolve().parents[1]
-    chaos_classes = java_classes(E2E.glob("chaos/clients/java/*.java"))
+    chaos_classes = java_classes(E2E.glob("broker/chaos/clients/java/*.java"))
     utilities = [Path(shutil.which(name)) for name in UTILITIES]
     native = [java_home, sys.prefix, STANDARD_LIBRARY, *utilities, *go_command("sarama")]
-    java_files = [jars, KAFKA_FILES, chaos_classes, java_classes(E2E.glob("clients/java/*.java"))]
+    java_files = [
+        jars,
+        KAFKA_FILES,
+        chaos_classes,
+        java_classes(E2E.glob("compatibility/clients/java/*.java")),
+    ]
     # The path of an installation in the cache contains a hash of its sources.
     inputs = [Path(__file__), *sorted(KAFKA_FILES.glob("*.yaml")), *map(str, native + java_files)]
     image = NodeImage(kind, IMAGE, inputs, [node])

@@ -3,8 +3,8 @@
 import sys
 
 import pytest
-from clients.check_program import ProgramChecks
-from clients.programs import go_command, java_command
+from compatibility.clients.check_program import ProgramChecks
+from compatibility.clients.programs import go_command, java_command
 from harness.installed import execute
 
 from ..support.kafka import NO_REBALANCE_DELAY, KafkaCluster
@@ -51,5 +51,11 @@ def test_librdkafka_checks_pass(in_pod, bootstrap):
         "--tb=short",
     ]
     print(
-        execute(*in_pod, *command, "clients/python", "-k", "librdkafka and not consumer_protocol")
+        execute(
+            *in_pod,
+            *command,
+            "compatibility/clients/python",
+            "-k",
+            "librdkafka and not consumer_protocol",
+        )
     )

@@ -28,7 +28,7 @@ def kafka(module_namespace, in_pod, tmp_path_factory):
         return "clients work" in checker.output_path.read_text()
 
     kafka = KafkaCluster(module_namespace, "faulty").create(config=NO_REBALANCE_DELAY)
-    command = [*in_pod, sys.executable, "-m", "chaos.external", kafka.bootstrap]
+    command = [*in_pod, sys.executable, "-m", "broker.chaos.external", kafka.bootstrap]
     options = ["--results=results", "--seconds=1800", "--rate=20"]
     checker = Program([*command, *options], tmp_path_factory.mktemp("chaos") / "checker")
     try:

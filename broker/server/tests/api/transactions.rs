@@ -1,5 +1,5 @@
-//! Transactions across restarts, sealing and topic deletion. `e2e/differential` compares the
-//! individual responses with Kafka's.
+//! Transactions across restarts, sealing and topic deletion. `e2e/compatibility/differential`
+//! compares the individual responses with Kafka's.
 
 use crate::harness::{
     Broker, Client, batch_with, error, fetch_request, name, produce_request, text,

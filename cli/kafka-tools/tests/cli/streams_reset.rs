@@ -1,4 +1,5 @@
-//! Tests of `kafka-streams-application-reset`. `e2e/processors` resets a real application.
+//! Tests of `kafka-streams-application-reset`. `e2e/compatibility/processors` resets a real
+//! application.
 
 use crate::tools::run_tool;
 use millrace_server::test_util::BackgroundBroker;

@@ -1,4 +1,5 @@
-//! Authorization. `e2e/differential` compares every API's decisions with Apache Kafka's.
+//! Authorization. `e2e/compatibility/differential` compares every API's decisions with Apache
+//! Kafka's.
 
 use super::{connect_as, start};
 use crate::harness::{

@@ -1,4 +1,4 @@
-//! Tests of the encodings. `e2e/connect/test_copy.py` checks how PostgreSQL reads them.
+//! Tests of the encodings. `e2e/services/connect/test_copy.py` checks how PostgreSQL reads them.
 
 use super::*;
 use serde_json::json;

@@ -1,0 +1,1 @@
+"""Tests of the brokers' durability, security and operation, under faults and load."""

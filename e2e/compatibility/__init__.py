@@ -1,0 +1,1 @@
+"""Tests that Kafka's clients, tools and stream processors behave as they do with Apache Kafka."""

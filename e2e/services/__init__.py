@@ -1,0 +1,1 @@
+"""Tests of the programs around the broker: the gateway, Connect, SQL and millracectl."""

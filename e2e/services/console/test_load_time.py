@@ -1,0 +1,44 @@
+"""Pages load with many topics. The test prints the times, but asserts nothing about speed.
+
+LONG=1 e2e/pytest.sh services/console -k load_time -s
+"""
+
+import statistics
+
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+from harness.clients import TIMEOUT_S
+from harness.security import SecuredCluster
+
+BATCH = 250
+# The path of each page, and a text that shows that its data has arrived.
+PAGES = {
+    "/topics": "{count:,} in total",
+    "/": "Brokers up",
+    "/topics/topic-7": "No records found",
+}
+# Resolves to the milliseconds from the start of the navigation to the frame that has the text.
+TIME_UNTIL_TEXT = """(text) => new Promise(function check(resolve) {
+    if (document.body.textContent.includes(text)) resolve(performance.now());
+    else requestAnimationFrame(() => check(resolve));
+})"""
+
+
+@pytest.mark.timeout(900)
+def test_load_time_with_many_topics(start_cluster, start_gateway, open_console, is_long):
+    count, rounds = (5000, 7) if is_long else (100, 1)
+    cluster = start_cluster(SecuredCluster)
+    admin = AdminClient(cluster.client_config())
+    topics = [NewTopic(f"topic-{number}", 1) for number in range(count)]
+    for start in range(0, count, BATCH):
+        for future in admin.create_topics(topics[start : start + BATCH]).values():
+            future.result(TIMEOUT_S)
+    console = open_console(start_gateway(cluster))
+
+    for path, text in PAGES.items():
+        times_ms = []
+        for _ in range(rounds):
+            console.open(path)
+            times_ms.append(console.page.evaluate(TIME_UNTIL_TEXT, text.format(count=count)))
+        median, slowest = statistics.median(times_ms), max(times_ms)
+        print(f"\n{path} with {count} topics: median {median:.0f} ms, slowest {slowest:.0f} ms")

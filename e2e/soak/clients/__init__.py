@@ -1,1 +1,0 @@
-"""The client programs of the workload. Each runs as `python -m soak.clients.NAME`."""
