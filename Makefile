@@ -157,7 +157,7 @@ check: deps java-deps ## Check formatting, lints, links and dependency licenses
 
 .PHONY: test
 test: test-console test-rust programs ## Run the unit tests and the quick end-to-end tests
-	e2e/pytest.sh -m quick -n 3 --dist loadscope
+	e2e/pytest.sh -m quick -n 4 --dist loadscope
 
 .PHONY: test-console
 test-console: ## Run only the web console's unit tests
