@@ -18,8 +18,6 @@ from harness.topic_data import committed, write
 
 from .rest_proxy import Instance, create_instance, media_type, paused, post_values, text_record
 
-pytestmark = pytest.mark.quick
-
 MIB = 2**20
 TENANT_ALLOWANCE = 7 / 16
 

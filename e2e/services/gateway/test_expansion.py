@@ -10,8 +10,6 @@ from harness.topic_data import write
 
 from .rest_proxy import Instance, post_records, text_record
 
-pytestmark = pytest.mark.quick
-
 MIB = 2**20
 COMPRESSED = {"compression.type": "gzip", "message.max.bytes": 100 * MIB}
 # Encoding `{}` visits 50,000 values and writes four bytes.
