@@ -19,9 +19,9 @@ flag = $(if $(filter-out 0,$($1)),$2)
 
 # PROGRAMS=directory selects existing programs and skips their build.
 programs_in = PROGRAMS="$(abspath $(or $(PROGRAMS),$(TARGET)/$1))"
-LOCAL_BUILD := $(call programs_in,$(or $(call flag,RELEASE,release),debug))
-RELEASE_BUILD := $(call programs_in,release)
-DIST_BUILD := $(call programs_in,dist)
+LOCAL_PROGRAMS := $(call programs_in,$(or $(call flag,RELEASE,release),debug))
+RELEASE_PROGRAMS := $(call programs_in,release)
+DIST_PROGRAMS := $(call programs_in,dist)
 
 # The quick build has no optimization and, where possible, a prebuilt RocksDB. With --examples, the
 # dependencies get the features that they have in the tests, so `make test` can reuse them.
@@ -45,7 +45,7 @@ help:
 DATA ?= $(CURDIR)/millrace-data
 
 # The script builds each program just before it starts it, with the command in BUILD.
-RUN := $(LOCAL_BUILD) BUILD='$(if $(PROGRAMS),,$(BUILD_LOCAL))' exec tools/run.sh
+RUN := $(LOCAL_PROGRAMS) BUILD='$(if $(PROGRAMS),,$(BUILD_LOCAL))' exec tools/run.sh
 
 .PHONY: run
 run: deps ## Run a broker on localhost:9092 and the console on localhost:8082 (DATA=...)
@@ -62,7 +62,7 @@ CLUSTER_DATA ?= $(CURDIR)/millrace-cluster
 
 .PHONY: cluster
 cluster: tools ## Run three brokers on localhost:19092, 19192 and 19292 (CLUSTER_DATA=...)
-	@$(LOCAL_BUILD) DATA="$(CLUSTER_DATA)" exec tools/cluster.sh
+	@$(LOCAL_PROGRAMS) DATA="$(CLUSTER_DATA)" exec tools/cluster.sh
 
 ##@ Build
 
@@ -96,7 +96,7 @@ IMAGES ?= broker operator
 
 .PHONY: image
 image: build-dist ## Build the images millrace/broker and millrace/operator (IMAGES=...)
-	$(DIST_BUILD) tools/images.sh $(IMAGES)
+	$(DIST_PROGRAMS) tools/images.sh $(IMAGES)
 
 # The build stage of the Dockerfile runs this target, after another stage has built the console.
 # Cargo writes the profile "dev" to "debug".
@@ -109,7 +109,7 @@ image-root: deps
 
 .PHONY: packages
 packages: build-dist ## Build the tarballs and the .deb into target/artifacts (FORMATS=...)
-	$(DIST_BUILD) tools/packages.sh $(FORMATS)
+	$(DIST_PROGRAMS) tools/packages.sh $(FORMATS)
 
 .PHONY: kind
 kind: IMAGES += gateway
@@ -192,12 +192,12 @@ BENCH ?= production
 
 .PHONY: bench
 bench: build-dist ## Run a benchmark, by default three brokers against Apache Kafka (BENCH=..., ARGS=...)
-	$(DIST_BUILD) bench/run.sh $(BENCH) $(ARGS)
+	$(DIST_PROGRAMS) bench/run.sh $(BENCH) $(ARGS)
 
 .PHONY: bench-quick
 bench-quick: override RELEASE = 1
 bench-quick: tools ## Run three cases and report regressions against docs/performance (3 minutes)
-	$(RELEASE_BUILD) bench/run.sh broker --rounds 2 --cases produce-rust consume-rust produce-one
+	$(RELEASE_PROGRAMS) bench/run.sh broker --rounds 2 --cases produce-rust consume-rust produce-one
 
 .PHONY: bench-engine
 bench-engine: deps ## Compare the replica engine, in process, with a plain file (ARGS=--help)

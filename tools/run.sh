@@ -2,7 +2,8 @@
 # Usage: run.sh [demo]
 #
 # Runs one broker and the gateway on loopback in the foreground. `demo` adds Connect and an example
-# shop (docs/getting-started/demo.md). All programs stop on Ctrl-C or SIGTERM, or when one of them exits.
+# shop (docs/getting-started/demo.md). All programs stop on Ctrl-C or SIGTERM, or when one of them
+# exits.
 #
 # DATA      the broker's log directory (default: ./millrace-data, or ./millrace-demo)
 # PROGRAMS  the directory with the binaries (default: target/debug)

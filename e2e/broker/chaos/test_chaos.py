@@ -1,6 +1,5 @@
 """Runs each scenario once, and reports each property of the run as a test."""
 
-import os
 import random
 from dataclasses import replace
 
@@ -95,5 +94,5 @@ class TestDrain(ChaosRun):
 
 class TestFiveNodes(ChaosRun):
     # This scenario has no brief form.
-    __test__ = os.environ.get("LONG") == "1"
+    pytestmark = pytest.mark.long
     scenario = Scenario(seconds=3600, nodes=5, load=1, seed=random.getrandbits(32))
