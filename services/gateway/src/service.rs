@@ -45,9 +45,10 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         config,
     });
 
+    // Every listener answers `/readyz` for all of them, so none may serve until all are bound.
     let config = &gateway.config;
-    let connections = TaskTracker::new();
     let certificates = http::load_certificates(&gateway)?;
+    let mut bound = Vec::new();
     for (name, urls, router) in [
         ("REST API and console", &config.listeners, rest_router()),
         (
@@ -58,12 +59,16 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     ] {
         for url in urls {
             let listener = Listener::bind(url, certificates.as_ref()).await?;
-            listener.spawn(&gateway, router.clone(), &connections);
-            tracing::info!(%url, "serving the {name}");
+            bound.push((name, url, listener, router.clone()));
         }
     }
-
     let _metrics_server = serve_metrics(&gateway).await?;
+
+    let connections = TaskTracker::new();
+    for (name, url, listener, router) in bound {
+        listener.spawn(&gateway, router, &connections);
+        tracing::info!(%url, "serving the {name}");
+    }
     tokio::spawn(history::scrape_loop(gateway.clone()));
 
     while stop
