@@ -4,13 +4,14 @@ use super::api_error::ApiError;
 use super::config_rules::{check_required_config, warn_about_ignored};
 use super::topics::duplicates;
 use super::work::Executor;
-use super::{RequestContext, loggers};
+use super::{RequestContext, disable_tiering, loggers};
 use millrace_config::{
     ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
     DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, name_limits, table,
     topic_name,
 };
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_metadata::remote::{DELETE_ON_DISABLE_CONFIG, ENABLE_CONFIG};
 use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
@@ -51,6 +52,14 @@ pub struct ConfigAlteration {
     pub kind: i8,
     pub name: StrBytes,
     pub changes: ConfigChanges,
+}
+
+impl ConfigAlteration {
+    fn may_disable_tiering(&self) -> bool {
+        let mut names = self.changes.list().map(|(name, _)| name);
+        self.kind == resource::TOPIC
+            && names.any(|name| matches!(name, ENABLE_CONFIG | DELETE_ON_DISABLE_CONFIG))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -98,7 +107,11 @@ pub async fn alter(
     }
 
     let mut results = Vec::with_capacity(requested.len());
+    let mut disabling = Vec::new();
     for (kind, name, alteration) in requested {
+        let may_disable_tiering = alteration
+            .as_ref()
+            .is_ok_and(ConfigAlteration::may_disable_tiering);
         let result = match alteration {
             _ if duplicated.contains(&(kind, name.clone())) => {
                 let reason = "The request lists this resource more than once; list it only once.";
@@ -107,11 +120,20 @@ pub async fn alter(
             Ok(alteration) => alter_resource(ctx, &alteration, validate_only).await,
             Err(api_error) => Err(api_error),
         };
+        if may_disable_tiering && result.is_ok() {
+            disabling.push(results.len());
+        }
         results.push((kind, name, result));
     }
 
     if has_changes && !validate_only {
         ctx.broker.await_replicas().await;
+
+        let deadline = tokio::time::Instant::now() + disable_tiering::TIMEOUT;
+        for index in disabling {
+            let (_, name, result) = &mut results[index];
+            *result = disable_tiering::wait(ctx, name, deadline).await;
+        }
     }
     results
 }

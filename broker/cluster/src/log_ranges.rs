@@ -1,7 +1,8 @@
 //! Asks other brokers for the start and end offsets of the partitions that they lead.
 //!
 //! A group's coordinator has the committed offsets, but need not have a replica of the partitions
-//! that the group reads. It needs their offsets to report the group's lag.
+//! that the group reads. It needs their offsets to report the group's lag. A request that disables
+//! tiered storage also asks, to learn when the leaders have done so.
 
 use crate::Cluster;
 use crate::connections::dispatcher::{LOG_RANGES, decode, encode};
@@ -26,6 +27,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct LogRange {
     pub log_start: i64,
     pub high_watermark: i64,
+    /// The offset after the last record in the bucket, or 0.
+    #[serde(default)]
+    pub tiered_end: i64,
 }
 
 impl LogRange {
@@ -34,11 +38,23 @@ impl LogRange {
         LogRange {
             log_start: positions.log_start.0,
             high_watermark: positions.high_watermark.0,
+            tiered_end: positions.tiered_end.0,
         }
     }
 }
 
 impl Cluster {
+    /// Like [`Cluster::remote_log_ranges`], but includes the partitions that this broker leads.
+    pub async fn log_ranges(
+        &self,
+        groups: BTreeSet<RaftGroupId>,
+    ) -> HashMap<RaftGroupId, LogRange> {
+        let local = led_log_ranges(self.context(), groups.iter().copied().collect());
+        let mut ranges = self.remote_log_ranges(groups).await;
+        ranges.extend(local);
+        ranges
+    }
+
     /// Returns the ranges of partitions that other brokers lead. A partition is missing from the
     /// result if it has no leader, or if its leader does not respond in time.
     pub async fn remote_log_ranges(

@@ -60,11 +60,6 @@ impl Tiering {
             copy_lag_bytes: copy_lag_bytes.map(i64::unsigned_abs),
         }
     }
-
-    /// Returns true if the settings ask for the topic's objects to be deleted.
-    pub fn is_disabled_with_deletion(&self) -> bool {
-        !self.is_enabled && self.deletes_on_disable
-    }
 }
 
 /// Checks the settings of a topic that is being created or altered.

@@ -15,8 +15,8 @@ use uuid::Uuid;
 /// topics. Otherwise it could grow the metadata without limit while the bucket is unreachable.
 const MAX_DELETED_PER_TENANT: usize = 1_000;
 
-const ENABLE_CONFIG: &str = "remote.storage.enable";
-const DELETE_ON_DISABLE_CONFIG: &str = "remote.log.delete.on.disable";
+pub const ENABLE_CONFIG: &str = "remote.storage.enable";
+pub const DELETE_ON_DISABLE_CONFIG: &str = "remote.log.delete.on.disable";
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RemoteStorageState {
@@ -145,6 +145,12 @@ impl RemoteStorageState {
 impl Topic {
     pub fn is_tiered(&self) -> bool {
         is_enabled_in(&self.configs)
+    }
+
+    /// Returns true if the configs ask for the topic's objects to be deleted.
+    pub fn is_tiering_disabled_with_deletion(&self) -> bool {
+        let deletes = self.configs.get(DELETE_ON_DISABLE_CONFIG);
+        deletes.is_some_and(|value| value == "true") && !self.is_tiered()
     }
 
     /// See [`RemoteTopic::first_term`].

@@ -16,6 +16,7 @@
 //!   `contained` keeps the client's panics from stopping the broker.
 //! - `leader` does the work for the partitions that this broker leads: uploads, retention,
 //!   deletion, backups of compacted topics, and their part of a restore.
+//! - `disabling` ends tiered storage for a topic. It also runs on a broker without a bucket.
 //! - `controller` backs up the metadata, and deletes the objects of deleted topics.
 //! - `reader` downloads blocks for consumers, and `footers` caches the objects' indexes.
 //! - [`restore`] creates topics, or a whole cluster, from a bucket.
@@ -27,6 +28,7 @@ mod access;
 mod bucket;
 mod contained;
 mod controller;
+mod disabling;
 mod error;
 mod footers;
 mod leader;
@@ -138,7 +140,13 @@ impl RemoteStorage {
                      remote.log.storage.system.enable=true and millrace.remote.storage.url",
                     topic.name
                 )),
-                None => Ok(None),
+                None => {
+                    let task = disabling::run_without_bucket(parts.metadata, parts.replicas);
+                    parts
+                        .tasks
+                        .spawn(parts.stop.run_until_cancelled_owned(task));
+                    Ok(None)
+                }
             };
         };
         let bucket = WritableBucket::open(url, &config)
@@ -195,6 +203,7 @@ impl RemoteStorage {
         storage.spawner.spawn(storage.clone().keep_house());
         storage.spawner.spawn(storage.clone().check_access());
         storage.spawner.spawn(storage.clone().run_leaders());
+        storage.spawner.spawn(storage.clone().run_disabling());
         storage.spawner.spawn(storage.clone().back_up_metadata());
         storage
             .spawner

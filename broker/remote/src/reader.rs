@@ -369,7 +369,13 @@ impl RemoteReader {
                 let error = StoreError::corrupt(bucket.url(&manifest.directory), reason);
                 return failed(offsets, error);
             }
-            Err(error) => return failed(offset..manifest.end_of_entry_at(offset), error),
+            Err(error) if error.is_damage() => {
+                // The report tells the administrator where the readable records continue.
+                let damaged = search::first_live(&source, &manifest, offset).await;
+                let end = damaged.map_or(offsets.end, |entry| Offset(entry.next_offset));
+                return failed(offset..end, error);
+            }
+            Err(error) => return failed(offsets, error),
         };
 
         let bytes = location.bytes.end - location.bytes.start;

@@ -238,12 +238,13 @@ impl PartitionHandle {
         });
     }
 
-    /// Advances the log start (DeleteRecords, retention) and returns the new log start. `None`
-    /// means the high watermark.
+    /// Advances the log start for DeleteRecords and returns the new log start. `None` means
+    /// the high watermark.
     pub async fn delete_records(
         &self,
         before: Option<Offset>,
     ) -> Result<Offset, RaftError<PartitionRejection>> {
+        self.note_requested_log_start(before);
         let command = Command::SetLogStart(SetLogStart { offset: before });
         match self.submit(command).await? {
             Output::LogStart(offset) => Ok(offset),

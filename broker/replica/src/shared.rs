@@ -41,6 +41,8 @@ pub(super) struct SharedPartition {
     /// The earliest expiry of a tombstone, as of the last complete compaction round. It is 0 until
     /// the first round after a start.
     pub delete_horizon_ms: AtomicI64,
+    /// See [`crate::PartitionHandle::requested_log_start`].
+    pub requested_log_start: AtomicI64,
     location: RwLock<Arc<ReplicaLocation>>,
 }
 
@@ -89,6 +91,7 @@ impl SharedPartition {
             fetched_bytes: AtomicU64::new(0),
             backpressure: Backpressure::default(),
             delete_horizon_ms: AtomicI64::new(0),
+            requested_log_start: AtomicI64::new(0),
             location: RwLock::new(Arc::new(location)),
         }
     }

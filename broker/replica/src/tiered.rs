@@ -5,11 +5,12 @@ use super::handle::{PartitionHandle, ReadError};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_partition::{Command, PartitionRejection, TieredCommand};
+use millrace_partition::{Command, PartitionRejection, SetLogStart, TieredCommand};
 use millrace_raft::RaftError;
 use millrace_storage::read::ReadRange;
 use millrace_storage::retention::{self, Retention};
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 impl PartitionHandle {
     /// Completes when the command is committed and applied on this replica.
@@ -18,6 +19,31 @@ impl PartitionHandle {
         command: TieredCommand,
     ) -> Result<(), RaftError<PartitionRejection>> {
         self.submit(Command::Tiered(command)).await.map(drop)
+    }
+
+    /// Advances the log start for retention, which leaves [`Self::requested_log_start`] unchanged.
+    pub async fn expire_records(
+        &self,
+        before: Offset,
+    ) -> Result<(), RaftError<PartitionRejection>> {
+        let offset = Some(before);
+        let command = Command::SetLogStart(SetLogStart { offset });
+        self.submit(command).await.map(drop)
+    }
+
+    /// Returns the highest offset that [`Self::delete_records`] was given since this replica
+    /// started. The deletion need not be committed.
+    pub fn requested_log_start(&self) -> Offset {
+        Offset(self.shared.requested_log_start.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn note_requested_log_start(&self, before: Option<Offset>) {
+        let log_end = self.positions().log_end;
+        let offset = before.unwrap_or(log_end);
+        if offset <= log_end {
+            let requested = &self.shared.requested_log_start;
+            requested.fetch_max(offset.0, Ordering::Relaxed);
+        }
     }
 
     /// Reads whole batches below `upto`, which must not exceed the last stable offset, together

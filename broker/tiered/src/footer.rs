@@ -119,7 +119,8 @@ impl Footer {
         self.unfolded.entries.last().copied().unwrap_or_default()
     }
 
-    /// Returns the entries that were folded into `entry`, which must point at this object.
+    /// Returns the entries that were folded into `entry`, which must point at this object. If this
+    /// object is the entry's fallback instead, the result lacks the newest object.
     pub(crate) fn unfold(&self, entry: &ManifestEntry) -> Vec<ManifestEntry> {
         let mut manifest = self.unfolded.clone();
         manifest.fold(entry.level.saturating_sub(1));

@@ -7,7 +7,8 @@
 //! at most five footers.
 //!
 //! Retention deletes the oldest objects first, so the footer that a folded entry points at outlives
-//! every object that it lists.
+//! every object that it lists. In case that footer is lost, the entry also names the second newest
+//! object, whose footer lists all objects but the lost one.
 
 use crate::{FormatError, ObjectName};
 use bytes::Bytes;
@@ -59,6 +60,19 @@ pub struct ManifestEntry {
     /// upload.
     #[prost(sint64, tag = "10")]
     pub retention_time_ms: i64,
+    /// The second newest object of a folded range. A listing of the bucket could not identify it,
+    /// because orphans have the same sequence numbers as committed objects.
+    #[prost(message, optional, tag = "11")]
+    pub fallback: Option<FooterLocation>,
+}
+
+/// An object, and the byte position of its footer.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct FooterLocation {
+    #[prost(message, required, tag = "1")]
+    pub object: ObjectName,
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
 }
 
 /// A point at which the partition continued from a replica that may have lacked committed entries,
@@ -133,14 +147,6 @@ impl Manifest {
         Offset(self.entries.last().map_or(0, |last| last.next_offset))
     }
 
-    /// Returns the end of the entry that contains `offset`, or else the next offset.
-    pub fn end_of_entry_at(&self, offset: Offset) -> Offset {
-        self.entries
-            .iter()
-            .find(|it| it.next_offset > offset.0)
-            .map_or(offset + 1, |entry| Offset(entry.next_offset))
-    }
-
     /// Returns an upper bound for the timestamps in `offsets`, if any of them is in an object.
     pub fn timestamp_bound(&self, offsets: &Range<Offset>) -> Option<i64> {
         let overlaps = |entry: &&ManifestEntry| {
@@ -212,6 +218,47 @@ impl Manifest {
         }
     }
 
+    /// Returns true if one of the recoveries [protects](Recovery::protects) the object.
+    pub fn protects(&self, object: ObjectName) -> bool {
+        self.recovery_protecting(object).is_some()
+    }
+
+    /// Returns the oldest recovery that protects the object.
+    pub fn recovery_protecting(&self, object: ObjectName) -> Option<&Recovery> {
+        self.recoveries
+            .iter()
+            .find(|recovery| recovery.protects(object))
+    }
+
+    /// Returns false if the name alone shows that the object is not part of this log.
+    pub fn may_need(&self, object: ObjectName) -> bool {
+        (self.first_sequence..self.next_sequence).contains(&object.sequence)
+            && object.term <= self.term
+    }
+
+    /// Returns the offset up to which an `earlier` manifest of the partition describes the same
+    /// records as this one. That is its end, unless a recovery has made the two logs diverge.
+    pub fn shared_end(&self, earlier: &Manifest) -> Offset {
+        let newest = earlier.entries.last();
+        let Some(recovery) = newest.and_then(|entry| self.recovery_protecting(entry.object)) else {
+            return earlier.end_offset();
+        };
+
+        // The other log may have diverged first, in a recovery that the survivor never saw.
+        let end = earlier
+            .recoveries
+            .iter()
+            .filter(|other| other.term > recovery.known_term)
+            .fold(recovery.end_offset, |end, other| end.min(other.end_offset));
+        Offset(end.max(0))
+    }
+
+    /// Returns the offset below which this log may have deleted the objects of `earlier`. Beyond
+    /// the records that they share, its log start says nothing about the other log.
+    pub fn deleted_end(&self, earlier: &Manifest) -> Offset {
+        Offset(self.log_start).min(self.shared_end(earlier))
+    }
+
     /// Folds the newest entries as far as the last sequence number calls for, but not beyond
     /// `max_level`.
     pub(crate) fn fold(&mut self, max_level: u32) {
@@ -233,6 +280,10 @@ impl Manifest {
                     bytes_before: range.bytes_before,
                     max_timestamp_ms: range.max_timestamp_ms.max(next.max_timestamp_ms),
                     retention_time_ms: range.retention_time_ms.max(next.retention_time_ms),
+                    fallback: next.fallback.or(Some(FooterLocation {
+                        object: range.object,
+                        position: range.footer_position,
+                    })),
                     ..next
                 });
             self.entries

@@ -36,4 +36,11 @@ impl UploadPolicy {
     pub fn is_due(&self, pending_bytes: u64, waited_ms: i64) -> bool {
         pending_bytes > 0 && (pending_bytes >= self.due_bytes || waited_ms >= self.max_wait_ms)
     }
+
+    /// Returns true if a log start that retention has moved calls for an upload, given the time of
+    /// the previous upload. Retention can move it at every check, so it waits as records do.
+    pub fn is_expiry_due(&self, uploaded_at_ms: i64, now_ms: i64) -> bool {
+        // The clock of an earlier leader may have been far ahead.
+        now_ms.abs_diff(uploaded_at_ms) >= self.max_wait_ms.unsigned_abs()
+    }
 }

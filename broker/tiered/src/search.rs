@@ -32,13 +32,43 @@ async fn first_object<S: FooterSource>(
         if entry.level == 0 {
             return Ok(Some(entry));
         }
-        let footer = source
-            .footer(&entry)
-            .await
-            .map_err(|error| (entry, error))?;
-        remaining.extend(footer.unfold(&entry).into_iter().rev());
+        let parts = match source.footer(&entry).await {
+            Ok(footer) => footer.unfold(&entry),
+            Err(error) => unfold_from_fallback(source, &entry)
+                .await
+                .ok_or((entry, error))?,
+        };
+        remaining.extend(parts.into_iter().rev());
     }
     Ok(None)
+}
+
+/// Returns the parts of a folded entry without reading its own footer, or `None` if the footer of
+/// its [`ManifestEntry::fallback`] cannot be read either.
+async fn unfold_from_fallback<S: FooterSource>(
+    source: &S,
+    folded: &ManifestEntry,
+) -> Option<Vec<ManifestEntry>> {
+    let location = folded.fallback?;
+    let fallback = ManifestEntry {
+        object: location.object,
+        footer_position: location.position,
+        ..*folded
+    };
+    let footer = source.footer(&fallback).await.ok()?;
+
+    // The unreadable object covers the rest of the range, so that no search skips its records. It
+    // keeps the timestamps of the whole range, which are upper bounds for its own.
+    let mut parts = footer.unfold(folded);
+    parts.push(ManifestEntry {
+        level: 0,
+        first_sequence: folded.object.sequence,
+        base_offset: footer.entry().next_offset,
+        bytes_before: footer.entry().bytes_after,
+        fallback: None,
+        ..*folded
+    });
+    Some(parts)
 }
 
 /// Returns the oldest object with records at or above `log_start`. If a footer cannot be read, it
@@ -114,6 +144,7 @@ pub async fn max_timestamp<S: FooterSource>(
         if entry.base_offset >= from.0 {
             largest = entry.max_timestamp_ms;
         } else if entry.level > 0 {
+            // The entry's fallback would yield only an upper bound.
             remaining.extend(source.footer(&entry).await?.unfold(&entry));
         } else {
             let footer = source.footer(&entry).await?;

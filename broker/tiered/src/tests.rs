@@ -251,6 +251,27 @@ fn adopted_stray_keeps_the_objects_of_a_log_that_replaced_it() {
 }
 
 #[test]
+fn logs_share_only_the_records_before_the_first_recovery_between_them() {
+    let mut partition = FakePartition::default();
+    partition.upload(2, &[1]);
+    let survivor = partition.manifest.clone();
+    partition.upload(2, &[2, 3]);
+    let mut lost = std::mem::replace(&mut partition.manifest, survivor);
+    partition.manifest.note_recovery(9);
+    partition.upload(9, &[4, 5, 6]);
+    let recovered = partition.manifest.clone();
+
+    partition.log_start = Offset(2);
+    partition.upload(9, &[]);
+    assert_eq!(partition.manifest.deleted_end(&recovered), Offset(2));
+    assert_eq!(partition.manifest.deleted_end(&lost), Offset(1));
+
+    // A lost replica returns as a stray, and is adopted.
+    lost.note_recovery(99);
+    assert_eq!(lost.shared_end(&recovered), Offset(1));
+}
+
+#[test]
 fn lost_leaders_footer_explains_the_objects_that_they_deleted() {
     let mut partition = FakePartition::default();
     partition.upload(2, &[1]);
@@ -269,12 +290,61 @@ fn lost_leaders_footer_explains_the_objects_that_they_deleted() {
 }
 
 #[test]
-fn missing_footer_does_not_stop_uploads() {
+fn missing_footers_do_not_stop_uploads() {
     let mut partition = FakePartition::default();
     let names: Vec<_> = (0..32).map(|time| partition.upload(2, &[time])).collect();
+    partition.objects.remove(&names[30]);
     partition.objects.remove(&names[31]);
     partition.log_start = Offset(5);
     partition.upload(2, &[40]);
     assert_eq!(partition.sweep(2), []);
     assert_eq!(partition.offset_for(i64::MIN, Offset(32)), Some(32));
+}
+
+#[test]
+fn lost_index_object_fails_only_its_own_offsets_and_no_orphan_is_read() {
+    // The object at offset 63 is the index of one, two and three levels.
+    for next_sequence in [0, 1024 - 64, 32_768 - 64] {
+        let mut partition = FakePartition::default();
+        partition.manifest.next_sequence = next_sequence;
+        let mut names = Vec::new();
+        for timestamp_ms in 0..65 {
+            partition.put(2, &[timestamp_ms, timestamp_ms]);
+            partition.put(3, &[timestamp_ms]);
+            names.push(partition.upload(2, &[timestamp_ms]));
+        }
+        let object_at = |partition: &FakePartition, from: i64, timestamp_ms: i64| {
+            let offsets = Offset(from)..Offset(65);
+            let found = search::first_block(partition, &partition.manifest, offsets, timestamp_ms);
+            now(found).map(|found| found.unwrap().0.entry().object).ok()
+        };
+
+        partition.objects.remove(&names[63]);
+        for (offset, name) in (0..).zip(&names) {
+            let expected = (offset != 63).then_some(*name);
+            assert_eq!(object_at(&partition, offset, i64::MIN), expected);
+            assert_eq!(object_at(&partition, 0, offset), expected);
+        }
+
+        // Without the fallback, nothing tells the committed objects from the orphans.
+        partition.objects.remove(&names[62]);
+        assert_eq!(object_at(&partition, 40, i64::MIN), None);
+    }
+}
+
+#[test]
+fn objects_before_a_lost_index_object_still_expire() {
+    let mut partition = FakePartition::default();
+    let names: Vec<_> = (0..32).map(|time| partition.upload(2, &[time])).collect();
+    partition.objects.remove(&names[31]);
+
+    let retention = ObjectRetention {
+        cutoff_ms: Some(5),
+        max_bytes: None,
+        pending_bytes: 0,
+    };
+    let start = search::retention_start(&partition, &partition.manifest, Offset(0), retention);
+    partition.log_start = now(start).unwrap().unwrap();
+    partition.upload(2, &[]);
+    assert_eq!(partition.sweep(2), names[..5]);
 }

@@ -55,6 +55,7 @@ impl ObjectWriter {
             bytes_after: current.uploaded_bytes(),
             max_timestamp_ms: -1,
             retention_time_ms: -1,
+            fallback: None,
         };
 
         let first = first_live.unwrap_or(entry);

@@ -6,6 +6,7 @@ import pytest
 from harness import assert_stays, wait_until
 from harness.admin import Admin
 from harness.faults import BROKER_DOWN
+from harness.metrics import metric
 
 from .support import (
     EARLIEST,
@@ -19,6 +20,7 @@ from .support import (
 pytestmark = pytest.mark.millrace_only("the tests look into Millrace's bucket")
 # Many passes of the leader run in this time.
 OBSERVATION_S = 2
+HOUR_MS = 3_600_000
 
 
 def sequences(bucket, directory):
@@ -37,7 +39,7 @@ def test_delete_records_deletes_the_objects_below_the_log_start(start_tiered, bu
 
 
 def test_retention_by_size_counts_local_and_remote_records_once(start_tiered, bucket):
-    config = {"retention.bytes": 5 << 20, "local.retention.bytes": 2 << 20}
+    config = {"retention.bytes": 5 << 20, "local.retention.bytes": 2 << 20, "segment.ms": 2000}
     partition = Partition.create(start_tiered(), config=config)
     written = values(12_000)
     partition.write(written[:3000])
@@ -58,9 +60,51 @@ def test_retention_by_time_expires_whole_objects(start_tiered, bucket):
         partition.wait_for(PENDING_UPLOAD, end)
     partition.wait_until_remote()
     directory = partition.directory(bucket)
-    alter_topic(partition.cluster, "events", "retention.ms=3600000")
+    alter_topic(partition.cluster, "events", "retention.ms=3600000,segment.ms=2000")
     partition.wait_for(EARLIEST, 2)
     wait_until("the objects are deleted", lambda: sequences(bucket, directory)[0] == 2)
+
+
+def test_expiry_waits_for_the_next_upload_and_delete_records_does_not(start_tiered, bucket):
+    partition = Partition.create(start_tiered())
+    now_ms = int(time.time() * 1000)
+    for end, age_hours in enumerate([9, 7, 5, 3], start=1):
+        partition.write([{"value": b"x", "timestamp": now_ms - age_hours * HOUR_MS}])
+        partition.wait_for(PENDING_UPLOAD, end)
+    partition.wait_until_remote()
+    directory = partition.directory(bucket)
+
+    def expire(retention_hours, log_start):
+        before = bucket.keys(directory)
+        alter_topic(partition.cluster, "events", f"retention.ms={retention_hours * HOUR_MS}")
+        partition.wait_for(EARLIEST, log_start)
+        assert_stays("nothing is uploaded", lambda: bucket.keys(directory) == before, 1)
+
+    expire(retention_hours=8, log_start=1)
+    partition.write([b"new"])
+    wait_until("the upload deletes it", lambda: sequences(bucket, directory) == [1, 2, 3, 4])
+
+    partition.delete_records(2)
+    wait_until("the object is deleted", lambda: sequences(bucket, directory) == [2, 3, 4, 5])
+
+    # An idle partition waits for an hour, or for segment.ms.
+    expire(retention_hours=4, log_start=3)
+    alter_topic(partition.cluster, "events", "segment.ms=3000")
+    wait_until("the wait ends", lambda: sequences(bucket, directory) == [3, 4, 5, 6])
+
+
+def test_slow_partition_uploads_once_in_segment_ms_while_its_records_expire(start_tiered):
+    cluster = start_tiered()
+    config = {"retention.ms": 3000, "segment.ms": 2000, "local.retention.bytes": -2}
+    partition = Partition.create(cluster, config=config)
+    started = time.monotonic()
+    while time.monotonic() < started + 10:
+        partition.write([b"x"])
+        time.sleep(0.1)
+
+    uploads = metric(cluster.nodes[1], "millrace_remote_uploaded_objects_total")
+    assert 0 < uploads <= (time.monotonic() - started) / 2 + 1
+    assert partition.offset(EARLIEST) > 0
 
 
 def test_pausing_keeps_the_objects_and_disabling_deletes_them(start_tiered, bucket):

@@ -75,6 +75,27 @@ def test_damaged_object_is_an_error_that_names_it(start_tiered, bucket, damage):
     assert partition.read_values() == written
 
 
+@pytest.mark.expect_warnings("tiered storage: cannot read offsets")
+def test_lost_index_object_leaves_the_objects_that_it_lists_readable(start_tiered, bucket):
+    cluster = start_tiered()
+    partition, node = Partition.create(cluster), cluster.nodes[1]
+    written = partition.write_objects(33, records_each=1)
+    key = bucket.keys(partition.directory(bucket))[31]
+    # The restart empties the cache of footers.
+    node.stop()
+    (bucket.directory / key).unlink()
+    node.start()
+
+    partition.wait_for(EARLIEST, 0)
+    for offset in [*range(31), 32]:
+        fetched = partition.fetch(offset, max_wait_ms=10_000)
+        assert fetched["ErrorCode"] == 0
+        assert written[offset] in fetched["Records"]
+    assert partition.fetch(31, max_wait_ms=10_000)["ErrorCode"] == KAFKA_STORAGE_ERROR
+    wait_until("the status names the object", lambda: key in problems(node))
+    assert "offsets 31 to 31" in problems(node)
+
+
 @pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE, *BROKER_DOWN)
 def test_hanging_store_delays_only_uploads_and_remote_reads(start_cluster, s3):
     cluster = start_cluster(**cluster_options(s3))

@@ -171,23 +171,6 @@ def test_default_of_compaction_brings_back_no_deleted_key(start_tiered):
     assert "log.cleanup.policy" in problems(cluster.nodes[1])
 
 
-def test_compaction_waits_until_the_objects_of_a_disabled_topic_are_gone(start_tiered):
-    cluster = start_tiered({"log.cleaner.backoff.ms": 100})
-    config = {"max.compaction.lag.ms": 100, "delete.retention.ms": 0, "segment.ms": 100}
-    partition, node = Partition.create(cluster, config=config), cluster.nodes[1]
-    partition.write([{"key": "key", "value": b"old"}])
-    partition.wait_until_remote()
-    node.stop()
-    node.settings["remote.log.manager.task.interval.ms"] = 3_600_000
-    node.start()
-    partition.write([{"key": "key", "value": None}])
-    disabled = "remote.storage.enable=false,remote.log.delete.on.disable=true"
-    alter_topic(cluster, "events", f"{disabled},cleanup.policy=compact")
-    for _ in range(5):
-        partition.write([{"key": "other", "value": b"later"}])
-        assert_stays("the tombstone stays", lambda: None in partition.read_values(), 0.5)
-
-
 def test_block_from_before_tiering_was_disabled_is_not_used_again(start_tiered, bucket):
     cluster = start_tiered()
     partition = Partition.create(cluster, config={"remote.storage.enable": "false"})

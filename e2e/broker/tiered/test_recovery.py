@@ -16,6 +16,7 @@ from .support import (
     alter_topic,
     end_delete_delay,
     problems,
+    replace_brokers,
     topic_keys,
     wait_for_backup,
 )
@@ -84,6 +85,36 @@ def test_no_object_is_deleted_that_the_metadata_does_not_know(cluster, bucket):
     assert enabled_later.read_values() == written
 
 
+def test_compaction_waits_while_an_untiered_topic_has_objects(cluster):
+    config = {"max.compaction.lag.ms": 100, "delete.retention.ms": 0, "segment.ms": 100}
+    config |= {"cleanup.policy": "compact", "remote.storage.enable": "false"}
+    partition = Partition.create(cluster, config=config)
+    back_up(cluster)
+    alter_topic(cluster, "events", "cleanup.policy=delete,remote.storage.enable=true")
+    partition.write([{"key": "key", "value": b"old"}])
+    partition.wait_until_remote()
+
+    restore(cluster, {"log.cleaner.backoff.ms": 100})
+    partition.write([{"key": "key", "value": None}])
+    for _ in range(5):
+        partition.write([{"key": "other", "value": b"later"}])
+        assert_stays("the tombstone stays", lambda: None in partition.read_values(), 0.5)
+
+
+@pytest.mark.expect_warnings("this broker has no bucket")
+def test_broker_without_a_bucket_reports_the_records_that_it_cannot_read(cluster, bucket):
+    partition = Partition.create(cluster, config={"remote.storage.enable": "false"})
+    wait_for_backup(bucket, b"events", "/metadata/")
+    back_up(cluster)
+    alter_topic(cluster, "events", "remote.storage.enable=true")
+    written = partition.write_objects(1)
+
+    restore(cluster, dict.fromkeys(bucket.broker_settings))
+    wait_until("the problem is reported", lambda: "cannot be read" in problems(cluster.nodes[1]))
+    alter_topic(cluster, "events", "remote.log.delete.on.disable=true")
+    partition.wait_for(EARLIEST, len(written))
+
+
 def test_deleting_a_topic_deletes_the_objects_from_after_the_backup(cluster, bucket):
     partition = Partition.create(cluster)
     back_up(cluster)
@@ -105,7 +136,7 @@ def test_outdated_retention_waits_for_the_initial_delay(cluster):
     assert_stays("the record stays", lambda: partition.offset(EARLIEST) == 0, OBSERVATION_S)
 
 
-@pytest.mark.expect_warnings(*ADOPTION)
+@pytest.mark.expect_warnings(*ADOPTION, "events-1: offsets 0 to 5 from before a recovery")
 def test_stray_that_becomes_a_separate_topic_gets_its_own_objects(cluster, bucket):
     Partition.create(cluster).write_objects(1)
     back_up(cluster)
@@ -162,3 +193,7 @@ def test_backups_from_before_a_recovery_are_kept(start_tiered, bucket):
     for number in range(4):
         register(f"later-schema-{number}".encode())
     wait_for_backup(bucket, b"lost-schema", "/topics/")
+
+    replace_brokers(cluster, lost)
+    millrace(survivor, "restore server.properties --topic _schemas --as lost --before-recovery=1")
+    assert Partition(cluster, "lost").read_values() == [b"first-schema", b"lost-schema"]

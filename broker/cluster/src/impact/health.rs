@@ -42,7 +42,8 @@ pub struct ClusterHealth {
     pub remote_storage: RemoteStorageHealth,
 }
 
-/// The state of tiered storage. A broker without it, or that did not report, is in neither list.
+/// The state of tiered storage. A broker that neither has nor needs a bucket, or that did not
+/// report, is in neither list.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RemoteStorageHealth {

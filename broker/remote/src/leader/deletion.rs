@@ -4,10 +4,10 @@
 
 use super::Pass;
 use crate::error::TaskError;
+use crate::restore::diverged_logs;
 use crate::{blocking, stats};
 use futures_util::TryStreamExt as _;
 use millrace_common::ids::Offset;
-use millrace_partition::TieredCommand;
 use millrace_process::clock::now_ms;
 use millrace_tiered::search::{self, ObjectRetention};
 use millrace_tiered::{Manifest, ObjectName, sweep};
@@ -57,32 +57,20 @@ impl Pass {
         self.positions()?;
         let group = self.handle.group();
         tracing::info!(%group, %offset, "tiered storage: advancing log start");
-        self.handle.delete_records(Some(offset)).await?;
+        self.handle.expire_records(offset).await?;
         Ok(())
     }
 
-    /// Deletes the objects of a topic that is no longer tiered, if its settings ask for that.
+    /// Deletes the objects of a topic that is no longer tiered, once [`crate::disabling`] has
+    /// removed them from the manifest.
     pub(super) async fn handle_disabled(&self) -> Result<(), TaskError> {
-        if self.manifest().has_objects() {
-            if !self.topic.config.tiering.is_disabled_with_deletion() {
-                // This happens after metadata is restored from before tiering was enabled.
-                return Err(TaskError::other(
-                    "it has records in the bucket, where retention has stopped because \
-                     remote.storage.enable is false; set it to true, or set \
-                     remote.log.delete.on.disable=true to delete them",
-                ));
-            }
-            // A broker with outdated metadata must not act on a setting that has been reverted.
-            let metadata = &self.storage.metadata;
-            metadata.linearizable_read_barrier().await?;
-            let hosted = self.storage.replicas.as_of(metadata.image().version).await;
-            let topic = hosted.topic_by_id(&self.topic.topic.id);
-            if !topic.is_some_and(|topic| topic.config.tiering.is_disabled_with_deletion()) {
-                return Ok(());
-            }
-            let cleared = self.manifest().cleared(self.term);
-            self.submit(TieredCommand::SetManifest(cleared.into()))
-                .await?;
+        if self.manifest().has_objects() && !self.topic.topic.is_tiering_disabled_with_deletion() {
+            // This happens after metadata is restored from before tiering was enabled.
+            return Err(TaskError::other(
+                "it has records in the bucket, where retention has stopped because \
+                 remote.storage.enable is false; set it to true, or set \
+                 remote.log.delete.on.disable=true to delete them",
+            ));
         }
         self.sweep_if_due().await
     }
@@ -97,6 +85,11 @@ impl Pass {
         };
         if !(is_full || has_expired) {
             return Ok(());
+        }
+
+        // Metadata that was recovered may have missed the topic's first upload.
+        if self.can_upload() && !self.manifest().recoveries.is_empty() {
+            self.directory().await?;
         }
 
         let _permit = self.storage.leaders.store_tasks.acquire().await;
@@ -118,6 +111,7 @@ impl Pass {
             .try_collect()
             .await?;
         if is_full {
+            self.report_diverged_logs(&manifest, &listed).await?;
             self.skip_lost_deletions(&manifest, &listed).await?;
         }
 
@@ -139,6 +133,39 @@ impl Pass {
         Ok(())
     }
 
+    /// Counts and logs the records that recoveries have left behind in the bucket.
+    async fn report_diverged_logs(
+        &self,
+        manifest: &Manifest,
+        listed: &[ObjectName],
+    ) -> Result<(), TaskError> {
+        let bucket = &self.storage.bucket;
+        let directory = &manifest.directory;
+        let logs = diverged_logs(bucket, directory, manifest, listed, &mut Vec::new()).await?;
+
+        // The restore that created a topic has already reported the logs from before it.
+        let topic = &self.topic.topic;
+        let mut numbered = Vec::from_iter((1..).zip(logs));
+        numbered.retain(|(_, log)| log.footer.entry().object.term >= topic.first_term());
+
+        let offsets = numbered
+            .iter()
+            .map(|(_, log)| log.offsets.end.abs_diff(log.offsets.start))
+            .sum();
+        if self.state.lock().diverged_offsets != offsets {
+            for (number, log) in numbered {
+                let records = log.describe(&topic.name, number);
+                tracing::warn!(
+                    "tiered storage: partition {}-{}: {records}",
+                    topic.name,
+                    self.index
+                );
+            }
+            self.state.lock().diverged_offsets = offsets;
+        }
+        Ok(())
+    }
+
     /// After a recovery, advances the log start past the objects that the lost leaders had already
     /// deleted. This is the only case in which a missing object moves the log start.
     async fn skip_lost_deletions(
@@ -154,6 +181,9 @@ impl Pass {
         let log_start = footer.await?.manifest().log_start;
         // From there on, the lost leaders' offsets may belong to other records.
         self.advance_log_start(Offset(log_start.min(recovery.end_offset)))
-            .await
+            .await?;
+        // This log start is an earlier leader's too, so the next pass records it in the bucket.
+        self.state.lock().first_log_start = None;
+        Ok(())
     }
 }

@@ -7,9 +7,10 @@
 //! - `upload` uploads records, and commits each object.
 //! - `deletion` enforces retention on the objects, and deletes those that are no longer needed.
 //! - `backup` copies small compacted topics whole.
-//! - `restore` fills a new partition from the bucket.
+//! - `restore` fills a new partition from the bucket, and `copy` copies its objects.
 
 mod backup;
+mod copy;
 mod deletion;
 mod restore;
 mod upload;
@@ -18,11 +19,13 @@ pub(crate) use backup::push_records;
 
 use crate::RemoteStorage;
 use crate::error::TaskError;
+use copy::CopyLimits;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_metadata::remote::RemoteChange;
+use millrace_metadata::{MetadataImage, Topic};
 use millrace_partition::{PartitionRejection, Positions, TieredCommand};
 use millrace_raft::RaftError;
 use millrace_replica::PartitionHandle;
@@ -31,7 +34,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 /// The interval between scans while a partition waits to be restored.
 const FAST_SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,7 +42,7 @@ const FAST_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// How many passes may read the local log's sizes at once.
 const MAX_CONCURRENT_MEASUREMENTS: usize = 2;
 
-/// How many passes may do other work in the bucket than uploading, which its memory limits.
+/// How many passes may do brief work in the bucket. Uploads and copies have their own limits.
 const MAX_CONCURRENT_STORE_TASKS: usize = 8;
 
 /// What the passes of one partition remember during one term.
@@ -53,6 +56,8 @@ struct PartitionState {
     /// Since when an upload has been due without a break.
     due_since: Option<Instant>,
     retention_checked_at: Option<Instant>,
+    /// The log start when this leader first considered an upload.
+    first_log_start: Option<Offset>,
     /// The objects below this sequence number have been deleted.
     swept_to: u64,
     /// When the whole directory is listed next. `None` means at once.
@@ -63,6 +68,8 @@ struct PartitionState {
     has_checked_store: bool,
     /// The last stable offset at the last backup, and its time.
     backed_up: Option<(Offset, Instant)>,
+    /// The number of offsets in diverged logs, as of the last full sweep.
+    diverged_offsets: u64,
     problem: Option<String>,
 }
 
@@ -80,6 +87,7 @@ pub struct LeaderTotals {
     pub pending_bytes: u64,
     pub stored_bytes: u64,
     pub restoring_partitions: u64,
+    pub diverged_offsets: u64,
     /// When the most delayed upload became due.
     pub due_since: Option<Instant>,
 }
@@ -87,16 +95,21 @@ pub struct LeaderTotals {
 pub(crate) struct LeaderStates {
     /// The totals and the first problem, as of the last scan.
     summary: Mutex<(LeaderTotals, Option<String>)>,
+    /// Starts a scan before its interval has passed.
+    pub scan_request: Notify,
     measurements: Semaphore,
     store_tasks: Semaphore,
+    copies: CopyLimits,
 }
 
 impl Default for LeaderStates {
     fn default() -> LeaderStates {
         LeaderStates {
             summary: Mutex::default(),
+            scan_request: Notify::new(),
             measurements: Semaphore::new(MAX_CONCURRENT_MEASUREMENTS),
             store_tasks: Semaphore::new(MAX_CONCURRENT_STORE_TASKS),
+            copies: CopyLimits::default(),
         }
     }
 }
@@ -140,7 +153,10 @@ impl RemoteStorage {
                 states = self.scan(states).await;
                 scanned_at = Some(Instant::now());
             }
-            tokio::time::sleep(FAST_SCAN_INTERVAL.min(self.task_interval())).await;
+            tokio::select! {
+                () = tokio::time::sleep(FAST_SCAN_INTERVAL.min(self.task_interval())) => {}
+                () = self.leaders.scan_request.notified() => scanned_at = None,
+            }
         }
     }
 
@@ -175,6 +191,7 @@ impl RemoteStorage {
                 let manifest = handle.view().manifest();
                 totals.stored_bytes += manifest.map_or(0, |manifest| manifest.stored_bytes());
                 totals.pending_bytes += current.pending_bytes;
+                totals.diverged_offsets += current.diverged_offsets;
                 totals.due_since = totals.due_since.into_iter().chain(current.due_since).min();
                 totals.restoring_partitions += u64::from(topic.topic.is_restoring(index as i32));
                 if let Some(problem) = &current.problem {
@@ -224,7 +241,10 @@ impl Pass {
         } else if self.storage.backs_up(&self.topic) {
             Box::pin(self.back_up()).await
         } else {
-            self.tier().await
+            tokio::select! {
+                result = self.tier() => result,
+                () = self.keep_measuring() => Err(TaskError::Interrupted),
+            }
         };
         self.report(result);
         self.state.lock().is_running = false;
@@ -241,14 +261,15 @@ impl Pass {
 
     /// Runs each step even if an earlier one fails, and continues while full objects are waiting.
     async fn tier(&self) -> Result<(), TaskError> {
+        // The lag is measured first, because every other step may wait for the store.
+        let mut plan = self.plan_upload().await;
         Box::pin(self.move_into_own_directory()).await?;
         if !self.topic.config.tiering.is_enabled {
-            self.state.lock().clear_lag();
             return Box::pin(self.handle_disabled()).await;
         }
         loop {
             let expired = Box::pin(self.enforce_retention()).await;
-            let uploaded = self.upload_if_due().await;
+            let uploaded = async { self.upload_if_due(plan?).await }.await;
             let swept = Box::pin(self.sweep_if_due()).await;
             let current = self.storage.replicas.hosted();
             let is_unchanged = current
@@ -259,6 +280,7 @@ impl Pass {
                 return result;
             }
             self.report(result);
+            plan = self.plan_upload().await;
         }
     }
 
@@ -287,30 +309,21 @@ impl Pass {
         self.storage.access.lock().can_upload
     }
 
-    /// Returns the first term after the last unclean election or rewind of the metadata, or 0.
-    /// `millrace recover` records its recoveries in the manifest itself.
     fn recovery_term(&self) -> u64 {
-        let image = self.storage.metadata.image();
-        let partition = image.partition_of(self.handle.group());
-        let election = partition.and_then(|partition| partition.unclean_election);
-        let election_term = election.map_or(0, |election| election.term);
-        election_term.max(image.last_rewind.term)
+        recovery_term(&self.storage.metadata.image(), &self.handle)
     }
 
-    /// Returns the committed manifest, with the partition's latest recovery and its own directory.
     fn manifest(&self) -> Manifest {
-        let mut manifest = Arc::unwrap_or_clone(self.handle.view().manifest().unwrap_or_default());
-        // A restore leaves out objects with damaged footers, which may hold acknowledged records.
-        let restored_at = self.topic.topic.first_term();
-        manifest.note_recovery(self.recovery_term().max(restored_at));
-        manifest.directory = self.recorded_directory().unwrap_or_default();
-        manifest
+        let image = self.storage.metadata.image();
+        current_manifest(&image, &self.topic.topic, self.index, &self.handle)
     }
 
     fn recorded_directory(&self) -> Option<String> {
-        let image = self.storage.metadata.image();
-        let remote = image.topic_by_id(&self.topic.topic.id)?.remote.as_ref()?;
-        Some(format!("{}/{}", remote.directory, self.index))
+        recorded_directory(
+            &self.storage.metadata.image(),
+            &self.topic.topic,
+            self.index,
+        )
     }
 
     /// Returns the partition's directory, after recording in the metadata that the topic has one.
@@ -336,4 +349,33 @@ impl Pass {
             result => Ok(result?),
         }
     }
+}
+
+/// Returns the first term after the last unclean election or rewind of the metadata, or 0.
+/// `millrace recover` records its recoveries in the manifest itself.
+fn recovery_term(image: &MetadataImage, handle: &PartitionHandle) -> u64 {
+    let partition = image.partition_of(handle.group());
+    let election = partition.and_then(|partition| partition.unclean_election);
+    let election_term = election.map_or(0, |election| election.term);
+    election_term.max(image.last_rewind.term)
+}
+
+/// Returns the committed manifest, with the partition's latest recovery and its own directory.
+pub(crate) fn current_manifest(
+    image: &MetadataImage,
+    topic: &Topic,
+    index: u32,
+    handle: &PartitionHandle,
+) -> Manifest {
+    let mut manifest = Arc::unwrap_or_clone(handle.view().manifest().unwrap_or_default());
+    // A restore leaves out objects with damaged footers, which may hold acknowledged records.
+    let restored_at = topic.first_term();
+    manifest.note_recovery(recovery_term(image, handle).max(restored_at));
+    manifest.directory = recorded_directory(image, topic, index).unwrap_or_default();
+    manifest
+}
+
+fn recorded_directory(image: &MetadataImage, topic: &Topic, index: u32) -> Option<String> {
+    let remote = image.topic_by_id(&topic.id)?.remote.as_ref()?;
+    Some(format!("{}/{index}", remote.directory))
 }

@@ -17,7 +17,7 @@ use std::time::Instant;
 
 /// The records that may be uploaded now.
 #[derive(Default)]
-struct UploadPlan {
+pub(super) struct UploadPlan {
     /// The records end here, at or below the last stable offset.
     upto: Offset,
     estimated_bytes: u64,
@@ -55,30 +55,43 @@ impl Pass {
         Ok(())
     }
 
+    /// Returns true if an object, even without records, should tell a restore where the log starts
+    /// now. Only then can the objects before that offset be deleted.
+    fn is_log_start_due(&self, log_start: Offset) -> bool {
+        // Expired records can wait, because they would expire again after a restore. Records that
+        // DeleteRecords has removed cannot, and an earlier leader may have served such a request.
+        let inherited = *self.state.lock().first_log_start.get_or_insert(log_start);
+        let requested = self.handle.requested_log_start().max(inherited);
+
+        self.handle.view().manifest().is_some_and(|manifest| {
+            let has_waited = self
+                .policy()
+                .is_expiry_due(manifest.uploaded_at_ms, now_ms());
+            manifest.has_outdated_log_start(log_start)
+                && (has_waited || manifest.has_outdated_log_start(requested))
+        })
+    }
+
     /// Uploads an object if one is due. Returns true if it was full, so that more may be waiting.
-    pub(super) async fn upload_if_due(&self) -> Result<bool, TaskError> {
-        let plan = self.plan_upload().await?;
-        // An object without records tells a restore where the log starts now. Only then can the
-        // objects before that offset be deleted.
+    pub(super) async fn upload_if_due(&self, plan: UploadPlan) -> Result<bool, TaskError> {
         let log_start = self.positions()?.log_start;
-        let manifest = self.handle.view().manifest();
-        let has_expired = manifest.is_some_and(|it| it.has_outdated_log_start(log_start));
-        if !(plan.is_due || has_expired) || !self.can_upload() {
+        let is_log_start_due = self.is_log_start_due(log_start);
+        if !(plan.is_due || is_log_start_due) || !self.can_upload() {
             return Ok(false);
         }
         let upload = Box::pin(async {
             self.check_is_same_store(log_start).await?;
             self.upload(&plan).await
         });
-        let result = tokio::select! {
-            result = upload => result,
-            error = Box::pin(self.keep_measuring()) => Err(error),
-        };
+        let result = upload.await;
         let mut state = self.state.lock();
         match result {
             // The records after a full object wait their own time, unless they fill another.
             Ok(true) => state.pending_since_ms = None,
-            Ok(false) if plan.is_due => (state.pending_since_ms, state.due_since) = (None, None),
+            // An upload for the log start also takes the records that were not due yet.
+            Ok(false) if plan.estimated_bytes > 0 => {
+                (state.pending_since_ms, state.due_since) = (None, None);
+            }
             Ok(false) => {}
             // The store may have the object all the same, or may still receive it.
             Err(_) => (state.full_sweep_at, state.may_have_late_objects) = (None, true),
@@ -86,13 +99,12 @@ impl Pass {
         result
     }
 
-    /// Keeps the partition's lag current during a slow upload. Returns only if it fails.
-    async fn keep_measuring(&self) -> TaskError {
-        loop {
+    /// Keeps the partition's lag current during a slow pass. Returns when the leadership has ended.
+    pub(super) async fn keep_measuring(&self) {
+        while self.positions().is_ok() {
             tokio::time::sleep(self.storage.task_interval()).await;
-            if let Err(error) = self.plan_upload().await {
-                return error;
-            }
+            // A failure must not cancel the pass, which reports those of its own measurements.
+            let _ = Box::pin(self.plan_upload()).await;
         }
     }
 
@@ -108,7 +120,7 @@ impl Pass {
         if directory == manifest.directory {
             return Ok(());
         }
-        let _permit = self.storage.leaders.store_tasks.acquire().await;
+        let _permit = self.storage.leaders.copies.partitions.acquire().await;
         if !self.can_upload() {
             return Err(TaskError::Interrupted);
         }
@@ -126,11 +138,12 @@ impl Pass {
     }
 
     /// Measures the records that are not in the bucket, and updates the partition's lag.
-    async fn plan_upload(&self) -> Result<UploadPlan, TaskError> {
+    pub(super) async fn plan_upload(&self) -> Result<UploadPlan, TaskError> {
         let positions = self.positions()?;
         let from = positions.upload_start();
         let now_ms = now_ms();
-        if from >= positions.high_watermark || self.topic.config.tiering.is_paused {
+        let tiering = &self.topic.config.tiering;
+        if from >= positions.high_watermark || !tiering.is_enabled || tiering.is_paused {
             self.state.lock().clear_lag();
             return Ok(UploadPlan::default());
         }
