@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use millrace_config::{BrokerConfig, TopicSettings, table, topic_name};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{
-    self as metadata, BrokerId, MetadataCommand, MetadataImage, MetadataOutput, MetadataRejection,
-    NewTopic, Placement, Topic,
+    self as metadata, BrokerId, ControllerSettings, MetadataCommand, MetadataImage, MetadataOutput,
+    MetadataRejection, NewTopic, Placement, Topic,
 };
 use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
@@ -33,11 +33,16 @@ const RESULT_BYTES: usize = 8 << 10;
 
 pub async fn handle(
     ctx: &RequestContext,
-    request: CreateTopicsRequest,
+    mut request: CreateTopicsRequest,
 ) -> Reply<CreateTopicsResponse> {
     let deadline = ctx.deadline(request.timeout_ms);
     let config = ctx.broker.config();
     let mut response = CreateTopicsResponse::default();
+
+    let controller = ctx.broker.metadata.controller_settings();
+    for topic in &mut request.topics {
+        fill_in_defaults(topic, &controller);
+    }
 
     let duplicated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let is_unique = |topic: &&CreatableTopic| !duplicated.contains(topic.name.as_str());
@@ -50,7 +55,7 @@ pub async fn handle(
         .into_iter()
         .partition(|topic| ctx.authorize_creation(&topic.name).is_ok());
 
-    if count_partitions(&requested, &config) > MAX_PARTITIONS_PER_REQUEST {
+    if count_partitions(&requested) > MAX_PARTITIONS_PER_REQUEST {
         let reason = "The request creates too many partitions; split it into smaller requests.";
         let error = ApiError::new(ErrorCode::PolicyViolation, reason);
         response.topics = request
@@ -118,10 +123,24 @@ pub async fn handle(
     Reply::Response(response)
 }
 
+/// Replaces a partition count or a replication factor of -1 with the active controller's default,
+/// unless the replicas are assigned manually.
+fn fill_in_defaults(topic: &mut CreatableTopic, controller: &ControllerSettings) {
+    if !topic.assignments.is_empty() {
+        return;
+    }
+    if topic.num_partitions == -1 {
+        topic.num_partitions = controller.num_partitions;
+    }
+    if topic.replication_factor == -1 {
+        let factor = controller.default_replication_factor;
+        topic.replication_factor = i16::try_from(factor).unwrap_or(i16::MAX);
+    }
+}
+
 /// Returns the total number of partitions that the topics would have.
-fn count_partitions(topics: &[&CreatableTopic], config: &BrokerConfig) -> u64 {
+fn count_partitions(topics: &[&CreatableTopic]) -> u64 {
     let count_for_topic = |topic: &&CreatableTopic| match topic.assignments.len() {
-        0 if topic.num_partitions == -1 => u64::try_from(config.num_partitions).unwrap_or(0),
         0 => u64::try_from(topic.num_partitions).unwrap_or(0),
         assigned => assigned as u64,
     };
@@ -191,7 +210,7 @@ fn new_topic(
     }
     let settings = settings(name, &topic.configs, config)?;
     check_required_config(name, &settings)?;
-    let (partitions, placement) = placement(config, topic)?;
+    let (partitions, placement) = placement(topic)?;
     let new = NewTopic {
         name: name.to_owned(),
         id: uuid::random(),
@@ -230,7 +249,7 @@ fn settings(
         .map_err(|error| invalid(error.to_string()))
 }
 
-fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Placement), ApiError> {
+fn placement(topic: &CreatableTopic) -> Result<(u32, Placement), ApiError> {
     let reject = |code, reason: &str| Err(ApiError::new(code, reason));
     if !topic.assignments.is_empty() {
         if topic.replication_factor != -1 {
@@ -249,25 +268,19 @@ fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Plac
         return Ok((assigned.len() as u32, Placement::Manual(assigned)));
     }
 
-    let replicas = match topic.replication_factor {
-        -1 => u16::try_from(config.default_replication_factor).unwrap_or(1),
-        factor => u16::try_from(factor).unwrap_or(0),
-    };
+    let replicas = u16::try_from(topic.replication_factor).unwrap_or(0);
     if replicas == 0 {
         return reject(
             ErrorCode::InvalidReplicationFactor,
-            "Invalid replication factor: use 1 or more, or -1 for the broker's default.",
+            "Invalid replication factor: use 1 or more, or -1 for the cluster's default.",
         );
     }
 
-    let partitions = match topic.num_partitions {
-        -1 => u32::try_from(config.num_partitions).unwrap_or(1),
-        partitions => u32::try_from(partitions).unwrap_or(0),
-    };
+    let partitions = u32::try_from(topic.num_partitions).unwrap_or(0);
     if partitions == 0 {
         return reject(
             ErrorCode::InvalidPartitions,
-            "Invalid partition count: use 1 or more, or -1 for the broker's default.",
+            "Invalid partition count: use 1 or more, or -1 for the cluster's default.",
         );
     }
 

@@ -32,7 +32,11 @@ pub async fn handle(
         topic
     }));
     let mut response = DeleteTopicsResponse::default();
-    if !ctx.broker.config().delete_topic_enable {
+
+    // Kafka reads only the controller's setting. A deletion cannot be undone, so a broker that is
+    // configured to refuse it does so too.
+    let controller = ctx.broker.metadata.controller_settings();
+    if !controller.delete_topic_enable || !ctx.broker.config().delete_topic_enable {
         let error = if ctx.version >= FIRST_VERSION_WITH_DISABLED_ERROR {
             ErrorCode::TopicDeletionDisabled
         } else {
@@ -42,6 +46,7 @@ pub async fn handle(
         response.responses = requested.into_iter().map(reject).collect();
         return Reply::Response(response);
     }
+
     let (found, mut rejected) = resolve_topics(ctx, requested);
     let deletions = found.into_iter().map(|(id, name)| async move {
         let deleted = delete(ctx, id, deadline).await;

@@ -117,12 +117,11 @@ async fn authorize<'a>(
     creates: bool,
 ) -> (Vec<MetadataResponseTopic>, Vec<&'a TopicName>) {
     let mut image = ctx.broker.metadata.image();
-    let is_visible = |name| ctx.may(Operation::Describe, ResourceType::Topic, name);
-    let is_denied_id = |topic: &&MetadataRequestTopic| {
-        !topic.topic_id.is_nil() && !image.topic_name(&topic.topic_id).is_some_and(is_visible)
+    let is_unknown_id = |topic: &&MetadataRequestTopic| {
+        !topic.topic_id.is_nil() && image.topic_by_id(&topic.topic_id).is_none()
     };
-    if ctx.caller.access.is_restricted() && topics.iter().any(is_denied_id) {
-        // Rule out that an unknown topic is merely new. A hidden one must take just as long.
+    if ctx.caller.access.is_restricted() && topics.iter().any(is_unknown_id) {
+        // Rule out that an unknown topic is merely new.
         ctx.metadata_barrier().await;
         image = ctx.broker.metadata.image();
     }
@@ -220,10 +219,17 @@ pub fn brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
 pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataResponseBroker> {
     let cluster = ctx.broker.replicas.cluster();
     let image = ctx.broker.metadata.image();
+
+    // Admin clients send requests to every listed broker, so one that has shut down is omitted at
+    // once. librdkafka must first learn of the new leaders; see `Cluster::was_recently_up`.
+    let software = ctx.caller.software.get();
+    let needs_delay = software.is_some_and(|(name, _)| is_librdkafka(name));
+    let is_listed = |id| cluster.was_recently_up(id) && (needs_delay || !cluster.has_shut_down(id));
+
     let reachable = image
         .brokers
         .values()
-        .filter(|broker| cluster.is_listed(broker.id) == is_alive)
+        .filter(|broker| is_listed(broker.id) == is_alive)
         .filter_map(|broker| {
             let endpoint = broker.endpoint(&ctx.caller.listener)?;
             let mut response = MetadataResponseBroker::default();
@@ -236,6 +242,11 @@ pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataR
     reachable.collect()
 }
 
+/// Returns true for the software name (KIP-511) of librdkafka and of its common bindings.
+fn is_librdkafka(software: &str) -> bool {
+    software.contains("rdkafka") || software.starts_with("confluent-kafka")
+}
+
 async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
     let broker = &ctx.broker;
     // The metadata topic is never auto-created.
@@ -244,7 +255,8 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
         return;
     }
 
-    let partitions = usize::try_from(broker.config().num_partitions).unwrap_or(1);
+    let size = ctx.auto_created_size().await;
+    let partitions = size.partitions as usize;
     if (missing.len() as u64).saturating_mul(partitions as u64) > MAX_PARTITIONS_PER_REQUEST {
         let topics = missing.len();
         tracing::warn!(
@@ -269,7 +281,7 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
         }
 
         let created = match ctx.charge_mutations(partitions, 0) {
-            Ok(()) => ctx.auto_create_topic(name).await,
+            Ok(()) => ctx.auto_create_topic(name, size).await,
             Err(error) => Err(error),
         };
         // The response will report the topic as unknown.
@@ -452,6 +464,10 @@ impl TopicMetadataBuilder<'_> {
                 response.leader_epoch = positions.map_or(-1, |positions| epoch(&positions));
             }
         }
+
+        // The leader removes a stopped broker from the ISR only at its next check.
+        let has_shut_down = |id| offline.contains(&id) && self.cluster.has_shut_down(id);
+        response.isr_nodes.retain(|id| !has_shut_down(id.0));
 
         if !self.include_down_replicas {
             self.omit_down_replicas(&mut response);

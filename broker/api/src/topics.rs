@@ -179,18 +179,48 @@ pub fn duplicates<T: Ord>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
     duplicated
 }
 
+/// The partition count and the replication factor of a topic that a Metadata request creates.
+#[derive(Clone, Copy)]
+pub(super) struct TopicSize {
+    pub partitions: u32,
+    pub replicas: u16,
+}
+
 impl RequestContext {
-    /// Creates a topic with the broker's defaults, for auto-creation by Metadata requests.
-    pub(super) async fn auto_create_topic(&self, name: &str) -> Result<(), ApiError> {
+    /// Returns the size of auto-created topics. As in Kafka, a value that this broker sets
+    /// explicitly takes precedence over the active controller's.
+    pub(super) async fn auto_created_size(&self) -> TopicSize {
+        self.metadata_barrier().await;
+        let controller = self.broker.metadata.controller_settings();
         let config = self.broker.config();
+
+        let partitions = if config.is_explicit("num.partitions") {
+            config.num_partitions
+        } else {
+            controller.num_partitions
+        };
+        let replicas = if config.is_explicit("default.replication.factor") {
+            config.default_replication_factor
+        } else {
+            controller.default_replication_factor
+        };
+        TopicSize {
+            partitions: u32::try_from(partitions).unwrap_or(1),
+            replicas: u16::try_from(replicas).unwrap_or(1),
+        }
+    }
+
+    /// Creates a topic for a Metadata request.
+    pub(super) async fn auto_create_topic(
+        &self,
+        name: &str,
+        size: TopicSize,
+    ) -> Result<(), ApiError> {
         let new = NewTopic {
             name: name.to_owned(),
             id: uuid::random(),
-            partitions: u32::try_from(config.num_partitions).unwrap_or(1),
-            placement: Placement::automatic(
-                u16::try_from(config.default_replication_factor).unwrap_or(1),
-                uuid::random().as_u128() as u64,
-            ),
+            partitions: size.partitions,
+            placement: Placement::automatic(size.replicas, uuid::random().as_u128() as u64),
             configs: Default::default(),
         };
         let deadline = Instant::now() + REPLICA_WAIT_TIMEOUT;

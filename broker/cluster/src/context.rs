@@ -28,6 +28,11 @@ pub(crate) struct Context {
     pub up: Mutex<BTreeMap<BrokerId, BrokerInfo>>,
     /// When each broker last went down.
     pub down_since: Mutex<BTreeMap<BrokerId, Instant>>,
+    /// The brokers that have announced the end of their controlled shutdown, until they reconnect.
+    pub shutdown_notices: Mutex<HashSet<BrokerId>>,
+    /// When this broker joined the cluster, or last regained contact with most of it. It cannot
+    /// tell whether another broker was down before then.
+    pub in_contact_since: Mutex<Instant>,
     /// The number of times a broker has connected, disconnected or begun to shut down.
     pub connectivity_changes: AtomicU64,
     /// Incremented after local replicas have changed their roles or have been reconciled.

@@ -52,6 +52,7 @@ use connections::dispatcher::{self, Dispatcher};
 use connections::metadata_snapshot::MetadataSnapshots;
 use connections::transport::{ClusterNetwork, PeerSnapshotTransport};
 use context::Context;
+use futures_util::future::join_all;
 use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
@@ -76,6 +77,10 @@ use tokio_util::task::TaskTracker;
 /// How long a down broker is still listed in Metadata responses. It is longer than most clients
 /// wait for one response.
 const DOWN_BROKER_LISTING_PERIOD: Duration = Duration::from_secs(12);
+
+/// How long a broker waits for the others to confirm its shutdown. A broker that misses the notice
+/// treats the shutdown as a failure.
+const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The timeout for a liveness probe.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
@@ -112,8 +117,6 @@ pub struct ClusterSettings {
 #[derive(Clone)]
 pub struct Cluster {
     components: Arc<Components>,
-    /// A broker that has never connected counts as down since this time.
-    started_at: Instant,
 }
 
 /// The components, in dependency order: each refers only to components listed before it.
@@ -149,6 +152,8 @@ impl Cluster {
             history: Mutex::new(LocalHistory::new(settings.metadata_directory)),
             up: Default::default(),
             down_since: Default::default(),
+            shutdown_notices: Default::default(),
+            in_contact_since: Mutex::new(Instant::now()),
             connectivity_changes: Default::default(),
             replica_changes: Default::default(),
             reassignment_waits: Default::default(),
@@ -209,10 +214,7 @@ impl Cluster {
         // This cell is set only here.
         let _ = components.context.peers.set(peers);
 
-        Cluster {
-            components,
-            started_at: Instant::now(),
-        }
+        Cluster { components }
     }
 
     /// Returns the network for the engine's raft messages.
@@ -264,6 +266,9 @@ impl Cluster {
     /// Spawns the tasks that run until shutdown: following the metadata, announcing leaders, and
     /// monitoring the ISR, the quorum, disks and corrupt replicas.
     pub fn spawn_tasks(&self, metadata: &MetadataHandle) {
+        // Startup may have waited long for a quorum, and only now are all brokers known.
+        *self.context().in_contact_since.lock() = Instant::now();
+
         let cluster = self.clone();
         let mut images = metadata.watch();
         let stop = self.context().stop.clone();
@@ -283,6 +288,7 @@ impl Cluster {
             }
         });
         self.leadership().spawn_leader_announcer();
+        self.leadership().spawn_leader_rebalancer(metadata.clone());
         self.components.isr.spawn_isr_monitor();
         self.components.quorum.spawn_quorum_maintenance();
         self.leadership().spawn_disk_monitor();
@@ -301,10 +307,23 @@ impl Cluster {
         balancer.spawn(config, leadership.clone(), quorum.clone());
     }
 
-    /// Stops counting as a serving broker and transfers this broker's leaderships to other brokers.
+    /// Stops counting as a serving broker, transfers this broker's leaderships to other brokers,
+    /// and tells them that it is about to disconnect on purpose.
     pub async fn controlled_shutdown(&self) {
         self.impact().set_serving(false);
         self.leadership().controlled_shutdown().await;
+
+        let peers = self.peers();
+        let notices = peers.live_brokers().into_iter().map(|broker| {
+            let body = dispatcher::encode(&());
+            peers.request(
+                broker,
+                dispatcher::SHUTDOWN_NOTICE,
+                body,
+                SHUTDOWN_NOTICE_TIMEOUT,
+            )
+        });
+        join_all(notices).await;
     }
 
     pub fn me(&self) -> BrokerId {
@@ -350,14 +369,22 @@ impl Cluster {
         self.context().is_up(broker) || self.context().may_be_partitioned()
     }
 
-    /// Returns true if `broker` is listed in Metadata responses. As in Kafka, a broker stays listed
-    /// for a while after it goes down. librdkafka treats a missing broker as permanently removed,
+    /// Returns true if `broker` may be up, or may have been up so recently that Metadata responses
+    /// should still list it, as Kafka's do. librdkafka treats a missing broker as permanently removed,
     /// and can deadlock if it handles a leader change at the same time (librdkafka issue 5476).
-    pub fn is_listed(&self, broker: BrokerId) -> bool {
-        self.may_be_up(broker) || {
-            let down_since = self.context().down_since.lock().get(&broker).copied();
-            down_since.unwrap_or(self.started_at).elapsed() < DOWN_BROKER_LISTING_PERIOD
+    pub fn was_recently_up(&self, broker: BrokerId) -> bool {
+        if self.may_be_up(broker) {
+            return true;
         }
+        let in_contact_since = *self.context().in_contact_since.lock();
+        let down_since = self.context().down_since.lock().get(&broker).copied();
+        let is_recent = |since: Instant| since.elapsed() < DOWN_BROKER_LISTING_PERIOD;
+        is_recent(in_contact_since) || down_since.is_some_and(is_recent)
+    }
+
+    /// Returns true if `broker` has completed a controlled shutdown, and is still down.
+    pub fn has_shut_down(&self, broker: BrokerId) -> bool {
+        !self.may_lead(broker) && self.context().shutdown_notices.lock().contains(&broker)
     }
 
     /// Returns the connected brokers, including this broker.

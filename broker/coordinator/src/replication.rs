@@ -5,15 +5,15 @@
 
 use millrace_cluster::reconcile::Replicas;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
-use millrace_raft::RaftRole;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Periodically adds missing replicas while this broker is the active controller. Runs until the
-/// future is dropped.
+/// Periodically adds missing replicas while this is the running broker with the lowest ID. The
+/// replication factor is a setting of the brokers, which a dedicated controller need not have.
+/// Runs until the future is dropped.
 pub(super) async fn maintain_replication_factor(
     topic: &'static str,
     metadata: metadata::MetadataHandle,
@@ -22,17 +22,23 @@ pub(super) async fn maintain_replication_factor(
 ) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let status = metadata.status().await;
-        if status.is_none_or(|status| status.role != RaftRole::Leader) {
+        let is_up = |broker: BrokerId| replicas.cluster().is_up(broker);
+        let image = metadata.image();
+        let mut nodes = image.brokers.values();
+        let first = nodes.find(|node| !node.is_dedicated_controller && is_up(node.id));
+        if first.is_none_or(|broker| broker.id != replicas.cluster().me()) {
             continue;
         }
 
-        let is_up = |broker: BrokerId| replicas.cluster().is_up(broker);
-        let image = metadata.image();
         let Some((id, plan)) = plan_missing_replicas(&image, topic, replication_factor, is_up)
         else {
             continue;
         };
+
+        // The local image may lack a reassignment, which the plan must not overwrite.
+        if metadata.read_barrier().await.is_err() {
+            continue;
+        }
         let partition_in = |image: &MetadataImage, partition: u32| {
             let topic = image.topic_by_id(&id)?;
             topic.partitions.get(partition as usize).cloned()

@@ -3,6 +3,7 @@
 
 use super::acls::Acls;
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
+use super::controller_settings::ControllerSettings;
 use super::image::{ConfigResource, MetadataImage};
 use super::limits;
 use millrace_common::ports::PeerId;
@@ -49,6 +50,7 @@ pub struct CommandResponse {
     pub output: MetadataOutput,
     /// The version of an image that includes the change.
     pub version: u64,
+    pub settings: Arc<ControllerSettings>,
 }
 
 #[derive(Clone)]
@@ -58,6 +60,10 @@ pub struct MetadataHandle {
     request_status: StatusFn,
     /// Only set in a cluster with other brokers.
     forward: Arc<OnceLock<ForwardFn>>,
+    /// The settings with which this node responds while it is the active controller.
+    own_settings: Arc<ControllerSettings>,
+    /// The settings in the active controller's latest response.
+    controller_settings: watch::Sender<Arc<ControllerSettings>>,
 }
 
 impl MetadataHandle {
@@ -71,7 +77,25 @@ impl MetadataHandle {
             submit,
             request_status,
             forward: Arc::default(),
+            own_settings: Arc::default(),
+            controller_settings: watch::Sender::default(),
         }
+    }
+
+    /// Sets the settings that apply while this node is the active controller.
+    pub fn with_settings(self, settings: ControllerSettings) -> MetadataHandle {
+        let own_settings = Arc::new(settings);
+        MetadataHandle {
+            controller_settings: watch::Sender::new(own_settings.clone()),
+            own_settings,
+            ..self
+        }
+    }
+
+    /// Returns the active controller's settings as of the last command or read barrier that
+    /// succeeded. A broker first learns them when it registers, before it serves clients.
+    pub fn controller_settings(&self) -> Arc<ControllerSettings> {
+        self.controller_settings.borrow().clone()
     }
 
     /// Enables forwarding of commands to an active controller on another broker. It applies to all
@@ -158,7 +182,7 @@ impl MetadataHandle {
         let mut maybe_applied = false;
         loop {
             let leader = match self.submit_local(command.clone()).await {
-                Ok(done) => return Ok(done.output),
+                Ok(done) => return Ok(self.accept(done)),
                 Err(RaftError::NotLeader { leader }) => leader,
                 Err(
                     RaftError::Transferring { .. }
@@ -174,7 +198,7 @@ impl MetadataHandle {
             if leader != 0 {
                 match forward(leader, command.clone()).await {
                     Ok(done) if self.wait_for_version(done.version, deadline).await => {
-                        return Ok(done.output);
+                        return Ok(self.accept(done));
                     }
                     // Do not succeed before the local image has caught up: a caller would take a
                     // newly created object for a deleted one.
@@ -196,6 +220,12 @@ impl MetadataHandle {
                 return Err(RaftError::NotLeader { leader: 0 });
             }
         }
+    }
+
+    /// Records the settings in the active controller's response, and returns the command's output.
+    fn accept(&self, response: CommandResponse) -> MetadataOutput {
+        self.controller_settings.send_replace(response.settings);
+        response.output
     }
 
     /// Handles a rejection. A retry after a lost response may be rejected because the first attempt
@@ -227,8 +257,11 @@ impl MetadataHandle {
         });
         (self.submit)(command, reply);
         let output = receiver.await.unwrap_or(Err(RaftError::Stopped))?;
-        let version = self.image().version;
-        Ok(CommandResponse { output, version })
+        Ok(CommandResponse {
+            output,
+            version: self.image().version,
+            settings: self.own_settings.clone(),
+        })
     }
 
     /// Waits until the local image has reached `version`. Returns false if `deadline` passes first.

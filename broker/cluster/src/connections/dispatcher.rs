@@ -39,6 +39,7 @@ pub(crate) const LOAD_REPORT: u16 = 13;
 pub(crate) const BALANCER: u16 = 14;
 pub(crate) const LOG_RANGES: u16 = 15;
 pub(crate) const LEADER_CHANGES: u16 = 16;
+pub(crate) const SHUTDOWN_NOTICE: u16 = 17;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -123,10 +124,22 @@ impl PeerHandler for Dispatcher {
             .notify_if_fenced(broker, info.metadata_replica);
         self.cluster.quorum.record_incarnation(&info);
         self.cluster.leadership.on_handshake(broker, &info);
+
+        if self.cluster.context.may_be_partitioned() {
+            *self.cluster.context.in_contact_since.lock() = Instant::now();
+        }
+        self.cluster.context.shutdown_notices.lock().remove(&broker);
         self.cluster.context.up.lock().insert(broker, info);
+
         self.cluster.context.update_metadata_routes();
         self.cluster.leadership.announce_leaders_to(broker);
         self.cluster.context.liveness_changed();
+
+        // A busy raft worker may not have looked at the broker while it was down.
+        let was_down = self.cluster.context.down_since.lock().contains_key(&broker);
+        if was_down {
+            self.cluster.leadership.on_broker_reconnected(broker);
+        }
     }
 
     fn on_down(&self, broker: BrokerId) {
@@ -152,6 +165,7 @@ impl PeerHandler for Dispatcher {
     fn on_reconnected(&self, broker: BrokerId) {
         self.cluster.quorum.announce_history_to(broker);
         self.cluster.leadership.announce_leaders_to(broker);
+        self.cluster.leadership.on_broker_reconnected(broker);
     }
 
     fn on_keepalive(&self, from: BrokerId, body: Bytes) {
@@ -284,6 +298,10 @@ impl PeerHandler for Dispatcher {
                     if let Some(groups) = decode(from, &body) {
                         responder.send(encode(&led_log_ranges(&cluster.context, groups)));
                     }
+                }
+                SHUTDOWN_NOTICE => {
+                    cluster.context.shutdown_notices.lock().insert(from);
+                    responder.send(encode(&()));
                 }
                 PING => responder.send(encode(&())),
                 _ => tracing::debug!(from, kind, "ignoring a request of unknown kind"),

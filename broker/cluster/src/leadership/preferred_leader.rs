@@ -5,7 +5,7 @@ use super::LeaderAndIsr;
 use super::Leadership;
 use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{PeerId, RaftGroupId};
-use millrace_metadata::{BrokerId, MetadataImage, Partition};
+use millrace_metadata::{BrokerId, MetadataHandle, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
 use serde::{Deserialize, Serialize};
@@ -183,15 +183,22 @@ impl Leadership {
         });
     }
 
-    /// Spawns the task that transfers this broker's leaderships to their preferred replicas every
-    /// `interval`.
-    pub fn spawn_leader_rebalancer(self: &Arc<Self>, interval: Duration) {
+    /// Spawns the task that transfers this broker's leaderships to their preferred replicas, if and
+    /// as often as the active controller's settings ask for that.
+    pub(crate) fn spawn_leader_rebalancer(self: &Arc<Self>, metadata: MetadataHandle) {
         let this = self.clone();
         self.context.tasks.spawn(async move {
             loop {
                 let round = async {
-                    tokio::time::sleep(interval).await;
-                    this.rebalance_leaders().await;
+                    let settings = metadata.controller_settings();
+                    let seconds = settings.leader_imbalance_check_interval_seconds;
+                    tokio::time::sleep(Duration::from_secs(seconds.unsigned_abs())).await;
+
+                    // Without an active controller, its last known settings apply.
+                    let _ = metadata.read_barrier().await;
+                    if metadata.controller_settings().auto_leader_rebalance_enable {
+                        this.rebalance_leaders().await;
+                    }
                 };
                 tokio::select! {
                     () = this.context.stop.cancelled() => return,

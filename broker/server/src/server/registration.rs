@@ -30,7 +30,18 @@ pub(super) async fn register(
         };
         submit_with_retry(metadata, MetadataCommand::BootstrapScram(change)).await?;
     }
-    submit_with_retry(metadata, MetadataCommand::RegisterBroker(broker)).await
+    submit_with_retry(metadata, MetadataCommand::RegisterBroker(broker)).await?;
+
+    for misplaced in metadata.controller_settings().misplaced(config) {
+        tracing::warn!(
+            setting = misplaced.name,
+            broker_value = config.get(misplaced.name),
+            controller_value = misplaced.controller_value,
+            "this broker and the active controller disagree on a setting; set it on the {}",
+            misplaced.belongs_on
+        );
+    }
+    Ok(())
 }
 
 /// Reads the users that were given to `kafka-storage.sh format --add-scram`.

@@ -22,7 +22,7 @@ use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
-use millrace_metadata::{self as metadata, features};
+use millrace_metadata::{self as metadata, ControllerSettings, features};
 use millrace_process::log_filter::LogFilter;
 use millrace_remote::{RemoteStorage, RemoteStorageParts};
 use millrace_security::ListenerSecurity;
@@ -84,7 +84,10 @@ impl Server {
         let no_metadata = || ServerError::NoMetadata {
             path: config.log_dirs[0].display().to_string(),
         };
-        let metadata = engine.metadata().ok_or_else(no_metadata)?;
+        let metadata = engine
+            .metadata()
+            .ok_or_else(no_metadata)?
+            .with_settings(ControllerSettings::from_config(&config));
 
         admin_state.set_starting("joining the cluster");
         let peer_listeners = Vec::from_iter(peer_listener.map(|listener| listener.socket));
@@ -122,12 +125,6 @@ impl Server {
         }
 
         cluster.spawn_tasks(&metadata);
-        if config.auto_leader_rebalance_enable {
-            let seconds = config.leader_imbalance_check_interval_seconds;
-            cluster
-                .leadership()
-                .spawn_leader_rebalancer(Duration::from_secs(seconds.unsigned_abs()));
-        }
 
         admin_state.set_starting("starting the replicas");
         let replicas = Replicas::start(

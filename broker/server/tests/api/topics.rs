@@ -108,17 +108,17 @@ async fn invalid_topics_are_rejected() {
         (
             new_topic("t", 0, 1, &[]),
             ErrorCode::InvalidPartitions,
-            "Invalid partition count: use 1 or more, or -1 for the broker's default.",
+            "Invalid partition count: use 1 or more, or -1 for the cluster's default.",
         ),
         (
             new_topic("t", -2, 1, &[]),
             ErrorCode::InvalidPartitions,
-            "Invalid partition count: use 1 or more, or -1 for the broker's default.",
+            "Invalid partition count: use 1 or more, or -1 for the cluster's default.",
         ),
         (
             new_topic("t", 1, 0, &[]),
             ErrorCode::InvalidReplicationFactor,
-            "Invalid replication factor: use 1 or more, or -1 for the broker's default.",
+            "Invalid replication factor: use 1 or more, or -1 for the cluster's default.",
         ),
         (
             new_topic("t", 1, 3, &[]),

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How long to wait for a broker's log directories when printing the current assignment. A broker
-/// that has just stopped is still listed, and must not keep its replicas from being moved away.
+/// that has just crashed is still listed, and must not keep its replicas from being moved away.
 const DIRECTORY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
