@@ -50,12 +50,15 @@ class S3Server(Server):
             *(f"-{name}={port}" for name, port in ports.items()),
         ]
 
-    def probe(self):
-        socket.create_connection((self.host, self.port), timeout=2).close()
-        # Creates the bucket, and needs the volume server because of its size.
-        url = f"{self._filer}/buckets/{self.bucket}/probe"
+    def create_bucket(self, name):
+        # This object needs the volume server because of its size.
+        url = f"{self._filer}/buckets/{name}/probe"
         http(url, "PUT", bytes(4096), timeout_s=5)
         http(url, "DELETE")
+
+    def probe(self):
+        socket.create_connection((self.host, self.port), timeout=2).close()
+        self.create_bucket(self.bucket)
         # A write through S3 needs another volume, which the master adds only after 15 seconds.
         url = f"{self.endpoint}/{self.bucket}/probe"
         signed = ["curl", "--disable", "--fail", "--silent", "--noproxy", "*", "--max-time", "30"]

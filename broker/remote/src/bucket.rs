@@ -21,6 +21,11 @@ use tokio::io::AsyncWriteExt as _;
 const PART_BYTES: usize = 8 << 20;
 const CONCURRENT_PARTS: usize = 2;
 
+/// A streamed copy holds one part of the smallest size that S3 accepts, so that several copies fit
+/// into the memory for uploads. It also holds a chunk of the download, of about the second size.
+const COPY_PART_BYTES: usize = 5 << 20;
+const COPY_CHUNK_BYTES: usize = 256 << 10;
+
 const PAGE_OBJECTS: usize = 10_000;
 
 /// The most memory that an [`ObjectSink`] holds.
@@ -40,6 +45,12 @@ pub(crate) struct ListedObject {
     /// The last part of the key.
     pub name: String,
     pub modified_ms: i64,
+    pub bytes: u64,
+}
+
+/// Returns the memory that streaming a copy of an object through the broker takes.
+pub(crate) fn copy_memory_bytes(object_bytes: u64) -> usize {
+    object_bytes.min(COPY_PART_BYTES as u64) as usize + COPY_CHUNK_BYTES
 }
 
 pub(crate) fn object_key(directory: &str, name: ObjectName) -> String {
@@ -177,6 +188,7 @@ impl Bucket {
         let listed = |object: ObjectMeta| ListedObject {
             name: object.location.filename().unwrap_or_default().to_owned(),
             modified_ms: object.last_modified.timestamp_millis(),
+            bytes: object.size,
         };
         self.store
             .list(Some(&self.location(directory)))
@@ -197,13 +209,13 @@ impl Bucket {
         self.list(directory).try_filter_map(parse)
     }
 
-    /// Returns the names of the directories at the top of the bucket.
-    pub async fn top_directories(&self) -> Result<Vec<String>, StoreError> {
+    /// Returns the names of the directories in `directory`, which is empty for the bucket's top.
+    pub async fn subdirectories(&self, directory: &str) -> Result<Vec<String>, StoreError> {
         let directories = self
             .store
-            .list_with_delimiter(Some(&self.location("")))
+            .list_with_delimiter(Some(&self.location(directory)))
             .await
-            .map_err(self.failure(Operation::List, ""))?;
+            .map_err(self.failure(Operation::List, directory))?;
         let names = directories.common_prefixes.iter().flat_map(Path::filename);
         Ok(names.map(str::to_owned).collect())
     }
@@ -236,18 +248,27 @@ impl WritableBucket {
 
     /// Begins an upload. The object appears only when it is finished.
     pub fn create(&self, key: &str) -> ObjectSink {
-        let writer = BufWriter::with_capacity(self.store.clone(), self.location(key), PART_BYTES);
+        self.create_in_parts(key, PART_BYTES, CONCURRENT_PARTS)
+    }
+
+    fn create_in_parts(&self, key: &str, part_bytes: usize, concurrency: usize) -> ObjectSink {
+        let writer = BufWriter::with_capacity(self.store.clone(), self.location(key), part_bytes);
         ObjectSink {
-            writer: Some(writer.with_max_concurrency(CONCURRENT_PARTS)),
+            writer: Some(writer.with_max_concurrency(concurrency)),
             url: self.url(key),
         }
     }
 
-    /// Copies an object. Within one bucket, the store does so without sending it to the broker.
+    /// Returns true if the store can copy from `source` without sending the objects to the broker.
+    pub fn can_copy_in_store(&self, source: &Bucket) -> bool {
+        // On a file system, the store would make a hard link, which is no independent copy.
+        source.base_url == self.base_url && !self.is_file_system()
+    }
+
+    /// Copies an object within the store if possible, and otherwise streams it through the broker.
     pub async fn copy(&self, source: &Bucket, from: &str, to: &str) -> Result<(), StoreError> {
         let location = source.location(from);
-        // On a file system, the store would make a hard link, which is no independent copy.
-        if source.base_url == self.base_url && !self.is_file_system() {
+        if self.can_copy_in_store(source) {
             return self
                 .store
                 .copy(&location, &self.location(to))
@@ -257,7 +278,7 @@ impl WritableBucket {
         let failure = source.failure(Operation::Download, from);
         let response = source.store.get(&location).await.map_err(&failure)?;
         let mut chunks = response.into_stream();
-        let mut sink = self.create(to);
+        let mut sink = self.create_in_parts(to, COPY_PART_BYTES, 1);
         while let Some(chunk) = chunks.next().await {
             sink.write(chunk.map_err(&failure)?).await?;
         }

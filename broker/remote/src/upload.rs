@@ -49,18 +49,21 @@ impl RemoteStorage {
     }
 
     /// Begins the backup of a compacted partition. It is an object with a manifest of its own,
-    /// whose records are numbered from 0.
+    /// whose records are numbered from 0. A restore offers the last backup before `recovery_term`
+    /// as a diverged log.
     pub(crate) async fn begin_backup(
         &self,
         directory: &str,
         sequence: u64,
         term: u64,
+        recovery_term: Option<u64>,
     ) -> Upload<'_> {
         let memory = self.reserve_for_upload(u64::MAX).await;
-        let manifest = Manifest {
-            next_sequence: sequence,
-            ..Manifest::default()
-        };
+        let mut manifest = Manifest::default();
+        if let Some(recovery_term) = recovery_term {
+            manifest.note_recovery(recovery_term);
+        }
+        manifest.next_sequence = sequence;
         let attempt = (term, next_attempt());
         let writer = ObjectWriter::new(&manifest, Offset(0), None, attempt, now_ms());
         self.begin_upload(directory, writer.for_backup(), memory)

@@ -19,8 +19,7 @@ pub async fn deletable<S: FooterSource>(
     let mut deletable = Vec::new();
     let mut live: BTreeMap<u64, Vec<ObjectName>> = BTreeMap::new();
     for name in listed.iter().copied() {
-        let mut recoveries = manifest.recoveries.iter();
-        if name.term > term || recoveries.any(|recovery| recovery.protects(name)) {
+        if name.term > term || manifest.protects(name) {
             continue;
         }
         if name.sequence < manifest.first_sequence {

@@ -5,7 +5,10 @@ import subprocess
 from harness.clients import TIMEOUT_S
 from harness.installed import REPOSITORY
 
-GUIDE = (REPOSITORY / "docs" / "operations" / "tiered-storage.md").read_text()
+GUIDES = REPOSITORY / "docs" / "operations"
+RESTORE_CLUSTER = "millrace restore server.properties --cluster <cluster id>"
+RESTORE_TOPIC = "millrace restore server.properties --topic orders --as orders-restored"
+INCOMPLETE_COPY = "were missing when they were copied"
 
 
 def millrace(node, arguments, succeeds=True):
@@ -21,8 +24,8 @@ def millrace(node, arguments, succeeds=True):
     return result.stdout if succeeds else result.stderr
 
 
-def follow(node, command, cluster_id="", flag="", **options):
+def follow(node, command, cluster_id="", flag="", guide="tiered-storage.md", **options):
     """Runs a command of the guide, optionally with one more flag."""
-    assert command in GUIDE, f"the guide does not contain `{command}`"
+    assert command in (GUIDES / guide).read_text(), f"{guide} does not contain `{command}`"
     arguments = command.removeprefix("millrace ").replace("<cluster id>", cluster_id)
     return millrace(node, f"{arguments} {flag}", **options)

@@ -2,6 +2,7 @@
 
 import json
 import random
+import shutil
 import time
 from typing import NamedTuple
 
@@ -86,6 +87,16 @@ def end_delete_delay(cluster):
     node.stop()
     node.settings["millrace.remote.storage.delete.delay.ms"] = 0
     node.start()
+
+
+def replace_brokers(cluster, nodes):
+    """Starts brokers that were killed again, with empty log directories."""
+    for node in nodes:
+        shutil.rmtree(node.directory / "data")
+        node.format(cluster.id)
+        node.start(wait=False)
+    for node in nodes:
+        node.wait_until_serving()
 
 
 def topic_keys(bucket):

@@ -15,7 +15,7 @@ from harness.clients import TIMEOUT_S, create_topic
 from harness.faults import BROKER_DOWN
 from harness.topic_data import commit, committed, messages, open_consumer
 
-from .commands import follow, millrace
+from .commands import INCOMPLETE_COPY, RESTORE_CLUSTER, RESTORE_TOPIC, follow, millrace
 from .support import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
@@ -33,9 +33,6 @@ from .support import (
 )
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka cannot restore from tiered storage")
-RESTORE_CLUSTER = "millrace restore server.properties --cluster <cluster id>"
-RESTORE_TOPIC = "millrace restore server.properties --topic orders --as orders-restored"
-INCOMPLETE_COPY = "were missing when they were copied"
 ACLS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",

@@ -390,6 +390,9 @@ metrics! {
         ; "kafka.server:type=BrokerTopicMetrics,name=RemoteLogSizeBytes",
     REMOTE_RESTORING: Gauge "millrace_remote_restoring_partitions" []
         "Partitions that this broker leads and is still restoring from the bucket.",
+    REMOTE_DIVERGED: Gauge "millrace_remote_diverged_offsets" []
+        "Offsets that a recovery or an unclean election left behind in the bucket, in the \
+         partitions that this broker leads. The broker's log says how to restore them.",
     PROCESS_START: Gauge "process_start_time_seconds" []
         "When the process started, in seconds since the Unix epoch.",
     PROCESS_CPU: Counter "process_cpu_seconds" []

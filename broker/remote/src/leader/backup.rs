@@ -37,9 +37,19 @@ impl Pass {
         if end == Offset(0) || is_recent || !self.can_upload() {
             return Ok(());
         }
+
+        // The backups from before a recovery may have records that it lost, so they are kept. The
+        // old offsets are not offered to a restore, because they do not match the recovered logs.
+        let manifest = self.handle.view().manifest().unwrap_or_default();
+        let recorded = manifest.recoveries.last().map_or(0, |last| last.term);
+        let recovery_term = self.recovery_term().max(recorded);
+        let diverged_at = (!is_offsets).then_some(recovery_term);
+
         let directory = self.directory().await?;
         let sequence = end.0.unsigned_abs();
-        let mut upload = storage.begin_backup(&directory, sequence, self.term).await;
+        let mut upload = storage
+            .begin_backup(&directory, sequence, self.term, diverged_at)
+            .await;
         if is_offsets {
             let records = storage.groups.offset_records(self.index as i32).await;
             push_records(&mut upload, records.map_err(|_| TaskError::Interrupted)?).await?;
@@ -48,15 +58,13 @@ impl Pass {
         }
         upload.finish(Vec::new()).await?;
         self.state.lock().backed_up = Some((end, Instant::now()));
+
         let mut obsolete: Vec<ObjectName> = storage
             .bucket
             .list_objects(&directory)
             .try_collect()
             .await?;
-        // The backups from before a recovery may have records that it lost.
-        let manifest = self.handle.view().manifest().unwrap_or_default();
-        let recorded = manifest.recoveries.last().map_or(0, |last| last.term);
-        let terms = self.recovery_term().max(recorded)..=self.term;
+        let terms = recovery_term..=self.term;
         obsolete.retain(|name| terms.contains(&name.term));
         obsolete.sort_by_key(ObjectName::recency);
         obsolete.truncate(obsolete.len().saturating_sub(KEPT_BACKUPS));

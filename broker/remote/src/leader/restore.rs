@@ -3,24 +3,19 @@
 //! leader simply starts again.
 
 use super::Pass;
-use crate::FailureReason;
 use crate::bucket::{Bucket, object_key};
 use crate::error::TaskError;
 use crate::restore::newest_footer;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::TryStreamExt as _;
 use millrace_common::ids::Offset;
 use millrace_common::ports::Ack;
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_metadata::remote::{PartitionsRestored, RemoteChange, TopicRestore};
 use millrace_partition::{AppendOrigin, RestoredLog, TieredCommand, TransactionGuard};
 use millrace_process::clock::now_ms;
-use millrace_tiered::{Footer, Manifest, ObjectName};
+use millrace_tiered::{Footer, ObjectName};
 use millrace_wire::batch::split;
-use std::collections::HashSet;
 use tokio::sync::oneshot;
-
-/// How many objects of one partition are copied at once.
-const CONCURRENT_COPIES: usize = 4;
 
 impl Pass {
     pub(super) async fn restore(&self) -> Result<(), TaskError> {
@@ -40,7 +35,12 @@ impl Pass {
             .ok_or_else(|| TaskError::other("the metadata names no valid object"))?;
         let directory = self.directory().await?;
 
-        let permit = storage.leaders.store_tasks.acquire().await;
+        // Every consumer needs the offsets and the schemas, so they do not queue behind the copies.
+        let permit = if restore.is_backup {
+            storage.leaders.store_tasks.acquire().await
+        } else {
+            storage.leaders.copies.partitions.acquire().await
+        };
         let is_empty = self.positions()?.high_watermark == Offset(0);
         if restore.is_backup {
             self.append_backup(&directory, name).await?;
@@ -99,20 +99,22 @@ impl Pass {
             footer => footer?,
         };
 
-        // The groups' offsets would lie beyond an earlier end.
-        if footer.entry().object.sequence < newest.sequence {
+        // The groups' offsets would lie beyond an earlier end, and a log that has diverged from the
+        // chosen one has other records.
+        let manifest = footer.manifest();
+        let last = footer.entry().object;
+        if last.sequence < newest.sequence || (last != newest && manifest.protects(newest)) {
             let url = source.url(&object_key(&from, newest));
             return Err(TaskError::Other(format!(
                 "{url} has been lost since the restore began; put it back, or delete the topic"
             )));
         }
 
-        let manifest = footer.manifest();
         let mut log_start = Offset(0);
         if !self.copy_objects(&source, &from, &manifest).await? {
-            log_start = Offset(current_footer().await?.manifest().log_start);
+            log_start = current_footer().await?.manifest().deleted_end(&manifest);
             // If even the newest object has expired by now, the next pass chooses a later one.
-            let copied = bucket.footer(directory, footer.entry().object).await;
+            let copied = bucket.footer(directory, last).await;
             copied.map_err(|_| TaskError::Interrupted)?;
             tracing::warn!(
                 from = source.url(&from),
@@ -121,45 +123,6 @@ impl Pass {
             );
         }
         Ok((footer, log_start))
-    }
-
-    /// Copies the objects of `manifest` from the directory `from` to the partition's own, except
-    /// those that are already there. Returns false if some of them do not exist.
-    pub(super) async fn copy_objects(
-        &self,
-        source: &Bucket,
-        from: &str,
-        manifest: &Manifest,
-    ) -> Result<bool, TaskError> {
-        let storage = &*self.storage;
-        let directory = self.directory().await?;
-        let copied = || storage.bucket.list_objects(&directory);
-        let copy = async |name: ObjectName| {
-            let (from, to) = (object_key(from, name), object_key(&directory, name));
-            let _memory = storage.reserve_for_upload(u64::MAX).await;
-            self.positions()?;
-            match storage.bucket.copy(source, &from, &to).await {
-                Err(error) if error.reason == FailureReason::Missing => Ok(()),
-                result => result.map_err(TaskError::from),
-            }
-        };
-        let mut needed = manifest.first_sequence..manifest.next_sequence;
-        let existing: HashSet<_> = copied().try_collect().await?;
-        let mut names: Vec<_> = source.list_objects(from).try_collect().await?;
-        // This may include orphans, which the first sweep deletes.
-        names.retain(|name| {
-            needed.contains(&name.sequence)
-                && name.term <= manifest.term
-                && !existing.contains(name)
-        });
-        // The newest object comes first, because its footer describes the log. The oldest follow,
-        // because they expire first.
-        names.sort_by_key(|name| (name.sequence + 1 < needed.end, name.sequence));
-        let copies = Vec::from_iter(names.into_iter().map(|name| Box::pin(copy(name))));
-        let mut copies = stream::iter(copies).buffer_unordered(CONCURRENT_COPIES);
-        while copies.try_next().await?.is_some() {}
-        let sequences: HashSet<_> = copied().map_ok(|name| name.sequence).try_collect().await?;
-        Ok(needed.all(|sequence| sequences.contains(&sequence)))
     }
 
     /// Appends those batches of a backup that the log does not have yet.

@@ -6,18 +6,20 @@
 //! log (`leader/restore.rs`). Restored topics get new IDs, so clients treat them as new topics.
 //!
 //! - `source` finds the other cluster and its backups, and guards a takeover.
-//! - `survey` finds what the bucket has of a topic.
+//! - `survey` finds what the bucket has of a topic, and `diverged` what recoveries left behind.
 //! - `topics` creates the topics, and `offsets` adjusts the committed offsets to them.
 //! - `settings` restores the ACLs, users, quotas and configs.
 //!
 //! **Invariant:** unless it is told to take over, a restore only reads the other cluster's objects.
 
+mod diverged;
 mod offsets;
 mod settings;
 mod source;
 mod survey;
 mod topics;
 
+pub(crate) use diverged::diverged_logs;
 pub(crate) use survey::newest_footer;
 
 use crate::RemoteStorage;
@@ -27,6 +29,7 @@ use millrace_metadata::remote::{ClusterRestore, RemoteChange};
 use millrace_metadata::{self as metadata, MetadataImage};
 use serde::{Deserialize, Serialize};
 use source::Source;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use survey::{SourceTopic, TopicSurvey};
@@ -52,6 +55,9 @@ pub struct RestoreRequest {
     pub topic: Option<String>,
     /// Chooses among several topics that had this name. The default is the newest.
     pub topic_id: Option<String>,
+    /// Chooses the diverged log with this number in each of the topic's partitions. A partition
+    /// with fewer of them is restored from its newest object, as it is by default.
+    pub before_recovery: Option<NonZeroUsize>,
     pub new_name: Option<String>,
     pub takes_over: bool,
     pub is_dry_run: bool,

@@ -90,7 +90,7 @@ impl RemoteStorage {
                 let directory = format!("{}/{index}", image.remote.topic_directory(id));
                 let sequence = point.object.sequence;
                 let term = point.object.term;
-                let mut upload = self.begin_backup(&directory, sequence, term).await;
+                let mut upload = self.begin_backup(&directory, sequence, term, None).await;
                 push_records(&mut upload, records).await?;
                 point.object = upload.finish(Vec::new()).await?.entry().object;
             }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{self, Backup};
 use millrace_process::clock::now_ms;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 /// A cluster counts as alive for this many of its access checks after the last one.
@@ -20,6 +21,8 @@ pub(super) struct Source {
     directory: String,
     /// The log indexes of the metadata backups, newest first.
     backups: Vec<u64>,
+    /// See [`RestoreRequest::before_recovery`].
+    pub before_recovery: Option<NonZeroUsize>,
 }
 
 impl Source {
@@ -34,7 +37,7 @@ impl Source {
         };
 
         let own = storage.cluster_directory().await?;
-        let mut all = bucket.top_directories().await?;
+        let mut all = bucket.subdirectories("").await?;
         all.retain(|directory| request.topic.is_some() || *directory != own);
         let is_own_topic = request.topic.is_some() && request.url.is_none();
         let wanted = request.cluster.as_ref().or(is_own_topic.then_some(&own));
@@ -58,6 +61,7 @@ impl Source {
                     bucket,
                     directory: directory.clone(),
                     backups: backups.clone(),
+                    before_recovery: request.before_recovery,
                 });
             }
             ([], Some(wanted)) => {

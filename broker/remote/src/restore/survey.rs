@@ -1,13 +1,14 @@
 //! Finds what the bucket has of a topic: the newest object of each partition, and whether all the
 //! objects before it exist.
 
+use super::diverged_logs;
 use super::source::Source;
 use crate::StoreError;
 use crate::bucket::Bucket;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millrace_metadata::remote::DeletedRemoteTopic;
 use millrace_metadata::{MetadataImage, Topic};
-use millrace_tiered::{Footer, ObjectName};
+use millrace_tiered::{Footer, Manifest, ObjectName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use uuid::Uuid;
@@ -96,13 +97,26 @@ pub(super) async fn take_all(
 }
 
 impl TopicSurvey {
-    pub async fn take(source: &Source, topic: SourceTopic) -> Result<TopicSurvey, StoreError> {
+    pub async fn take(source: &Source, mut topic: SourceTopic) -> Result<TopicSurvey, StoreError> {
         let mut points = BTreeMap::new();
         let mut gaps = Vec::new();
         if let Some(directory) = &topic.directory {
+            // The metadata lacks the partitions that were added after its backup, or that a
+            // recovery has lost.
+            let partitions = partitions_in_bucket(&source.bucket, directory).await?;
+            let name = topic.name.as_str();
+            if source.before_recovery.is_some() {
+                topic.partitions = topic.partitions.max(partitions);
+            } else if partitions > topic.partitions {
+                gaps.push(format!(
+                    "topic {name}: the bucket has {partitions} partitions, but the metadata only \
+                     {}; use `millrace restore` with --topic={name} --before-recovery=1",
+                    topic.partitions
+                ));
+            }
+
             let surveys = stream::iter(0..topic.partitions).map(|index| async move {
-                let found =
-                    survey_partition(&source.bucket, format!("{directory}/{index}")).await?;
+                let found = survey_partition(source, name, format!("{directory}/{index}")).await?;
                 Ok::<_, StoreError>((index, found))
             });
             let mut surveys = std::pin::pin!(surveys.buffered(CONCURRENT_SURVEYS));
@@ -155,37 +169,88 @@ impl TopicSurvey {
     }
 }
 
+/// Returns the number of partitions up to the last one that has a directory.
+async fn partitions_in_bucket(bucket: &Bucket, directory: &str) -> Result<u32, StoreError> {
+    let names = bucket.subdirectories(directory).await?;
+    let last = names.iter().flat_map(|name| name.parse::<u32>()).max();
+    Ok(last.map_or(0, |index| index.saturating_add(1)))
+}
+
 async fn survey_partition(
-    bucket: &Bucket,
+    source: &Source,
+    topic: &str,
     directory: String,
 ) -> Result<(Option<RestorePoint>, Vec<String>), StoreError> {
+    let bucket = &source.bucket;
     let names: Vec<_> = bucket.list_objects(&directory).try_collect().await?;
     let mut gaps = Vec::new();
-    let Some(footer) = newest_footer(bucket, &directory, &names, &mut gaps).await? else {
+    let Some(mut footer) = newest_footer(bucket, &directory, &names, &mut gaps).await? else {
         return Ok((None, gaps));
     };
+
+    // Choose one of the partition's logs, and report the others.
+    let current = footer.manifest();
+    let diverged = diverged_logs(bucket, &directory, &current, &names, &mut gaps).await?;
+    for (number, log) in (1..).zip(diverged) {
+        if source.before_recovery.map(usize::from) == Some(number) {
+            gaps.push("the records that were written after the recovery".to_owned());
+            footer = log.footer;
+        } else {
+            gaps.push(log.describe(topic, number));
+        }
+    }
+
+    // The current log deletes the objects that it shares with a diverged log when they expire.
     let manifest = footer.manifest();
-    let mut present = BTreeSet::from_iter(names.iter().map(|name| name.sequence));
-    let needed = manifest.first_sequence..manifest.next_sequence;
-    present.retain(|sequence| needed.contains(sequence));
-    if let Some(first) = needed.clone().find(|it| !present.contains(it)) {
+    let mut log_start = manifest.log_start;
+    let mut needed = manifest.first_sequence..manifest.next_sequence;
+    if find_missing(&manifest, &names, needed.clone()).is_some() {
+        log_start = log_start.max(current.deleted_end(&manifest).0);
+        let deleted_to = current
+            .recovery_protecting(footer.entry().object)
+            .map_or(0, |recovery| recovery.sequence.min(current.first_sequence));
+        needed.start = needed.start.max(deleted_to);
+    }
+    if let Some(MissingObjects { first, count }) = find_missing(&manifest, &names, needed) {
         gaps.push(format!(
-            "{} objects are missing from {}, beginning with number {first}; consumers get an error \
-             there until kafka-delete-records.sh moves the log start past them",
-            needed.end - needed.start - present.len() as u64,
+            "{count} objects are missing from {}, beginning with number {first}; consumers get an \
+             error there until kafka-delete-records.sh moves the log start past them",
             bucket.url(&directory)
         ));
     }
+
     let newest_ms = manifest.entries.iter().map(|it| it.retention_time_ms).max();
     let point = RestorePoint {
         object: footer.entry().object,
-        offsets: manifest.log_start..manifest.end_offset().0,
+        offsets: log_start..manifest.end_offset().0,
         bytes: manifest.stored_bytes(),
         newest_record_ms: newest_ms.filter(|ms| *ms >= 0),
         is_backup: footer.is_backup,
         term: names.iter().map(|name| name.term).max().unwrap_or(0),
     };
     Ok((Some(point), gaps))
+}
+
+struct MissingObjects {
+    /// The lowest sequence number without an object.
+    first: u64,
+    count: u64,
+}
+
+/// Finds the sequence numbers in `needed` for which `names` has no object of the manifest's log.
+fn find_missing(
+    manifest: &Manifest,
+    names: &[ObjectName],
+    needed: Range<u64>,
+) -> Option<MissingObjects> {
+    let present: BTreeSet<u64> = names
+        .iter()
+        .filter(|name| manifest.may_need(**name) && needed.contains(&name.sequence))
+        .map(|name| name.sequence)
+        .collect();
+    let first = needed.clone().find(|number| !present.contains(number))?;
+    let count = needed.end - needed.start - present.len() as u64;
+    Some(MissingObjects { first, count })
 }
 
 /// Returns the footer of the newest object in `names` that is intact. Adds each newer one to

@@ -54,6 +54,9 @@ pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) 
         single(&table::REMOTE_RESTORING, |it| {
             it.leader_totals().restoring_partitions
         }),
+        single(&table::REMOTE_DIVERGED, |it| {
+            it.leader_totals().diverged_offsets
+        }),
     ]);
 }
 

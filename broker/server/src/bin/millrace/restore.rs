@@ -7,6 +7,7 @@ use millrace_config::BrokerConfig;
 use millrace_remote::restore::{RestoreReport, RestoreRequest};
 use millrace_server::admin::restore::{ENDPOINT, RestoreCommand, RestoreProgress};
 use serde::de::DeserializeOwned;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,6 +34,11 @@ pub struct RestoreOptions {
         allow_hyphen_values = true
     )]
     topic_id: Option<String>,
+    /// Restore each partition as it was before the Nth recovery or unclean election that left its
+    /// records behind in the bucket, counting from the oldest. Other partitions are restored as
+    /// usual
+    #[arg(long, value_name = "N", requires = "topic")]
+    before_recovery: Option<NonZeroUsize>,
     /// A new name for the topic
     #[arg(long = "as", value_name = "TOPIC", requires = "topic")]
     new_name: Option<String>,
@@ -51,6 +57,7 @@ pub fn run(options: &RestoreOptions) -> Result<(), String> {
         cluster: options.cluster.clone(),
         topic: options.topic.clone(),
         topic_id: options.topic_id.clone(),
+        before_recovery: options.before_recovery,
         new_name: options.new_name.clone(),
         takes_over: options.take_over,
         is_dry_run: options.dry_run,

@@ -187,6 +187,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_remote_upload_delay_seconds gauge []
         millrace_remote_stored_bytes gauge []
         millrace_remote_restoring_partitions gauge []
+        millrace_remote_diverged_offsets gauge []
         process_start_time_seconds gauge []
         process_cpu_seconds counter []
         process_resident_memory_bytes gauge []

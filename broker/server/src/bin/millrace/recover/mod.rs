@@ -83,6 +83,9 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     let me = report.broker;
     let plan = plan::plan(me, &all_reports(options, report)?, &lost, random_replica_id)?;
     print::plan(out, &plan, (me, &lost), options.verbose).map_err(write_error)?;
+    if config.remote_storage_url.is_some() && !lost.is_empty() {
+        print::tiered_storage_advice(out).map_err(write_error)?;
+    }
     if plan.orders.is_empty() {
         let hint = if lost.is_empty() {
             " Use --lost to name the brokers that are permanently lost."

@@ -145,7 +145,7 @@ fn topic(
     writeln!(
         out,
         "  At risk: records beyond the end of each local log that the lost brokers acknowledged \
-         without this broker. There is no way to tell whether any exist."
+         without this broker. This tool cannot tell whether any exist."
     )
 }
 
@@ -205,6 +205,16 @@ fn chosen_replica(out: &mut impl Write, finding: &GroupRecovery, me: BrokerId) -
              from it."
         ),
     }
+}
+
+/// Points out the records in the bucket, which this tool does not read.
+pub fn tiered_storage_advice(out: &mut impl Write) -> io::Result<()> {
+    writeln!(
+        out,
+        "\nThe bucket may have records of tiered topics that no surviving replica has. Deleting a \
+         topic deletes them, so first save them with `millrace restore`; see \"Save the records \
+         that are only in the bucket\" in docs/operations/recover.md."
+    )
 }
 
 pub fn orders(out: &mut impl Write, plan: &RecoveryPlan) -> io::Result<()> {

@@ -1,0 +1,148 @@
+"""Follows docs/operations/recover.md to save records that only the bucket still has."""
+
+import pytest
+from harness import wait_until
+from harness.admin import Admin
+from harness.faults import DISK_REPLACED
+from harness.metrics import metric
+
+from .commands import INCOMPLETE_COPY, RESTORE_TOPIC, follow, millrace
+from .support import Partition, replace_brokers, topic_keys, wait_for_backup
+
+pytestmark = [
+    pytest.mark.millrace_only("Apache Kafka cannot restore from tiered storage"),
+    pytest.mark.expect_warnings(
+        *DISK_REPLACED, '"target":"millrace_server::recovery"', "orders-0: .* before a recovery"
+    ),
+]
+RESTORE_LOST = (
+    "millrace restore server.properties --topic orders --as orders-lost --before-recovery=1"
+)
+
+
+@pytest.fixture
+def cluster(start_tiered):
+    return start_tiered(nodes=3)
+
+
+def create_orders(cluster):
+    return Partition.create(cluster, "orders", replica_assignment=[[1, 2, 3]])
+
+
+def stop_survivor(cluster):
+    """Stops broker 1 once it has all entries of `orders-0` so far."""
+    admin = Admin(cluster)
+
+    def is_in_sync():
+        return not admin.run("kafka-topics.sh", "--describe", "--under-replicated-partitions")
+
+    wait_until("all replicas are in sync", is_in_sync)
+    cluster.nodes[1].stop()
+
+
+def recover(cluster):
+    """Loses brokers 2 and 3, and continues from the stopped broker 1. Returns the tool's output."""
+    survivor, *lost = cluster.nodes.values()
+    for node in lost:
+        node.kill()
+    output = millrace(survivor, "recover server.properties --lost 2,3 --yes")
+    survivor.start()
+    replace_brokers(cluster, lost)
+    return output
+
+
+def wait_for_report(cluster, text, offsets):
+    nodes, name = cluster.nodes.values(), "millrace_remote_diverged_offsets"
+    wait_until("the leader logs the records", lambda: any(text in node.log() for node in nodes))
+    wait_until("they are counted", lambda: sum(metric(node, name) for node in nodes) == offsets)
+
+
+def restore(cluster, name, number):
+    options = f"--topic orders --as {name} --before-recovery={number}"
+    return millrace(cluster.nodes[1], f"restore server.properties {options}")
+
+
+@pytest.mark.expect_warnings(INCOMPLETE_COPY)
+def test_records_that_a_stale_survivor_lacks_are_reported_and_restored(cluster, bucket):
+    orders, node = create_orders(cluster), cluster.nodes[1]
+    shared = orders.write_objects(1)
+    shared_objects = topic_keys(bucket)
+    stop_survivor(cluster)
+    lost = orders.write_objects(2, seed=1)
+    recover(cluster)
+    later = orders.write_objects(3, seed=2)
+
+    report = follow(node, RESTORE_TOPIC)
+    assert "orders-0: offsets 3 to 8" in report and "--before-recovery=1" in report
+    assert Partition(cluster, "orders-restored").read_values() == shared + later
+    wait_for_report(cluster, "orders-0: offsets 3 to 8", 6)
+    follow(node, RESTORE_LOST, guide="recover.md")
+    assert Partition(cluster, "orders-lost").read_values() == shared + lost
+    assert orders.read_values() == shared + later
+
+    # The log start passes the lost offsets, but refers to the records that have reused them.
+    orders.delete_records(10)
+    wait_until("the shared objects are deleted", lambda: not shared_objects & topic_keys(bucket))
+    report = restore(cluster, "trimmed", 1)
+    assert "topic trimmed: 6 offsets" in report and "are missing" not in report
+    assert Partition(cluster, "trimmed").read() == list(enumerate(lost, 3))
+
+
+def test_each_of_two_recoveries_can_be_chosen(cluster):
+    orders = create_orders(cluster)
+    stop_survivor(cluster)
+    first = orders.write_objects(2)
+    recover(cluster)
+    # The survivor has never heard of an upload, and the partition stays idle.
+    wait_for_report(cluster, "--before-recovery=1", 6)
+
+    stop_survivor(cluster)
+    second = orders.write_objects(1, seed=1)
+    recover(cluster)
+    wait_for_report(cluster, "--before-recovery=2", 9)
+
+    # The numbers are the same before and after an upload records the recovery in the bucket.
+    for stage in ("before", "after"):
+        for number, expected in enumerate((first, second), 1):
+            restore(cluster, f"{stage}-{number}", number)
+            assert Partition(cluster, f"{stage}-{number}").read_values() == expected
+        orders.write_objects(1, seed=2)
+
+
+def test_topic_and_partition_that_the_survivor_never_saw_are_restored(cluster, bucket):
+    node = cluster.nodes[1]
+    Partition.create(cluster, "orders", replica_assignment=[[1]]).write_objects(1)
+    node.stop()
+    admin, placement = Admin(cluster), "--replica-assignment"
+    admin.run("kafka-topics.sh", "--alter", "--topic=orders", "--partitions=2", placement, "1,2")
+    tiered = "--config=remote.storage.enable=true", "--config=local.retention.bytes=0"
+    admin.run("kafka-topics.sh", "--create", "--topic=unseen", placement, "2", *tiered)
+    added = Partition(cluster, "orders", 1).write_objects(1, seed=1)
+    unseen = Partition(cluster, "unseen").write_objects(1, seed=2)
+    admin.run("kafka-topics.sh", "--create", "--topic=last-change", placement, "2")
+    wait_for_backup(bucket, b"last-change", "/metadata/")
+    recover(cluster)
+
+    wait_until(
+        "the report has the lost partition",
+        lambda: "the bucket has 2 partitions" in follow(node, RESTORE_TOPIC, flag="--dry-run"),
+    )
+    follow(node, RESTORE_LOST, guide="recover.md")
+    assert Partition(cluster, "orders-lost", 1).read_values() == added
+    millrace(node, "restore server.properties --topic unseen --before-recovery=1")
+    assert Partition(cluster, "unseen").read_values() == unseen
+
+
+@pytest.mark.expect_warnings("its data is not in any directory")
+def test_partition_without_a_replica_is_restored_before_its_topic_is_deleted(cluster, bucket):
+    Partition.create(cluster, "orders", partitions=2, replica_assignment=[[2], [1]])
+    written = [Partition(cluster, "orders", index).write_objects(1, seed=index) for index in (0, 1)]
+    objects = topic_keys(bucket)
+    cluster.nodes[1].stop()
+    assert "first save them with `millrace restore`" in recover(cluster)
+
+    follow(cluster.nodes[1], RESTORE_TOPIC, guide="recover.md")
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
+    wait_until("the old objects are deleted", lambda: not objects & topic_keys(bucket))
+    for index, expected in enumerate(written):
+        assert Partition(cluster, "orders-restored", index).read_values() == expected
