@@ -18,6 +18,12 @@ SETTINGS = {
     "millrace.log.budget.bytes": 128 << 20,
     "millrace.log.limit.bytes": 192 << 20,
 }
+# The smallest shared log that has room for indexed runs.
+INDEXED_SETTINGS = {
+    "millrace.log.replay.bytes": 128 << 20,
+    "millrace.log.budget.bytes": 256 << 20,
+    "millrace.log.limit.bytes": 384 << 20,
+}
 TIERED_SETTINGS = {
     "remote.log.manager.task.interval.ms": 500,
     "log.retention.check.interval.ms": 500,

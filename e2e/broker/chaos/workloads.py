@@ -18,7 +18,8 @@ TOPIC_CONFIG = {"min.insync.replicas": 2, "retention.ms": -1, "retention.bytes":
 # A consumer that falls behind by a few seconds reads from the bucket.
 TIERED_CONFIG = {"remote.storage.enable": "true", "local.retention.ms": 1000}
 LOAD_PARTITIONS = 3
-LOAD_CONFIG = {"retention.bytes": 32 << 20, "segment.bytes": 8 << 20}
+# The records outlive the replayed log, so they are sealed or indexed before they are deleted.
+LOAD_CONFIG = {"retention.bytes": 64 << 20, "segment.bytes": 8 << 20}
 FINAL_READ_TIMEOUT_S = 120
 
 

@@ -15,6 +15,8 @@ STEADY_STATE_S = 600
 # A brief run may share the machine with other tests, so its peak says little about the next minute.
 BRIEF_MAX_RATE = 4000
 SAMPLES_PER_MEMBERSHIP_CHANGE = 2
+# On a slow machine, a brief run goes on until it has written enough for indexed runs.
+MAX_EXTRA_SAMPLES = 30
 # Without topics, only the recycled segments of the shared log remain.
 EMPTY_DISK_MIB = 1024
 # The next retention and log maintenance cycles, and the minute that it takes to release disk space.
@@ -50,7 +52,9 @@ class SoakRun:
         self.workload.start_mixed(self.rate, self._seconds)
         self.samples = Samples(self.node, self.workload, self._cluster.directory / "samples.csv")
         count = max(10, self._seconds // 10)
-        for number in range(count):
+        for number in range(count + MAX_EXTRA_SAMPLES):
+            if number >= count and any(self.samples.column("indexed_mib_per_s")):
+                break
             if number % SAMPLES_PER_MEMBERSHIP_CHANGE == 0:
                 self.workload.change_membership()
             self.workload.run_for(self._seconds / count)

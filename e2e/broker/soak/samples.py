@@ -81,7 +81,7 @@ class Samples:
     def print_summary(self):
         print("The median of each quarter of the run:")
         for name in self.rows[0]:
-            print(f"{name:>16}", *(f"{value:12.2f}" for value in self.quarter_medians(name)))
+            print(f"{name:>18}", *(f"{value:12.2f}" for value in self.quarter_medians(name)))
 
     def _read_totals(self, metrics):
         # Fields 14 and 15 are the CPU times. Split after the name, which may contain spaces.
@@ -89,5 +89,6 @@ class Samples:
         return {
             "cpu_s": (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"),
             "produced": metrics[PRODUCED],
+            "indexed_mib": metrics["millrace_indexed_bytes_total"] / MIB,
             "consumed": sum(self._workload.consumed()),
         }

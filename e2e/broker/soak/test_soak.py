@@ -12,7 +12,7 @@ from .run import EMPTY_DISK_MIB, STEADY_STATE_S, SoakRun
 from .workload import ASSIGNORS, DELETED, JAVA, PRODUCERS
 
 # Retention, compaction and expiration run often, dead group members are detected quickly, and the
-# log is small enough that records leave it, and can be compacted, within seconds.
+# log is small enough that records are indexed, or sealed and compacted, within seconds.
 SETTINGS = {
     "log.retention.check.interval.ms": 5000,
     "log.cleaner.backoff.ms": 5000,
@@ -22,7 +22,8 @@ SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": 1000,
     "group.consumer.session.timeout.ms": 6000,
     "group.consumer.min.session.timeout.ms": 6000,
-    "millrace.log.budget.bytes": 256 << 20,
+    "millrace.log.replay.bytes": 128 << 20,
+    "millrace.log.budget.bytes": 384 << 20,
     "millrace.log.limit.bytes": 512 << 20,
 }
 # The two topics with retention keep at most 64 MiB per partition. The limit also allows for the
@@ -116,6 +117,10 @@ def test_compaction_removes_most_records(long_run):
 def test_usage_is_flat_from_the_second_quarter_to_the_last(long_run, resource):
     _, second, _, last = long_run.samples.quarter_medians(resource)
     assert last - second <= max(second * GROWTH_FRACTION, GROWTH_ALLOWANCE[resource])
+
+
+def test_records_pass_through_indexed_runs(run):
+    assert any(run.samples.column("indexed_mib_per_s"))
 
 
 def test_disk_usage_is_bounded(run):

@@ -21,10 +21,6 @@ const REMOVAL_BACKOFF: Duration = Duration::from_millis(10);
 /// The lowest estimate for a sealed batch, which may predate a reduction of `max.message.bytes`.
 const MIN_SEALED_BATCH_ESTIMATE_BYTES: u64 = 1 << 20;
 
-/// A read may exceed its estimate by this much, because entries without records count toward its
-/// limit.
-const ESTIMATE_MARGIN_BYTES: u64 = 1 << 10;
-
 /// The request parameters that apply to all partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchLimits {
@@ -335,7 +331,7 @@ pub(super) fn limit_to_estimates(partitions: &mut [PartitionLookup], limits: &Fe
     let mut bytes = 0;
     for partition in partitions {
         let estimate = partition.readable_bytes(limits);
-        partition.max_bytes = partition.max_bytes.min(estimate + ESTIMATE_MARGIN_BYTES);
+        partition.max_bytes = partition.max_bytes.min(estimate);
         bytes += estimate;
         if bytes > limits.max_bytes {
             break;

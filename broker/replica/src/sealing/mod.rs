@@ -4,6 +4,9 @@
 //! short-lived partition become indexed runs, and all others are copied to the column families.
 //! When the whole log exceeds its budget, the oldest indexed runs are copied too.
 //!
+//! An indexed run keeps every segment from its first one on, so a few records could keep a large
+//! log. Records are therefore indexed, and stay indexed, only if they are a substantial part of it.
+//!
 //! - `sealer.rs`: the rounds, which the maintenance thread also runs on demand.
 //! - `lifetime.rs`: which partitions count as short-lived.
 
@@ -15,10 +18,12 @@ pub(super) use sealer::Sealer;
 use super::log_dir_host::LogDirHost;
 use lifetime::{LogPace, ShortLivedRule};
 use millrace_common::ports::RaftGroupId;
+use millrace_storage::indexed;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::{self, SealScope};
 use parking_lot::{Mutex, MutexGuard};
 use sealer::NoProgress;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -39,6 +44,13 @@ const MAX_SPARES_PER_INTERVAL: usize = 2;
 /// While the log has indexed segments, retention and uploads run at least this often for each
 /// budget written.
 const GROWTH_STEPS_PER_BUDGET: u64 = 8;
+
+/// A round indexes short-lived records only if they are at least the replayed log divided by this.
+const MIN_SHORT_LIVED_DIVISOR: u64 = 4;
+
+/// Indexed runs are copied out once they are less than the indexed segments divided by this. It
+/// exceeds [`MIN_SHORT_LIVED_DIVISOR`], so that a steady load is not indexed only to be copied.
+const MIN_INDEXED_DIVISOR: u64 = 8;
 
 /// The state that the sealing thread shares with the directory's other threads.
 #[derive(Default)]
@@ -120,12 +132,49 @@ fn release_unused_files(sealer: &Sealer<'_>, log_dir: &LogDir) -> Result<(), NoP
     if log_dir.log.has_indexed_segments() {
         sealer.release_segments()?;
     }
+
     for _ in 0..MAX_SPARES_PER_INTERVAL {
         if !sealer.remove_excess_spare()? {
             break;
         }
     }
+
+    // On a full disk, `reclaim_space` copies the runs instead.
+    if has_sparse_indexed_segments(log_dir) && log_dir.space.has_free_space() {
+        sealer.copy_out(SealScope::All)?;
+    }
     Ok(())
+}
+
+/// Returns whether the indexed segments consist mostly of records that were deleted or copied.
+fn has_sparse_indexed_segments(log_dir: &LogDir) -> bool {
+    let log = &log_dir.log;
+    let segment_bytes = log.bytes().saturating_sub(log.replayed_bytes());
+    segment_bytes > 0 && indexed::total_bytes(log_dir) < segment_bytes / MIN_INDEXED_DIVISOR
+}
+
+/// Returns the short-lived partitions, or none if their records are a small part of the log.
+///
+/// It measures the whole replayed log. A round covers only the partitions with entries in the
+/// oldest segment, which can be few even if all records are short-lived.
+fn groups_to_index(host: &LogDirHost, rule: &ShortLivedRule) -> BTreeSet<RaftGroupId> {
+    let groups = &host.log_dir.groups;
+    let mut short_lived = BTreeSet::new();
+    let mut live_bytes = 0;
+    for shared in host.partitions() {
+        let group = shared.group;
+        let config = shared.config.read().clone();
+        if rule.applies_to(&config, || groups.tail_bytes(group).unwrap_or(0)) {
+            let local_start = shared.view.positions().local_start;
+            live_bytes += groups.tail_bytes_from(group, local_start).unwrap_or(0);
+            short_lived.insert(group);
+        }
+    }
+
+    if live_bytes < host.log_dir.log.filled_bytes() / MIN_SHORT_LIVED_DIVISOR {
+        short_lived.clear();
+    }
+    short_lived
 }
 
 /// Runs one round. Returns false if it found nothing to seal.
@@ -137,15 +186,13 @@ fn seal_older_half(
     let sealer = Sealer::lock(host, urgent);
     let log_dir = &host.log_dir;
     let before = log_dir.log.replay_start();
-    let is_short_lived = |group: &RaftGroupId| {
-        let tail_bytes = || log_dir.groups.tail_bytes(*group).unwrap_or(0);
-        let config = host.find(*group).map(|shared| shared.config.read().clone());
-        config.is_some_and(|config| rule.applies_to(&config, tail_bytes))
-    };
+
+    let to_index = groups_to_index(host, rule);
     let (indexed, copied) = seal::groups_pinning_oldest_segment(log_dir)
         .into_iter()
-        .partition(is_short_lived);
+        .partition(|group| to_index.contains(group));
     let round = sealer.seal_or_index(copied, indexed, SealScope::OlderHalf)?;
+
     let unpinned = if log_dir.log.over_budget() {
         sealer.unpin(&round.stuck)?
     } else {

@@ -1,9 +1,10 @@
 //! The sealing thread with a budget that has room for indexed runs.
 
 use super::open_with_leader;
-use crate::test_util::{append, batch, contents, options, wait_until};
+use crate::test_util::{append, batch, contents, is_leader, options, runtime, wait_until};
 use crate::{Engine, EngineOptions, PartitionHandle};
 use millrace_common::ids::Offset;
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::TopicConfig;
 use std::path::Path;
 use std::time::Duration;
@@ -50,9 +51,7 @@ fn records_are_copied_only_when_the_whole_log_exceeds_its_budget() {
     assert!(engine.stats()[0].sealed_bytes > 3 << 20);
     drop((engine, handle));
     let engine = Engine::open(&options, &|_| TopicConfig::default()).expect("open");
-    let handle = engine
-        .partition(millrace_common::ports::RaftGroupId(1))
-        .expect("the partition");
+    let handle = engine.partition(RaftGroupId(1)).expect("the partition");
     wait_until("the high watermark", || {
         handle.positions().high_watermark == Offset(192)
     });
@@ -101,4 +100,56 @@ fn default_budget_keeps_only_short_lived_records_in_the_log() {
             (is_indexed, is_indexed)
         );
     }
+}
+
+fn add_partition(engine: &Engine, config: TopicConfig) -> PartitionHandle {
+    let created = engine.create(&[(RaftGroupId(2), config)]);
+    let handle = created.expect("create").remove(0);
+    wait_until("a leader", || is_leader(&handle));
+    handle
+}
+
+#[test]
+fn few_short_lived_records_among_deleted_ones_are_not_indexed() {
+    let short_lived = TopicConfig {
+        retention_ms: Some(1),
+        ..TopicConfig::default()
+    };
+    for bulk_config in [TopicConfig::default(), short_lived.clone()] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut options = options(&[dir.path()]);
+        options.log_dir.max_log_budget_bytes = 64 << 20;
+        let (engine, tiny) = open_with_leader(&options, &short_lived);
+        let bulk = add_partition(&engine, bulk_config);
+        let log = &engine.log_dirs[0].host.log_dir.log;
+
+        for _ in 0..24 {
+            append(&tiny, batch("k", &["v"])).expect("append");
+            append(&bulk, batch("k", &[&"v".repeat(RECORD_BYTES)])).expect("append");
+            let deletion = bulk.delete_records(None);
+            runtime().block_on(deletion).expect("delete");
+            wait_until("sealing", || !log.over_budget());
+        }
+
+        assert_eq!(engine.stats()[0].indexed_bytes, 0);
+        assert!(!log.has_indexed_segments());
+        assert_eq!(contents(&tiny).len(), 24);
+    }
+}
+
+#[test]
+fn few_indexed_records_do_not_keep_the_segments_of_a_deleted_partition() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (engine, tiny) = open_with_leader(&large_budget(dir.path()), &TopicConfig::default());
+    let bulk = add_partition(&engine, TopicConfig::default());
+    let log_dir = &engine.log_dirs[0].host.log_dir;
+    append(&tiny, batch("k", &["v"])).expect("append");
+    write(&engine, &bulk, 2);
+    assert!(log_dir.groups.has_indexed_runs(tiny.group()));
+
+    engine.delete(bulk.group()).expect("delete");
+    wait_until("the release of the segments", || {
+        !log_dir.log.has_indexed_segments()
+    });
+    assert_eq!(contents(&tiny), ["0:v"]);
 }

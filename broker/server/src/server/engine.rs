@@ -115,6 +115,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     };
     options.tick = Duration::from_millis(config.raft_tick_ms);
     set_log_bounds(config, &mut options.log_dir);
+    options.log_dir.max_replayed_bytes = config.log_replay_bytes;
     options.log_dir.seal_threads = (cores / 4).clamp(2, MAX_SEAL_THREADS).min(cores);
     options.log_dir.min_free_bytes = config.min_free_bytes;
     let plan = memory::local_plan(config);

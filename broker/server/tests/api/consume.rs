@@ -185,6 +185,27 @@ async fn first_batch_is_returned_even_if_it_exceeds_max_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn fetch_returns_every_batch_that_fits() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 1, &[]).await;
+    let batch_bytes = i32::try_from(batch(&["v"]).len()).expect("a small batch");
+    for _ in 0..4 {
+        client.produce("t", 0, batch(&["v"])).await;
+    }
+
+    for (limit, batches) in [(3 * batch_bytes, 3), (3 * batch_bytes - 1, 2)] {
+        let response_limit = fetch_request("t", 0, 0).with_max_bytes(limit);
+        let mut partition_limit = fetch_request("t", 0, 0);
+        partition_limit.topics[0].partitions[0].partition_max_bytes = limit;
+        for request in [response_limit, partition_limit] {
+            let response = client.call(11, &request).await;
+            assert_eq!(fetched_values(&response)[0].1.len(), batches);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn fetch_validates_leader_epoch() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;

@@ -129,7 +129,7 @@ impl GroupLog {
             .filter(|(_, slot)| slot.has_records)
             .map(|(_, slot)| EntrySpan {
                 next_offset: slot.next_offset,
-                bytes: u64::from(slot.data_len),
+                bytes: slot.batch_bytes(),
                 max_timestamp_ms: slot.max_timestamp_ms,
             })
             .collect()
@@ -172,17 +172,17 @@ impl GroupLog {
     pub(crate) fn max_timestamp(&self, from: Offset, upto: Offset) -> Option<i64> {
         let inner = self.shared.inner.lock();
         between(&inner.slots, from, upto)
-            .map(|(_, slot)| slot.max_timestamp_ms)
+            .map(|slot| slot.max_timestamp_ms)
             .max()
     }
 
-    /// Returns the size of the entries that overlap `from..upto`. Stops counting once it reaches
-    /// `enough`.
+    /// Returns the size of the batches in the entries that overlap `from..upto`. Stops counting
+    /// once it reaches `enough`.
     pub(crate) fn bytes_between(&self, from: Offset, upto: Offset, enough: u64) -> u64 {
         let inner = self.shared.inner.lock();
         let mut bytes = 0;
-        for (index, _) in between(&inner.slots, from, upto) {
-            bytes += inner.slots.bytes(index);
+        for slot in between(&inner.slots, from, upto) {
+            bytes += slot.batch_bytes();
             if bytes >= enough {
                 break;
             }
@@ -319,11 +319,11 @@ impl GroupLog {
 }
 
 /// Iterates over the entries with records that overlap `from..upto`.
-fn between(slots: &Slots, from: Offset, upto: Offset) -> impl Iterator<Item = (Index, &Slot)> {
+fn between(slots: &Slots, from: Offset, upto: Offset) -> impl Iterator<Item = &Slot> {
     let reached = slots
         .iter_from(slots.count_ending_by(from))
         .take_while(move |(index, _)| slots.next_offset_at(index - 1) < upto);
-    reached.filter(|(_, slot)| slot.has_records)
+    reached.filter_map(|(_, slot)| slot.has_records.then_some(slot))
 }
 
 fn entry_ref(slots: &Slots, index: Index) -> Option<(Offset, EntryRef)> {
@@ -364,7 +364,7 @@ fn collect(
         },
     };
     for (index, slot) in slots.iter_from(first) {
-        let size = slots.bytes(index);
+        let size = slot.batch_bytes();
         let full = !found.refs.entries.is_empty() && found.bytes + size > max_bytes;
         if full || !accept(index, slot) {
             break;

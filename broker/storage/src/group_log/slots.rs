@@ -51,6 +51,15 @@ pub(super) enum StoredEntry {
 }
 
 impl Slot {
+    /// Returns the size of the entry's record batches, as a consumer receives them.
+    pub fn batch_bytes(&self) -> u64 {
+        if self.has_records {
+            u64::from(self.data_len)
+        } else {
+            0
+        }
+    }
+
     pub fn location(&self) -> Option<RecordLocation> {
         (self.len > 0).then_some(RecordLocation {
             position: Position {

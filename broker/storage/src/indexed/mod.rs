@@ -36,6 +36,17 @@ pub(crate) fn max_entries(options: &LogDirOptions) -> u64 {
     MAX_ENTRIES_PER_RUN.min(options.log.segment_bytes / 4 / format::MAX_ENTRY_BYTES)
 }
 
+/// Returns the size of the records in all indexed runs.
+pub fn total_bytes(log_dir: &LogDir) -> u64 {
+    let mut bytes = 0;
+    for group in log_dir.groups.all() {
+        let runs = &group.sealed.lock().runs;
+        let indexed = runs.iter().filter(|run| run.index_location().is_some());
+        bytes += indexed.map(|run| run.bytes).sum::<u64>();
+    }
+    bytes
+}
+
 /// Durably appends an index for each of `runs`, and sets their placements.
 pub(crate) fn write_indexes(log_dir: &LogDir, runs: &mut [PlannedRun]) -> Result<(), Error> {
     if runs.is_empty() {

@@ -186,7 +186,7 @@ impl DirectoryLog {
         let budget = self.options.log_budget_bytes;
         let limit = self.options.log_limit_bytes;
         let replayed = self.options.max_replayed_bytes;
-        if budget / 2 < replayed {
+        if budget.max(self.options.max_log_budget_bytes) / 2 < replayed {
             return LogBounds {
                 budget_bytes: budget,
                 limit_bytes: limit,

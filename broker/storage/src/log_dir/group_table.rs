@@ -199,8 +199,13 @@ impl GroupTable {
 
     /// Returns the approximate size of a group's unsealed records.
     pub fn tail_bytes(&self, id: RaftGroupId) -> Result<u64, Error> {
-        let spans = self.get(id)?.log.tail_spans();
-        Ok(spans.iter().map(|span| span.bytes).sum())
+        self.tail_bytes_from(id, Offset(0))
+    }
+
+    /// Like [`GroupTable::tail_bytes`], without the entries below `from`.
+    pub fn tail_bytes_from(&self, id: RaftGroupId, from: Offset) -> Result<u64, Error> {
+        let group = self.get(id)?;
+        Ok(group.log.bytes_between(from, Offset(i64::MAX), u64::MAX))
     }
 
     /// Returns true if `checkpoint` covers no entry that is still in the log.

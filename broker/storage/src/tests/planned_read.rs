@@ -1,10 +1,11 @@
 //! A planned read returns the same bytes as a direct read, or nothing.
 
-use super::harness::{Harness, group, options};
+use super::harness::{Harness, batch, group, options};
 use crate::disk::Disk as _;
 use crate::log_dir::LogDirOptions;
 use crate::planned_read::{self, PlannedRead};
 use crate::read::{self, ReadRange};
+use crate::seal::SealScope;
 use millrace_common::ids::Offset;
 
 const RECORD_BYTES: usize = 4500;
@@ -53,6 +54,35 @@ fn planned_size_and_bytes_equal_those_of_a_direct_read() {
         assert!(parts.concat() == direct, "{range:?}");
         assert_eq!(planned.remaining_bytes(), 0);
     }
+}
+
+#[test]
+fn byte_limit_counts_only_record_batches_wherever_they_are() {
+    let harness = harness();
+    let log_dir = &harness.log_dir;
+    let batch_bytes = batch(Offset(0), 2, RECORD_BYTES).len() as u64;
+    let two_batches = 2 * batch_bytes;
+
+    let estimate = read::bytes_between(log_dir, group(1), Offset(0), Offset(4), u64::MAX);
+    assert_eq!(estimate.expect("the group exists"), two_batches);
+    let cached = read::cached(log_dir, group(1), range(8, 12, two_batches)).expect("read");
+    assert_eq!(cached.expect("cached entries").len() as u64, two_batches);
+    let planned = plan(&harness, range(0, 12, two_batches)).expect("a plan");
+    assert_eq!(planned.remaining_bytes(), two_batches);
+
+    let check_reads = |place: &str| {
+        for (limit, expected) in [(two_batches, two_batches), (two_batches - 1, batch_bytes)] {
+            let records = read::records(log_dir, group(1), range(0, 12, limit)).expect("read");
+            assert_eq!(records.len() as u64, expected, "{place}");
+        }
+    };
+    check_reads("the raft log");
+    harness.index(&[1]).expect("index");
+    check_reads("indexed runs");
+    for _ in 0..2 {
+        harness.copy_out(SealScope::All).expect("copy out");
+    }
+    check_reads("sealed runs");
 }
 
 #[test]
