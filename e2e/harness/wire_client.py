@@ -19,14 +19,15 @@ class WireClient:
     A partition is a (topic, number) pair. Addresses are cached until `forget_addresses`.
     """
 
-    def __init__(self, bootstrap):
+    def __init__(self, bootstrap, timeout_s=TIMEOUT_S):
+        self._timeout_s = timeout_s
         self.protocol, self.bootstrap, self.addresses = kafka_protocol(), bootstrap.split(","), {}
 
     def forget_addresses(self):
         self.addresses.clear()
 
     def send(self, address, api, version, body):
-        with Connection(address, TIMEOUT_S) as connection:
+        with Connection(address, self._timeout_s) as connection:
             connection.send(self.protocol.request(api, version, body))
             response = connection.receive()
         if isinstance(response, str):
@@ -77,6 +78,21 @@ class WireClient:
         }
         response = self.to_leader(partition, "ListOffsets", 7, body)
         return only_partition(response, partition)["Offset"]
+
+    def led_partitions(self, address, partitions):
+        """Returns those of `partitions` for which the broker at `address` answers as the leader."""
+        by_topic = {}
+        for topic, number in partitions:
+            by_topic.setdefault(topic, []).append({"PartitionIndex": number, "Timestamp": -1})
+        topics = [{"Name": topic, "Partitions": latest} for topic, latest in by_topic.items()]
+
+        response = self.send(address, "ListOffsets", 7, {"ReplicaId": -1, "Topics": topics})
+        return {
+            (topic["Name"], partition["PartitionIndex"])
+            for topic in response["Topics"]
+            for partition in topic["Partitions"]
+            if not partition["ErrorCode"]
+        }
 
     def stable_offset(self, group, partition):
         """Returns a group's committed offset. It is an error if a transaction has one pending."""

@@ -26,7 +26,7 @@ use super::settings::RaftSettings;
 use super::status::RaftStatus;
 use super::tick_schedule::TickMode;
 use super::worker::GroupConfig;
-use millrace_common::ports::{Ack, GroupLog, PeerId, StateMachine, Transport};
+use millrace_common::ports::{Ack, GroupLog, PeerId, StateMachine, Term, Transport};
 
 /// The local replica of one raft group.
 pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
@@ -161,6 +161,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         } else {
             quiescence::tick_idle_leader(&mut self.node, ticks, &self.liveness, transport);
         }
+        if self.node.quiescence.is_quiesced() {
+            self.liveness.end_silence();
+        }
     }
 
     fn tick_leader(
@@ -184,6 +187,14 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     /// See [`quiescence::recheck`].
     pub(super) fn recheck_quiescence(&mut self, transport: &impl Transport) {
         quiescence::recheck(&mut self.node, &self.liveness, transport);
+    }
+
+    /// Makes a quiesced replica check that its peers still agree on the leader.
+    pub(super) fn periodic_wake_up(&mut self) {
+        if self.node.quiescence.is_quiesced() {
+            let peers = self.node.other_peers();
+            quiescence::wake_until_confirmed(&mut self.node, &peers);
+        }
     }
 
     /// Returns whether this replica is campaigning, or is handing over its leadership.
@@ -227,6 +238,15 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     pub(super) fn leader_lost(&mut self, leader: PeerId) -> Result<(), ReplicaFault> {
         let raft = &self.node.raft;
         if raft.leader_id == leader && raft.state == StateRole::Follower {
+            self.node.forget_leader();
+        }
+        self.check_state_change()
+    }
+
+    /// Forgets the leader, which may be this replica, unless it was elected after `term`.
+    pub(super) fn leadership_ended(&mut self, term: Term) -> Result<(), ReplicaFault> {
+        let raft = &self.node.raft;
+        if raft.term <= term && raft.leader_id != raft::INVALID_ID {
             self.node.forget_leader();
         }
         self.check_state_change()
@@ -322,6 +342,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if kind == MessageType::MsgAppendResponse {
             self.waiting_followers.observe(&mut self.node, &message);
         }
+        let followed_sender = self.node.raft.leader_id == sender;
         // `step` only fails for proposals and for responses from non-members.
         let _ = self.node.step(message);
         self.check_state_change()?;
@@ -332,6 +353,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             self.node.send_heartbeat(sender);
         } else if sender == self.node.raft.leader_id {
             self.election.requested = None;
+            if !followed_sender {
+                liveness::relay_term(&self.node, transport);
+            }
         }
         if is_quiesce_request && !self.writes.awaits_snapshot(&self.node) {
             quiescence::quiesce_follower(&mut self.node, sender, transport);
@@ -365,7 +389,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
 
     fn peer_unavailable(&mut self, notice: &Message) -> Result<(), ReplicaFault> {
         if notice.term != self.node.raft.term {
-            return Ok(());
+            return self.leadership_ended(notice.term - 1);
         }
         if notice.from == self.node.raft.leader_id {
             self.leader_lost(notice.from)?;

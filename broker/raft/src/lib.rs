@@ -19,7 +19,8 @@
 //! - `membership`: membership changes.
 //! - `guard`: keeping log errors from causing panics inside the `raft` crate.
 //!
-//! `tick_schedule` and `election_queue` bound the work that a worker starts for all its groups.
+//! `tick_schedule`, `election_queue` and `wake_ups` bound the work that a worker starts for all its
+//! groups.
 //!
 //! **Invariant:** a vote, an append response or a client acknowledgement is sent only after the
 //! write it depends on is durable.
@@ -51,6 +52,7 @@ mod stats;
 mod status;
 mod tick_schedule;
 mod waiters;
+mod wake_ups;
 pub mod worker;
 
 #[cfg(test)]

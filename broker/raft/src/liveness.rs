@@ -12,6 +12,9 @@
 //!   took it for. A leader that goes offline repeats it until a follower campaigns. A
 //!   follower repeats it [`FOLLOWER_NOTICE_REPEATS`] times.
 //!
+//! A notice from a later term also shows that the recipient has missed an election. The followers
+//! of a new leader send one to each other for that purpose ([`relay_term`]).
+//!
 //! If a responsive broker answers nothing for [`MAX_SILENT_TICKS`], raft's timeouts apply again.
 //!
 //! **Invariant:** this module only delays or starts elections. Raft is safe under any timing, so
@@ -112,6 +115,12 @@ impl PeerLiveness {
             && node.has_majority(|peer, progress| progress.recent_active || is_excused(peer))
     }
 
+    /// Records that a leader has heard from a majority. A leader can quiesce before its next quorum
+    /// check, and the delays of separate wake-ups must not add up to [`MAX_SILENT_TICKS`].
+    pub(super) fn end_silence(&mut self) {
+        self.silent_ticks = 0;
+    }
+
     /// Records a follower's unavailability notice on the leader. Returns whether it is new.
     pub(super) fn mark_offline(&mut self, node: &mut Node<impl GroupLog>, peer: PeerId) -> bool {
         let Some(progress) = node.raft.mut_prs().get_mut(peer) else {
@@ -179,6 +188,20 @@ impl PeerLiveness {
         if matches!(message.get_msg_type(), PROBE | MessageType::MsgHeartbeat) {
             respond_unavailable(node, message, transport);
         }
+    }
+}
+
+/// Tells the other replicas the term of the leader that this replica has begun to follow. A replica
+/// that the leader cannot reach may be quiesced in an earlier term, even as its leader.
+pub(super) fn relay_term(node: &Node<impl GroupLog>, transport: &mut impl Transport) {
+    // This excludes the metadata group, which never quiesces and has a replica on every node.
+    let leader = node.raft.leader_id;
+    if transport.is_up(node.group(), leader) {
+        let others = node
+            .other_peers()
+            .into_iter()
+            .filter(|peer| *peer != leader);
+        send_to(node, UNAVAILABLE, others, transport);
     }
 }
 

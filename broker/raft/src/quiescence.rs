@@ -7,7 +7,9 @@
 //! Any activity wakes the group: a command, a leadership change, or a message other than the idle
 //! heartbeat exchange. No timeout runs in a quiesced group, so every failure must be reported to
 //! it. The caller reports brokers that come and go with [`super::worker::Worker::liveness_changed`]
-//! and `leader_lost`, and a replica that goes offline sends a notice (see `liveness`).
+//! and `leader_lost`, and calls `peer_reconnected` and `leadership_ended`. A replica that goes
+//! offline or follows a new leader sends a notice (see `liveness`). In case a report is lost, every
+//! replica also wakes up now and then (see `wake_ups`).
 //!
 //! **Invariant:** a leader is quiesced only while it can reach a majority, and a follower only
 //! while it knows the leader's commit index and is connected to the leader's broker.
@@ -107,6 +109,22 @@ pub(super) fn recheck(
     };
     if !stays_quiesced {
         node.quiescence.wake();
+    }
+}
+
+/// Wakes a replica, and keeps it awake until it has heard from its peers again: a leader from each
+/// of `followers` that is up, and a follower from its leader.
+pub(super) fn wake_until_confirmed(node: &mut Node<impl GroupLog>, followers: &[PeerId]) {
+    if node.quiescence.is_quiesced {
+        // The peers get a whole election timeout to respond.
+        node.raft.election_elapsed = 0;
+    }
+    node.quiescence.wake();
+
+    for follower in followers {
+        if let Some(progress) = node.raft.mut_prs().get_mut(*follower) {
+            progress.recent_active = false;
+        }
     }
 }
 

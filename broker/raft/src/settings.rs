@@ -15,6 +15,10 @@ pub struct RaftSettings {
     pub heartbeat_ticks: usize,
     /// A leader whose followers are caught up quiesces the group after this many idle ticks.
     pub quiesce_after_ticks: u32,
+    /// Maximum number of quiesced groups that one tick wakes, in turn, to check on their peers.
+    pub wake_ups_per_tick: usize,
+    /// Minimum time between two such wake-ups of the same group.
+    pub wake_up_interval_ticks: usize,
     /// Maximum number of urgent groups, and of other groups, that one tick reaches. If more are
     /// awake, they take turns.
     pub max_groups_per_tick: usize,
@@ -53,6 +57,8 @@ impl Default for RaftSettings {
             election_ticks: 10,
             heartbeat_ticks: 2,
             quiesce_after_ticks: 5,
+            wake_ups_per_tick: 5,
+            wake_up_interval_ticks: 600,
             max_groups_per_tick: 512,
             max_elections: 512,
             max_append_bytes: 1 << 20,

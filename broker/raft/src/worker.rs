@@ -19,14 +19,16 @@ use super::guard::OpenError;
 use super::liveness::UNAVAILABLE;
 use super::membership::MembershipChangeError;
 use super::node::{Node, ReplicaFault};
+use super::quiescence;
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
 use super::slots::GroupSlots;
 use super::stats::{Summary, WorkerStats};
 use super::status::RaftStatus;
 use super::tick_schedule::{TickMode, TickSchedule};
+use super::wake_ups::WakeUpSchedule;
 use millrace_common::ports::{
-    Ack, GroupLog, Index, LogStore, PeerId, RaftGroupId, StateMachine, Transport,
+    Ack, GroupLog, Index, LogStore, PeerId, RaftGroupId, StateMachine, Term, Transport,
 };
 
 /// Maximum number of passes that `run_ready` makes over the groups before it returns to accept new
@@ -129,6 +131,7 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     groups: GroupSlots<ScheduledGroup<L::Log, S>>,
     incarnations: u64,
     ticks: TickSchedule,
+    wake_ups: WakeUpSchedule,
     elections: ElectionQueue,
     /// The slot that was checked last after a change in liveness, and the number still to check.
     recheck_cursor: usize,
@@ -158,6 +161,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             groups: GroupSlots::new(),
             incarnations: 0,
             ticks: TickSchedule::default(),
+            wake_ups: WakeUpSchedule::default(),
             recheck_cursor: 0,
             rechecks_left: 0,
             notified: BTreeSet::new(),
@@ -257,6 +261,11 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         Some(&self.groups.get(group)?.replica.node)
     }
 
+    #[cfg(test)]
+    pub(super) fn settings_mut(&mut self) -> &mut RaftSettings {
+        &mut self.settings
+    }
+
     pub fn transport(&mut self) -> &mut T {
         &mut self.transport
     }
@@ -353,6 +362,14 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
                 self.summary.count_step_down(group.replica.node.group());
             }
             self.after_event(slot, result.map(|_| ()));
+        }
+
+        let slot_count = self.groups.slot_count();
+        for slot in self.wake_ups.advance(slot_count, &self.settings) {
+            self.with_slot(slot, |group, _| {
+                group.periodic_wake_up();
+                Ok(())
+            });
         }
 
         for slot in self.elections.expire(self.ticks.now()) {
@@ -491,6 +508,21 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// can vote for others immediately, but does not campaign before its own timeout.
     pub fn leader_lost(&mut self, group: RaftGroupId, leader: PeerId) {
         self.with_id(group, |group, _| group.leader_lost(leader));
+    }
+
+    /// Reports that no replica leads in `term` or an earlier term any longer. A replica that still
+    /// follows such a leader forgets it, and the leader itself steps down.
+    pub fn leadership_ended(&mut self, group: RaftGroupId, term: Term) {
+        self.with_id_without_waking(group, |group, _| group.leadership_ended(term));
+    }
+
+    /// Reports that the connection to the broker hosting `peer` was broken, however briefly. The
+    /// peer may have voted for another replica meanwhile, so a leader waits for its response.
+    pub fn peer_reconnected(&mut self, group: RaftGroupId, peer: PeerId) {
+        self.with_id_without_waking(group, |group, _| {
+            quiescence::wake_until_confirmed(&mut group.node, &[peer]);
+            Ok(())
+        });
     }
 
     /// Takes a replica offline, for example because a reader found its data corrupt.

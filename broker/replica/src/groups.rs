@@ -5,7 +5,7 @@ use super::log_dir_host::RaftWorker;
 use super::metadata_host::MetadataHost;
 use super::{Engine, Error};
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{LogStore, PeerId, RaftGroupId, StateMachine, Transport};
+use millrace_common::ports::{LogStore, PeerId, RaftGroupId, StateMachine, Term, Transport};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, Priority, RaftStatus, Reply, Worker};
 use raft::SnapshotStatus;
@@ -21,10 +21,19 @@ pub enum LeadershipOp {
     Transfer(PeerId),
     Campaign,
     LeaderLost(PeerId),
+    LeadershipEnded(Term),
+    PeerReconnected(PeerId),
     Prioritize(Priority),
 }
 
 impl LeadershipOp {
+    fn reports_failure(self) -> bool {
+        matches!(
+            self,
+            Self::LeaderLost(_) | Self::LeadershipEnded(_) | Self::PeerReconnected(_)
+        )
+    }
+
     fn apply<L: LogStore, S: StateMachine, T: Transport>(
         self,
         group: RaftGroupId,
@@ -34,6 +43,8 @@ impl LeadershipOp {
             LeadershipOp::Transfer(to) => worker.transfer_leader(group, to),
             LeadershipOp::Campaign => worker.campaign(group),
             LeadershipOp::LeaderLost(leader) => worker.leader_lost(group, leader),
+            LeadershipOp::LeadershipEnded(term) => worker.leadership_ended(group, term),
+            LeadershipOp::PeerReconnected(peer) => worker.peer_reconnected(group, peer),
             LeadershipOp::Prioritize(priority) => worker.prioritize(group, priority),
         }
     }
@@ -123,19 +134,17 @@ impl Engine {
     }
 
     /// Applies operations to many partitions, with one event for each worker. A worker whose queue
-    /// is full drops them, unless they report a lost leader, which a quiesced follower has no other
-    /// way to notice.
+    /// is full drops them, unless they report a failure, which a quiesced replica would otherwise
+    /// notice only at its next periodic wake-up.
     pub fn apply_leadership_ops(&self, ops: &[(RaftGroupId, LeadershipOp)]) {
-        let is_loss =
-            |(_, op): &(RaftGroupId, LeadershipOp)| matches!(op, LeadershipOp::LeaderLost(_));
         let hosts = self.log_dirs.iter().map(|dir| &dir.host);
         for (raft, ops) in hosts.flat_map(|host| host.split_by_worker(ops, |(group, _)| *group)) {
-            let has_losses = ops.iter().any(is_loss);
+            let has_failures = ops.iter().any(|(_, op)| op.reports_failure());
             let apply = move |worker: &mut RaftWorker| {
                 ops.into_iter()
                     .for_each(|(group, op)| op.apply(group, worker));
             };
-            if has_losses {
+            if has_failures {
                 raft.force_call(apply);
             } else {
                 let _ = raft.call(apply);

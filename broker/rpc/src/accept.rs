@@ -367,7 +367,7 @@ async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
         },
         () = connection.timed_out(), if lane == Lane::Urgent => {
             let idle_timeout = connection.context.settings.idle_timeout;
-            let error = format!("no data received for {idle_timeout:?}");
+            let error = format!("no ping was answered for {idle_timeout:?}");
             connection.context.log_limited(|| {
                 tracing::warn!(broker, ?lane, error, "inbound connection from broker failed");
             });

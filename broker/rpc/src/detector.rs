@@ -33,6 +33,9 @@ pub(super) enum LinkState {
     Closed,
     /// One direction is missing.
     AlwaysMonitored,
+    /// The broker still counts as up, but the connection to it is missing. No ping reaches it, so
+    /// its frames are not answers, and it times out unless the connection is reopened.
+    OutboundLost,
     /// The broker is up. Only these brokers are on the ring.
     MayIdle,
 }
@@ -55,6 +58,8 @@ struct MonitoredLink {
     pings_left: u32,
     /// Set while a frame is expected.
     silence: Option<Silence>,
+    /// Whether the state is [`LinkState::OutboundLost`].
+    is_outbound_lost: bool,
 }
 
 #[derive(Debug)]
@@ -140,6 +145,8 @@ impl FailureDetector {
             self.connected.insert(broker);
             // This exchanges the keepalive payloads, and tests the connections that did not change.
             self.on_activity(broker);
+            let link = self.monitored.entry(broker).or_default();
+            link.is_outbound_lost = state == LinkState::OutboundLost;
         }
     }
 
@@ -150,7 +157,9 @@ impl FailureDetector {
 
     /// Records that data arrived on the urgent connection from `broker`.
     pub(super) fn on_received(&mut self, broker: BrokerId, wants_keepalive: bool) {
-        if let Some(link) = self.monitored.get_mut(&broker) {
+        if let Some(link) = self.monitored.get_mut(&broker)
+            && !link.is_outbound_lost
+        {
             link.silence = None;
         }
         if wants_keepalive {

@@ -200,7 +200,8 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Called when the urgent connections in both directions are live and lead to the same process.
     /// `broker_info` is the description from its handshake.
     fn on_up(&self, broker: BrokerId, broker_info: Bytes);
-    /// Called when the broker's inbound urgent connection breaks or times out.
+    /// Called when the broker's inbound urgent connection breaks or times out. It also times out
+    /// if the outbound urgent connection cannot be reopened.
     fn on_down(&self, broker: BrokerId);
     /// Called when the outbound connection to a broker that stayed up is reestablished.
     /// Notifications sent in between were lost.

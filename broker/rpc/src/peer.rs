@@ -181,9 +181,11 @@ impl Peer {
         outbound.is_some() && inbound == outbound
     }
 
-    fn link_state(&self) -> LinkState {
+    fn link_state(&self, is_reported_up: bool) -> LinkState {
         if self.is_up() {
             LinkState::MayIdle
+        } else if is_reported_up {
+            LinkState::OutboundLost
         } else if self.urgent().is_some() || self.queue(Lane::Urgent).instance().is_some() {
             LinkState::AlwaysMonitored
         } else {
@@ -223,7 +225,7 @@ impl Peer {
             tracing::info!(broker = self.id, "broker is up");
             handler.on_up(self.id, connection.broker_info);
         }
-        let state = self.link_state();
+        let state = self.link_state(reported_up.is_some());
         context.detector.lock().set_link(self.id, state);
         context.link_changed.notify_one();
     }

@@ -212,6 +212,8 @@ impl Broker {
             max_batches_in_flight: plan.batches_in_flight,
             max_small_batches_in_flight: plan.small_batches_in_flight,
             quiesce_after_ticks: plan.quiet_ticks,
+            wake_ups_per_tick: plan.wake_ups_per_tick,
+            wake_up_interval_ticks: 40,
             max_groups_per_tick: plan.worker_limit,
             max_elections: plan.worker_limit,
             max_append_bytes: plan.append_bytes,

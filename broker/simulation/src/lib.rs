@@ -32,6 +32,7 @@
 //! - `transactions/` runs exactly-once copiers against the real transaction coordinator.
 //! - `tiered.rs` uploads to, reads from and deletes in an unreliable bucket.
 //! - `finish.rs` checks that the cluster converges once faults stop.
+//! - `idle_faults.rs` then checks that idle replicas notice a new leader behind a broken link.
 //! - `trace.rs` keeps the most recent events of a run.
 
 #![cfg(test)]
@@ -46,6 +47,7 @@ mod corruption;
 mod delivery;
 mod faults;
 mod finish;
+mod idle_faults;
 mod maintenance;
 mod metadata;
 mod network;
@@ -133,7 +135,11 @@ fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
         if scenario.has_uncommitted_tail {
             world.run_with_uncommitted_tail()?;
         }
-        world.finish()
+        world.finish()?;
+        if scenario.brokers == Some(3) && !scenario.is_full_cluster {
+            world.run_idle_fault()?;
+        }
+        Ok(())
     }));
     match result {
         Ok(Ok(())) => Ok(()),

@@ -160,6 +160,8 @@ pub struct Plan {
     /// The probability that a sealing round creates indexed runs.
     pub indexing_probability: f64,
     pub quiet_ticks: u32,
+    /// Half of the runs have no periodic wake-ups, which would hide an event that wakes no group.
+    pub wake_ups_per_tick: usize,
     /// How many groups a worker ticks at once, and how many elections it runs at once.
     pub worker_limit: usize,
     pub append_bytes: u64,
@@ -372,6 +374,7 @@ impl Plan {
                 dead_after_steps: [100, 400, usize::MAX][rng.random_range(0..3)],
             }),
             indexing_probability: [0.0, 0.5, 1.0][rng.random_range(0..3)],
+            wake_ups_per_tick: rng.random_range(0..=1),
             injected_bug,
         }
     }

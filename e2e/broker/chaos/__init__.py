@@ -5,9 +5,12 @@ injects faults (faults.py) while the clients of a workload (workloads.py, client
 they send and read (history.py). After the last fault, new consumers read everything, and checker.py
 searches the history for violations. Pass `-s` to see the faults and the outages that they cause.
 
+One topic has no clients, so its partitions are quiesced. Before the nemesis heals a fault, it
+checks that at most one broker keeps answering as the leader of each partition.
+
 By default, a run injects a fixed list of short faults. With LONG=1, it injects longer, random
-faults for five minutes, and a further run takes an hour on five nodes. These variables change the
-runs of test_chaos.py, of which `-k` selects one:
+faults for five minutes, at least two of which last over 30 seconds, and a further run takes an hour
+on five nodes. These variables change the runs of test_chaos.py, of which `-k` selects one:
 
     CHAOS_SEED      determines the order and length of the faults; targets also depend on leadership
     CHAOS_SECONDS   how long to inject random faults

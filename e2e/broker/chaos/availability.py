@@ -53,12 +53,12 @@ def longest(times, begin, end):
 
 
 def table(rows):
-    yield f"{'fault':<12}{'times':>6}{'cluster gap':>20}{'partition gap':>20}{'in sync again':>20}"
-    yield " " * 18 + f"{'median, worst, s':>20}" * 3
+    yield f"{'fault':<16}{'times':>6}{'cluster gap':>20}{'partition gap':>20}{'in sync again':>20}"
+    yield " " * 22 + f"{'median, worst, s':>20}" * 3
     for name in sorted({row["fault"] for row in rows}):
         fault_rows = [row for row in rows if row["fault"] == name]
         yield (
-            f"{name:<12}{len(fault_rows):>6}"
+            f"{name:<16}{len(fault_rows):>6}"
             + median_and_max(fault_rows, "longest_gap_s")
             + median_and_max(fault_rows, "longest_gap_of_a_partition_s")
             + median_and_max(fault_rows, "in_sync_after_s")

@@ -21,7 +21,9 @@ REASSIGNMENT_TIMEOUT_S = 40
 MOVED_PARTITIONS = 4
 # How long `last_copy` keeps one replica from receiving writes.
 REPLICA_LAG_S = 4
-PEER_TIMEOUT = "no data received for"
+# How long a broker is silent until the others count it as down, with a margin.
+DETECTION_S = 3
+PEER_TIMEOUT = "no ping was answered for"
 
 
 class Fault(NamedTuple):
@@ -115,6 +117,24 @@ def pair(nemesis, targets, random):
     """Partitions two nodes from each other. All other nodes still reach both."""
     nodes = targets[0], random.choice(nemesis.others(targets))
     yield from _drop_packets(nemesis, itertools.permutations(nodes))
+
+
+@fault(weight=1, duration_s=(1, 15), warnings=warnings.DISK_STALLED, symptom=PEER_TIMEOUT)
+def pair_pause(nemesis, targets, random):
+    """Like `pair`, and pauses one of the two, so that it loses leaderships to the other."""
+    with pair(nemesis, targets, random):
+        nemesis.sleep(DETECTION_S)
+        with targets[0].hanging():
+            nemesis.sleep(DETECTION_S)
+        yield
+
+
+# These faults outlast the 30 seconds for which a live broker excuses the silence of its replicas.
+LONG_FAULTS = {
+    f"long-{name}": FAULTS[name]._replace(weight=0.25, duration_s=(35, 45))
+    for name in ("pair-pause", "mute")
+}
+FAULTS |= LONG_FAULTS
 
 
 @fault(weight=1, duration_s=(5, 20))

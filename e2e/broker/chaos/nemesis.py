@@ -6,11 +6,13 @@ survive the failure of a minority of the nodes, but only if the others have full
 
 import subprocess
 import time
+from collections import Counter
 from contextlib import suppress
 from random import Random
 
 from harness import wait_until
 from harness.wire_admin import WireAdmin
+from harness.wire_client import WireClient
 
 from .clients.journal import now
 from .cluster import REPLICATION_FACTOR
@@ -29,13 +31,20 @@ KEY_NODE_PROBABILITY = 0.6
 # The probability that leaders are transferred during another fault.
 TRANSFER_PROBABILITY = 0.2
 POLL_INTERVAL_S = 0.2
+# No client uses this topic, so only the brokers' own events wake its replicas.
+IDLE_TOPIC, IDLE_PARTITIONS = "idle", 6
+# A replaced leader must stop answering in this time, which allows for a busy machine.
+STEP_DOWN_TIMEOUT_S = 15
+# A node that takes longer to respond is taken to be paused or cut off from the clients.
+RESPONSE_TIMEOUT_S = 0.5
 
 
 class Nemesis:
     def __init__(self, scenario, cluster, workload, journal):
         self.cluster, self.network, self.admin = cluster, cluster.network, WireAdmin(cluster)
         self.topics = [*workload.topics, *workload.INTERNAL_TOPICS]
-        # Descriptions of the nodes that exited, ignored SIGTERM or did not recover.
+        self._checked_topics = [*self.topics, IDLE_TOPIC]
+        # Descriptions of the nodes that exited, ignored SIGTERM, kept leading or did not recover.
         self.problems = []
         self._scenario, self._workload, self._journal = scenario, workload, journal
         self._random = Random(scenario.seed)
@@ -63,6 +72,7 @@ class Nemesis:
         transfers_leaders = fault.has_targets and random.random() < TRANSFER_PROBABILITY
         targets = self._choose_targets(name, random) if fault.has_targets else []
         target_ids = ",".join(str(node.id) for node in targets) or "-"
+        partitions = list(self.partitions(self._checked_topics))
 
         self.log(f"{name} {target_ids} for {duration_s:.0f} s")
         self._journal.write("n", name, "begin", now(), target_ids)
@@ -73,6 +83,9 @@ class Nemesis:
                 self.log("transferring leaders during the fault")
                 transfer_leaders(self, random)
             self.sleep(heal_at - time.monotonic())
+            # In Apache Kafka, a leader that is cut off from the controller does not step down.
+            if self.cluster.system.name == "millrace":
+                self._check_single_leaders(name, partitions)
         self._journal.write("n", name, "end", now())
         self.await_recovery(had_full_disk=targets if name == "full-disk" else ())
         self._journal.write("n", name, "healed", now())
@@ -85,7 +98,7 @@ class Nemesis:
                     if node not in had_full_disk:
                         self._check_running(node)
                     node.start(wait=False)
-            return not self.admin.sync_problem(self.topics)
+            return not self.sync_problem()
 
         description = "all replicas are in sync"
         if had_full_disk:
@@ -96,6 +109,9 @@ class Nemesis:
                     self.log(f"restarting node {node.id}, which is not in sync after a full disk")
                     self.stop(node)
         self.wait_until(description, is_recovered, RECOVERY_TIMEOUT_S)
+
+    def sync_problem(self):
+        return self.admin.sync_problem(self._checked_topics)
 
     def log(self, text):
         print(time.strftime("%T"), text, flush=True)
@@ -130,10 +146,10 @@ class Nemesis:
             self.problems.append(f"node {node.id} did not exit after SIGTERM")
             node.kill()
 
-    def partitions(self):
+    def partitions(self, topics=None):
         def describe():
             with suppress(OSError):
-                return self.admin.partitions(self.topics)
+                return self.admin.partitions(topics or self.topics)
 
         return self.wait_until("a broker describes the topics", describe)
 
@@ -146,6 +162,24 @@ class Nemesis:
         if errors:
             self.log(f"{request.__name__} had {len(errors)} errors, such as {errors[0]}")
         return not errors
+
+    def _check_single_leaders(self, fault_name, partitions):
+        """Reports the partitions for which several nodes keep answering as the leader."""
+        client = WireClient(self.cluster.bootstrap, RESPONSE_TIMEOUT_S)
+
+        def have_single_leaders():
+            nonlocal partitions
+            leaders = Counter()
+            for node in self.cluster.nodes.values():
+                with suppress(OSError):
+                    leaders.update(client.led_partitions(node.address, partitions))
+            partitions = [partition for partition, count in leaders.items() if count > 1]
+            return not partitions
+
+        try:
+            self.wait_until("former leaders step down", have_single_leaders, STEP_DOWN_TIMEOUT_S)
+        except TimeoutError:
+            self.problems.append(f"several nodes kept leading {partitions} during {fault_name}")
 
     def _check_running(self, node):
         if (code := node.process.poll()) is not None:

@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 
 from harness import logs, wait_until
 from harness.client_pool import STOP_TIMEOUT_S, ClientPool
+from harness.clients import create_topic
 from harness.faults import BUCKET_UNAVAILABLE
 from harness.installed import java_classes
 from harness.metrics import metric
@@ -18,14 +19,15 @@ from harness.systems import java
 from harness.wire_admin import WireAdmin
 
 from .clients.journal import Journal
-from .cluster import ChaosCluster
+from .cluster import INDEXED_SETTINGS, ChaosCluster
 from .faults import FAULTS
-from .nemesis import Nemesis
+from .nemesis import IDLE_PARTITIONS, IDLE_TOPIC, Nemesis
 from .report import Report
 from .workloads import RATE, Records
 
 JAVA_SOURCES = Path(__file__).parent / "clients" / "java"
 START_TIMEOUT_S = 120
+INDEXING_TIMEOUT_S = 240
 # How long the clients go on after the last fault.
 FAULT_FREE_S = 3
 
@@ -33,6 +35,13 @@ FAULT_FREE_S = 3
 def _downloaded_bytes(cluster):
     name = "millrace_remote_downloaded_bytes_total"
     return sum(metric(node, name) for node in cluster.nodes.values())
+
+
+def _await_indexed_runs(cluster):
+    def have_indexed():
+        return all(metric(node, "millrace_indexed_bytes_total") for node in cluster.nodes.values())
+
+    wait_until("every node has indexed runs", have_indexed, INDEXING_TIMEOUT_S, interval_s=1)
 
 
 @dataclass(frozen=True)
@@ -53,6 +62,8 @@ class Scenario:
     settings: dict = field(default_factory=dict)
     # Whether the topics keep their records in SeaweedFS.
     is_tiered: bool = False
+    # Whether the faults begin only once `load` has pushed records into indexed runs.
+    is_indexed: bool = False
     producer_stop_timeout_s: int = STOP_TIMEOUT_S
 
     def with_environment(self):
@@ -80,7 +91,8 @@ class Scenario:
         print(self)
         # Nothing can be downloaded inside the namespace.
         java_command = partial(java, classes=java_classes(JAVA_SOURCES.glob("*.java")))
-        options = {"nodes": self.nodes, "settings": self.settings, **cluster_options}
+        settings = (INDEXED_SETTINGS if self.is_indexed else {}) | self.settings
+        options = {"nodes": self.nodes, "settings": settings, **cluster_options}
         if self.is_tiered:
             install_seaweedfs()
         with (
@@ -118,11 +130,14 @@ class Scenario:
         admin = WireAdmin(cluster)
         admin.wait_until_in_sync([])
         workload.create_topics(self.is_tiered)
-        admin.wait_until_in_sync(workload.topics)
+        create_topic(cluster, IDLE_TOPIC, IDLE_PARTITIONS)
+        admin.wait_until_in_sync([*workload.topics, IDLE_TOPIC])
         workload.start_clients()
         if self.load:
             workload.start_background_load(self.load)
         wait_until("all clients are at work", workload.has_started, START_TIMEOUT_S)
+        if self.is_indexed:
+            _await_indexed_runs(cluster)
         admin.wait_until_in_sync([*workload.topics, *workload.INTERNAL_TOPICS])
 
     def _inject_faults(self, cluster, workload, expected_warnings):
@@ -141,5 +156,5 @@ class Scenario:
                 nemesis.await_recovery()
             except TimeoutError as error:
                 # Further faults could legitimately lose records, but the history so far is valid.
-                nemesis.problems.append(f"{error}: {nemesis.admin.sync_problem(nemesis.topics)}")
+                nemesis.problems.append(f"{error}: {nemesis.sync_problem()}")
         return nemesis.problems

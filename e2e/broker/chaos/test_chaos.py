@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from .checker import KINDS, TRANSACTION_KINDS
-from .faults import FAULTS
+from .faults import FAULTS, LONG_FAULTS
 from .scenario import Scenario
 from .workloads import Transactions
 
@@ -21,7 +21,8 @@ class ChaosRun:
     def report(cls, start_module_cluster, is_long):
         scenario = cls.scenario
         if is_long and not scenario.seconds:
-            scenario = replace(scenario, seconds=LONG_RUN_S)
+            faults = (*scenario.faults, *LONG_FAULTS)
+            scenario = replace(scenario, faults=faults, seconds=LONG_RUN_S)
         return scenario.with_environment().run(start_module_cluster)
 
     def test_brokers_stay_up_and_recover(self, report):
@@ -44,10 +45,10 @@ class ChaosRun:
         assert not report.findings.counts[kind], report.findings.describe(kind)
 
 
-# Together, the first three scenarios inject every fault that has a weight.
+# Together, the first three scenarios inject every fault that has a weight, except the long ones.
 class TestRecords(ChaosRun):
     scenario = Scenario(
-        ("kill", "isolate", "deaf", "slow", "full-disk", "hang", "wipe", "transfer")
+        ("kill", "isolate", "deaf", "pair-pause", "slow", "full-disk", "hang", "wipe", "transfer")
     )
 
 
@@ -90,6 +91,11 @@ class TestDrain(ChaosRun):
     scenario = Scenario(
         ("drain",) * 4 + ("pair", "reassign", "hang"), weights={"drain": 10}, nodes=4
     )
+
+
+@pytest.mark.millrace_only("Apache Kafka has no shared log")
+class TestIndexedRuns(ChaosRun):
+    scenario = Scenario(("kill", "wipe", "full-disk", "transfer"), load=4, is_indexed=True)
 
 
 class TestFiveNodes(ChaosRun):

@@ -3,6 +3,7 @@
 //! transfers its leaderships first.
 
 use super::Leadership;
+use super::announcements::Announcement;
 use super::elections::scaled_interval;
 use crate::isr::members::delays_shutdown;
 use crate::statuses::MAX_STATUS_REQUESTS;
@@ -174,6 +175,52 @@ impl Leadership {
             .spawn(self.clone().run_metadata_election());
     }
 
+    /// Makes the local leaders confirm their followers on `broker` after a broken connection. That
+    /// broker has seen this one go down, so its replicas may have voted for other leaders.
+    pub(crate) fn on_broker_reconnected(&self, broker: BrokerId) {
+        let Some(engine) = self.context.engine() else {
+            return;
+        };
+
+        let ops = engine
+            .partitions()
+            .into_iter()
+            .filter(|handle| handle.positions().role == Role::Leader)
+            .filter_map(|handle| {
+                let follower = peer_on(&handle, broker)?;
+                Some((handle.group(), LeadershipOp::PeerReconnected(follower)))
+            });
+        engine.apply_leadership_ops(&Vec::from_iter(ops));
+    }
+
+    /// Tells the local replicas whose leader has stepped down or was replaced according to
+    /// `announcements`. These use the urgent lane, so they arrive even if raft messages are lost.
+    pub(super) fn end_outdated_leaderships(&self, announcements: &[Announcement]) {
+        let Some(engine) = self.context.engine() else {
+            return;
+        };
+
+        let ops = announcements.iter().filter_map(|announcement| {
+            let leader = &announcement.leader;
+            let ended_term = if announcement.has_ended {
+                leader.term
+            } else {
+                leader.term.checked_sub(1)?
+            };
+
+            let handle = engine.partition(announcement.group)?;
+            let positions = handle.positions();
+            let is_outdated = positions.role != Role::Leaderless
+                && positions.term <= ended_term
+                && peer_on(&handle, leader.broker).is_some();
+            is_outdated.then_some((
+                announcement.group,
+                LeadershipOp::LeadershipEnded(ended_term),
+            ))
+        });
+        engine.apply_leadership_ops(&Vec::from_iter(ops));
+    }
+
     /// Returns the number of partitions matching `filter` that are led here and have an eligible
     /// target. If `attempt` is set, also starts a transfer to the target at that position, with
     /// slow brokers ordered last.
@@ -268,4 +315,12 @@ impl Leadership {
         }
         true
     }
+}
+
+/// Returns the peer ID of the partition's replica on `broker`, if it has one there.
+fn peer_on(handle: &PartitionHandle, broker: BrokerId) -> Option<PeerId> {
+    let members = handle.members();
+    members
+        .iter()
+        .find_map(|(peer, host)| (*host == broker).then_some(*peer))
 }

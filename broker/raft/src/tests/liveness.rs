@@ -8,7 +8,7 @@ use millrace_common::ports::RaftGroupId;
 const PEERS: [u64; 3] = [1, 2, 3];
 
 /// Longer than the longest election timeout.
-const TIMEOUT_TICKS: usize = 25;
+pub(super) const TIMEOUT_TICKS: usize = 25;
 
 /// Returns three replicas led by peer 1, with all brokers reported as alive.
 pub(super) fn cluster() -> Cluster {

@@ -7,6 +7,7 @@ mod learners;
 mod ledger;
 mod liveness;
 mod memory;
+mod missed_events;
 mod network;
 mod overload;
 mod quiescence;

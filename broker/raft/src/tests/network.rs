@@ -123,6 +123,8 @@ pub(super) struct Cluster {
     pub(super) nodes: BTreeMap<u64, Node>,
     pub(super) wire: FakeTransport,
     pub(super) partitioned: BTreeSet<u64>,
+    /// The senders and recipients between which messages are lost.
+    pub(super) blocked: BTreeSet<(u64, u64)>,
     pub(super) settings: RaftSettings,
 }
 
@@ -132,7 +134,12 @@ impl Cluster {
             nodes: BTreeMap::new(),
             wire: FakeTransport::default(),
             partitioned: BTreeSet::new(),
-            settings: RaftSettings::default(),
+            blocked: BTreeSet::new(),
+            settings: RaftSettings {
+                // Periodic wake-ups would hide an event that fails to wake a group.
+                wake_ups_per_tick: 0,
+                ..RaftSettings::default()
+            },
         };
         for peer in voters.iter().chain(others) {
             let disk = FakeLogStore::default();
@@ -184,7 +191,9 @@ impl Cluster {
     pub(super) fn deliver(&mut self, message: Message) {
         let (from, to) = (message.from, message.to);
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
-        let is_cut = self.partitioned.contains(&from) || self.partitioned.contains(&to);
+        let is_cut = self.partitioned.contains(&from)
+            || self.partitioned.contains(&to)
+            || self.blocked.contains(&(from, to));
         let mut arrived = false;
         if let (false, Some(node)) = (is_cut, self.nodes.get_mut(&to)) {
             arrived = node.worker.message(GROUP, message) == Delivery::Accepted;

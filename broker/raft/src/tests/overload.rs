@@ -65,6 +65,8 @@ impl Simulation {
             settings: RaftSettings {
                 max_groups_per_tick: WORKER_LIMIT,
                 max_elections: WORKER_LIMIT,
+                // `settle` waits until all groups are quiesced at once.
+                wake_ups_per_tick: 0,
                 ..RaftSettings::default()
             },
             sent_messages: 0,

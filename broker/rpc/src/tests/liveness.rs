@@ -162,6 +162,32 @@ async fn silent_broker_times_out() {
     assert!(one.peers.silence(2) >= Duration::from_secs(2));
 }
 
+#[tokio::test]
+async fn broker_that_cannot_be_dialed_goes_down_although_its_frames_arrive() {
+    let one = Broker::start(PeerSettings {
+        idle_timeout: Duration::from_secs(2),
+        ..settings(1)
+    })
+    .await;
+    let from_one = accept_urgent(&one, &hello(2)).await;
+    let (mut to_one, mut frame_mac) = dial_urgent(&one, 2).await;
+    one.until_recorded("broker 2 comes up", |recorder| {
+        !recorder.ups_and_downs().is_empty()
+    })
+    .await;
+
+    // The listener is already closed, so broker 1 cannot reopen this connection.
+    drop(from_one);
+    let ping = OutgoingFrame::keepalive(FrameKind::Ping, KeepaliveClocks::default(), &Bytes::new());
+    let goes_down = async {
+        while !one.recorder.events().contains(&Event::Down(2)) {
+            let _ = to_one.write_all(&encode(&ping, &mut frame_mac)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    within("broker 2 goes down", goes_down).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_whose_frames_wait_for_a_blocked_reader_stays_up() {
     let idle_timeout = Duration::from_secs(2);

@@ -102,6 +102,8 @@ impl Leadership {
             );
             return None;
         };
+        self.end_outdated_leaderships(&batch.announcements);
+
         // The image is read under the lock, so that `confirm_announcements` cannot miss a batch.
         let mut inbox = self.inbox.lock();
         let image = self.context.metadata.get()?.image();

@@ -74,6 +74,22 @@ async fn leadership_without_a_successor_ends() {
 }
 
 #[test]
+fn step_down_is_final_only_for_the_process_that_announced_it() {
+    let leaders = LeaderCache::default();
+    leaders.store_remote(vec![Announcement {
+        has_ended: true,
+        ..Announcement::current(GROUP, leader(3, 2))
+    }]);
+    store_remote(&leaders, GROUP, leader(3, 2));
+    assert_eq!(leaders.get(GROUP), None);
+
+    leaders.end_process(2);
+    assert_eq!(leaders.get(GROUP), None);
+    store_remote(&leaders, GROUP, leader(3, 2));
+    assert_eq!(leaders.get(GROUP), Some(leader(3, 2)));
+}
+
+#[test]
 fn deleted_partitions_are_no_longer_announced() {
     let leaders = LeaderCache::default();
     let groups = (0..=MIN_PRUNED_PARTITIONS as u64).map(RaftGroupId);
