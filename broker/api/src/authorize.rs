@@ -73,8 +73,8 @@ impl RequestContext {
 
     /// Authorizes an operation on a topic that the request identifies by name or by ID.
     ///
-    /// Kafka reports an unknown ID to every caller, which reveals the IDs that do exist. Here an
-    /// unknown ID is denied, unless no topic is hidden from the caller.
+    /// An unknown ID has no name to authorize. As in Kafka, every caller gets a retriable error for
+    /// it, because clients treat a denial as fatal and the topic may be new or just deleted.
     pub(super) fn authorize_topic(
         &self,
         operation: Operation,
@@ -87,18 +87,8 @@ impl RequestContext {
             return self.authorize(operation, ResourceType::Topic, name);
         }
         let image = self.broker.metadata.image();
-        if let Some(name) = image.topic_name(id) {
-            return self.authorize(operation, ResourceType::Topic, name);
-        }
-        let sees_all = || access.allows_all(&image.acls, Operation::Describe, ResourceType::Topic);
-        Err(match self.sees_all_topics.get_or_init(sees_all) {
-            true => ErrorCode::UnknownTopicId,
-            false => self.deny(
-                operation,
-                ResourceType::Topic,
-                &millrace_wire::uuid::to_text(*id),
-            ),
-        })
+        let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+        self.authorize(operation, ResourceType::Topic, &topic.name)
     }
 
     /// Authorizes the creation of a topic, by a right on the cluster or on the topic.

@@ -5,12 +5,12 @@ use super::alter::{authorize_resource, resource};
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, loggers, text};
 use millrace_config::{
-    BrokerConfig, ClientMetricsSettings, ConfigEntry, GroupSettings, TopicSettings, topic_name,
+    BrokerConfig, ClientMetricsSettings, ConfigEntry, GroupSettings, Support, TopicSettings,
+    topic_name,
 };
 use millrace_metadata::acls::Operation;
 use millrace_metadata::{ConfigResource, MetadataImage};
 use millrace_process::log_filter::LogFilter;
-use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::messages::describe_configs_response::{
@@ -18,6 +18,7 @@ use millrace_wire::messages::describe_configs_response::{
 };
 use millrace_wire::messages::traits::Encodable as _;
 use millrace_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use millrace_wire::{ErrorCode, ignored_config};
 use std::collections::HashSet;
 
 pub async fn handle(
@@ -192,9 +193,10 @@ impl ConfigDescriber<'_> {
         setting.config_source = entry.source.id();
         setting.is_sensitive = entry.is_sensitive;
         setting.config_type = entry.kind.id();
-        setting.documentation = self
-            .with_documentation
-            .then(|| StrBytes::from_static_str(entry.doc));
+        setting.documentation = self.with_documentation.then(|| match entry.support {
+            Support::Ignored(reason) => text(ignored_config::documentation(entry.doc, reason)),
+            Support::Supported | Support::Rejected(_) => StrBytes::from_static_str(entry.doc),
+        });
         if self.with_synonyms {
             let synonyms = entry.synonyms.into_iter().map(|synonym| {
                 let mut described = DescribeConfigsSynonym::default();

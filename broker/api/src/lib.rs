@@ -43,6 +43,7 @@ mod describe_quorum;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
+mod disable_tiering;
 mod elect_leaders;
 mod end_txn;
 mod fetch;
@@ -172,8 +173,6 @@ pub struct RequestContext {
     request_bytes: usize,
     throttle: RequestThrottle,
     executor: Arc<Mutex<work::Executor>>,
-    /// Whether the caller may describe every topic, once that has been needed.
-    sees_all_topics: OnceLock<bool>,
 }
 
 /// Set once a request has finished the work that must happen in request order, so that the
@@ -292,7 +291,6 @@ pub fn serve(
         request_bytes: body.len(),
         throttle: RequestThrottle::new(broker),
         executor: Arc::default(),
-        sees_all_topics: OnceLock::new(),
     };
 
     let start = move |ctx: RequestContext| match ctx.throttle.timer() {

@@ -2,6 +2,7 @@
 
 use super::describe::{ConfigEntry, ConfigSource, SynonymEntry};
 use super::overrides::ConfigChange;
+use super::setting::Support;
 use super::value::ConfigType;
 use millrace_limits::{Pattern, Syntax, WorkBudget};
 use std::collections::BTreeMap;
@@ -192,6 +193,7 @@ impl ClientMetricsSettings {
                 is_sensitive: false,
                 kind,
                 doc,
+                support: Support::Supported,
                 synonyms: synonym.into_iter().collect(),
             }
         };

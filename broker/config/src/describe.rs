@@ -3,7 +3,7 @@
 use super::broker::BrokerConfig;
 use super::group::GroupSettings;
 use super::overrides::Overrides;
-use super::setting::{Scope, Setting};
+use super::setting::{Scope, Setting, Support};
 use super::table;
 use super::topic::TopicSettings;
 use super::value::{ConfigType, Value};
@@ -64,6 +64,7 @@ pub struct ConfigEntry {
     pub is_sensitive: bool,
     pub kind: ConfigType,
     pub doc: &'static str,
+    pub support: Support,
     /// The value from each source that has one, starting with the effective value.
     pub synonyms: Vec<SynonymEntry>,
 }
@@ -226,6 +227,7 @@ fn entry(row: &'static Setting, value: Option<Value>, synonyms: Vec<SynonymEntry
         is_sensitive: row.is_sensitive(),
         kind: row.kind,
         doc: row.doc,
+        support: row.support,
         synonyms,
     }
 }

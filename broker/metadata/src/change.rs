@@ -3,7 +3,6 @@
 
 use super::acls::{AclRecord, AclsChanged};
 pub use super::broker_state::BrokerStateRecord;
-use super::deleted_topics::DeletedTopicRecord;
 use super::features::{HAS_TEST_LEVEL, LevelRange, MillraceVersion, TEST_LEVEL, TEST_LEVEL_TOPIC};
 use super::owners::OwnerRecord;
 use super::quotas::{EntityQuotas, QuotasChanged};
@@ -385,8 +384,6 @@ pub struct MetadataSnapshot {
     pub acls: Vec<AclRecord>,
     #[prost(message, optional, tag = "23")]
     pub scram: Option<ScramChanged>,
-    #[prost(message, repeated, tag = "24")]
-    pub deleted_topics: Vec<DeletedTopicRecord>,
     /// The objects that each tenant owns, by principal.
     #[prost(btree_map = "string, message", tag = "25")]
     pub owners: BTreeMap<String, OwnerRecord>,

@@ -6,7 +6,7 @@
 
 use super::BrokerId;
 use super::image::{Broker, MetadataImage};
-use millrace_wire::features::find;
+use millrace_wire::features::{DISABLED, find};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -171,6 +171,9 @@ pub(super) fn update(
         };
         if *level < 0 {
             return reject("Feature levels must not be negative.");
+        }
+        if *level == 0 && DISABLED.contains(&feature.as_str()) {
+            continue;
         }
         let Some(range) = supported().remove(feature) else {
             return reject(&format!(

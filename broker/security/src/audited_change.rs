@@ -194,8 +194,11 @@ impl ChangeList<'_> {
     }
 
     fn topic(&mut self, id: &Uuid, description: impl Into<String>) {
-        let name = self.image.topic_name(id).unwrap_or_default();
-        self.push(ResourceType::Topic, name, description);
+        let name = match self.image.topic_by_id(id) {
+            Some(topic) => topic.name.clone(),
+            None => millrace_wire::uuid::to_text(*id),
+        };
+        self.push(ResourceType::Topic, &name, description);
     }
 
     fn creation(&mut self, name: &str, partitions: usize, configs: &BTreeMap<String, String>) {

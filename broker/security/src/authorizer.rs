@@ -105,12 +105,6 @@ impl Access {
         sample_names(acls, kind).any(|name| self.allows(acls, operation, kind, &name))
     }
 
-    /// Returns true if the operation is allowed on every possible resource of this type.
-    pub fn allows_all(&self, acls: &Acls, operation: Operation, kind: ResourceType) -> bool {
-        !self.is_restricted
-            || sample_names(acls, kind).all(|name| self.allows(acls, operation, kind, &name))
-    }
-
     /// Returns the allowed operations as the bit field of Kafka's responses (KIP-430).
     pub fn operations(&self, acls: &Acls, kind: ResourceType, name: &str) -> i32 {
         use Operation::*;

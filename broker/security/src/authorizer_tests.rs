@@ -105,7 +105,6 @@ fn any_acl_on_a_resource_ends_access_for_everyone() {
     }]);
     assert!(access.allows(&acls, Read, Topic, "b"));
     assert!(!access.allows(&acls, Read, Topic, "a-1"));
-    assert!(!access.allows_all(&acls, Read, Topic));
 }
 
 #[test]

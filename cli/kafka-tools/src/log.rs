@@ -1,5 +1,6 @@
 //! Logging to standard error in the layout of Kafka's tools: `[time] LEVEL message (source)`.
 
+use millrace_client::admin::{ConfigResource, ResourceType};
 use millrace_process::{InvalidLogVariable, Logging};
 use std::fmt;
 use tracing::{Event, Subscriber};
@@ -51,4 +52,17 @@ pub fn fatal(source: &str, message: &str) {
 /// Logs an error as Kafka's tools do, with its cause on the next line.
 pub fn error(source: &str, message: &str, cause: &str) {
     eprintln!("[{}] ERROR {message} ({source})\n{cause}", now());
+}
+
+/// Prints warnings about the settings of a topic or a broker. They go to standard error, because
+/// scripts parse the output.
+pub fn config_warnings(resource: &ConfigResource, warnings: &[String]) {
+    let owner = match resource.kind {
+        ResourceType::Broker if resource.name.is_empty() => "all brokers".to_owned(),
+        ResourceType::Broker => format!("broker {}", resource.name),
+        _ => format!("topic {}", resource.name),
+    };
+    for warning in warnings {
+        eprintln!("Warning: on {owner}, {warning}");
+    }
 }

@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from confluent_kafka.admin import ConfigResource, NewTopic
 from harness import wait_until
 from harness.clients import TIMEOUT_S
@@ -47,6 +48,21 @@ def test_setting_is_edited_and_reset(console, admin, topic):
     console.change("Reset retention.ms", "Reset")
     expect(console.button("Reset retention.ms")).to_have_count(0)
     assert setting(admin, topic, "retention.ms") == default
+
+
+@pytest.mark.expect_warnings("has no effect")
+def test_ignored_setting_is_explained(console, name):
+    reason = "every record is synced"
+    console.open(f"/topics?q={name}")
+    console.change("Create topic", "Create", {"Name": name, "Other settings": "flush.ms=10"})
+    expect(console.page.get_by_text(f"flush.ms has no effect: {reason}")).to_be_visible()
+
+    console.open(f"/topics/{name}?tab=settings")
+    expect(console.rows("settings", "flush.ms")).to_contain_text(f"No effect {reason}")
+    expect(console.rows("settings", "cleanup.policy")).not_to_contain_text("No effect")
+
+    console.button("Edit flush.ms").click()
+    expect(console.dialog).to_contain_text(f"no effect: {reason}")
 
 
 def test_partitions_are_added(console, admin, topic):

@@ -1,8 +1,10 @@
 """`topic`. Kafka's brokers learn of a change after the response, so the checks wait for it."""
 
+import pytest
 from confluent_kafka.admin import ConfigResource
 from harness import wait_until
 from harness.clients import TIMEOUT_S
+from harness.systems import Kafka
 from harness.topic_data import messages, write
 
 from .runner import also_on_kafka, row
@@ -36,6 +38,23 @@ def test_topic_is_created_altered_and_deleted(ctl, admin, name):
     assert "absent does not exist" in ctl.error_of(f"topic delete {name} absent --yes")
     ctl.confirm(f"topic delete {name}")
     wait_until("the topic is gone", lambda: partitions() == 0)
+
+
+@pytest.mark.expect_warnings("has no effect")
+def test_ignored_setting_is_explained_only_if_the_cluster_ignores_it(ctl, cluster, name):
+    unclean = "unclean.leader.election.enable"
+    created = ctl.run(f"topic create {name} -c flush.ms=10 -c retention.ms=3600000").stderr
+    altered = ctl.run(f"topic alter {name} -c {unclean}=true").stderr
+    config = ctl.json(f"topic describe {name}")["config"]
+
+    if isinstance(cluster.system, Kafka):
+        assert "no effect" not in f"{created}{altered}{config}"
+    else:
+        reason = "no effect: every record is synced to disk before it is acknowledged"
+        assert created == f"warning: flush.ms has {reason}\n"
+        assert altered.startswith(f"warning: {unclean} has no effect: unclean elections")
+        assert row(config, name="flush.ms", note=reason)
+        assert row(config, name="retention.ms", note=None)
 
 
 def test_partial_failure_is_reported_for_each_topic(ctl, topic):

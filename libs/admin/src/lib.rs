@@ -8,6 +8,7 @@
 //! - [`lag`] and [`offsets`] are about the positions of consumer groups.
 //! - [`source`] reads records, and [`outage`] explains why none arrive.
 //! - [`acls`], [`users`] and [`transactions`] manage what their names say.
+//! - [`ignored_settings`] warns about settings that have no effect.
 //! - [`rest`] calls a schema registry or Kafka Connect, for [`registry`] and [`connectors`].
 //! - [`http`] builds the HTTP clients of [`rest`] and of the services.
 //! - [`secrets`] hides credentials, and [`text`] reads files and recognizes printable bytes.
@@ -20,6 +21,7 @@ pub mod diagnosis;
 pub mod drain;
 pub mod health;
 pub mod http;
+pub mod ignored_settings;
 pub mod lag;
 pub mod offsets;
 pub mod outage;

@@ -63,6 +63,13 @@ pub const SUPPORTED: [Feature; 4] = [
     TRANSACTION_VERSION,
 ];
 
+/// Kafka's features that this release lacks. Their level is always 0, which means disabled.
+pub const DISABLED: [&str; 3] = [
+    "eligible.leader.replicas.version",
+    "share.version",
+    "streams.version",
+];
+
 pub fn find(name: &str) -> Option<Feature> {
     SUPPORTED.into_iter().find(|feature| feature.name == name)
 }

@@ -17,6 +17,7 @@
 //! - [`properties`]: Java's `.properties` file format.
 //! - [`meta_properties`]: the file that ties a log directory to a cluster and a broker.
 //! - [`features`]: the cluster-wide features and the levels that this release supports.
+//! - [`ignored_config`]: the notice that a described setting has no effect.
 //! - [`dynamic_voter`]: the text form of the initial controllers.
 //! - [`uuid`]: the text form of Kafka's UUIDs.
 //!
@@ -38,6 +39,7 @@ mod error_code;
 pub mod features;
 pub mod frame;
 pub mod group_records;
+pub mod ignored_config;
 pub mod messages;
 pub mod meta_properties;
 mod own;

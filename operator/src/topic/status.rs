@@ -8,6 +8,7 @@ use crate::dependent::Outcome;
 use crate::dependent::owner::Contender as _;
 use crate::report::HasConditions;
 use jiff::Timestamp;
+use millrace_settings::{Support, table};
 
 impl HasConditions for KafkaTopicStatus {
     fn conditions(&self) -> &[Condition] {
@@ -40,12 +41,26 @@ pub fn build(
     {
         message.push_str("; to delete this object and keep its topic, set deletionPolicy: Retain");
     }
-    let ready_message = match &status.recreated {
-        Some(recreation) => format!("the topic matches its spec, but {}", describe(recreation)),
-        None => "the topic matches its spec".to_owned(),
-    };
+    let ready_message = ready_message(topic, &status);
     outcome.set_conditions(&mut status.conditions, &ready_message, generation, at);
     status
+}
+
+/// Returns the message for a topic that is ready, with everything that its owner may not expect.
+fn ready_message(topic: &KafkaTopic, status: &KafkaTopicStatus) -> String {
+    let mut caveats = Vec::from_iter(status.recreated.iter().map(describe));
+    for name in topic.spec.config.keys() {
+        let support = table::topic_setting(name).map(|setting| setting.support);
+        if let Some(Support::Ignored(reason)) = support {
+            caveats.push(format!("{name} has no effect: {reason}"));
+        }
+    }
+
+    if caveats.is_empty() {
+        "the topic matches its spec".to_owned()
+    } else {
+        format!("the topic matches its spec, but {}", caveats.join("; "))
+    }
 }
 
 /// Returns the previous status, with the topic name that the spec has now.

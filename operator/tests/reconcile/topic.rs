@@ -280,3 +280,15 @@ async fn failure_to_prepare_a_reassignment_is_reported_and_retried() {
     let has_reassigned = || harness.count_in_log("action=Reassign") > 0;
     harness.wait_until("the reassignment", has_reassigned).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn status_explains_settings_without_effect() {
+    let harness = with_ready_topic("Retain").await;
+    let config = json!({ "flush.ms": 10, "retention.ms": 60_000 });
+    harness.patch_spec(TOPIC, json!({ "config": config }));
+    assert_eq!(
+        harness.wait_for_reason(TOPIC, "Ready").await,
+        "the topic matches its spec, but flush.ms has no effect: every record is synced to disk \
+         before it is acknowledged"
+    );
+}

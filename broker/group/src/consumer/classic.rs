@@ -10,6 +10,7 @@ use crate::catalog::TopicCatalog;
 use crate::classic::protocols::common_protocols;
 use crate::classic::{JoinParams, LeaveResult, LeavingMember, MemberIdentity, SyncParams};
 use crate::effects::{JoinResult, SyncResult};
+use crate::settings::MigrationPolicy;
 use crate::timers::Timer;
 use crate::{Name, StepContext};
 use bytes::Bytes;
@@ -47,7 +48,7 @@ impl ConsumerGroup {
         join: JoinParams,
     ) -> Result<JoinResult, ErrorCode> {
         let inconsistent = ErrorCode::InconsistentGroupProtocol;
-        if !self.supports(&join) {
+        if ctx.settings.consumer.migration == MigrationPolicy::Disabled || !self.supports(&join) {
             return Err(inconsistent);
         }
         if join.member_id.is_empty()

@@ -1,7 +1,10 @@
 //! Online migration between the classic and consumer protocols.
 
-use super::harness::check;
+use super::harness::{Harness, check, settings};
+use crate::settings::MigrationPolicy;
+use crate::state_machine::GroupStateMachine;
 use expect_test::expect;
+use std::sync::Arc;
 
 #[test]
 fn classic_group_upgrades_member_by_member_and_downgrades() {
@@ -238,5 +241,25 @@ fn classic_member_stays_while_its_target_is_unreleased() {
             > members g
               Reconciling 3/3 uniform (a 3: [] target [t/1]; c 2: [t/0,1] target [t/0])
         "#]],
+    );
+}
+
+#[test]
+fn classic_member_cannot_join_a_consumer_group_if_migration_is_disabled() {
+    let mut settings = settings();
+    settings.consumer.migration = MigrationPolicy::Disabled;
+    let mut harness = Harness::new();
+    harness.state_machine = GroupStateMachine::new(settings, Arc::default());
+
+    let trace = harness.run(
+        "
+        topics t=2
+        beat g c 0 topics=t
+        join g a range wants=t
+        ",
+    );
+    assert!(
+        trace.contains("a joins: InconsistentGroupProtocol"),
+        "{trace}"
     );
 }

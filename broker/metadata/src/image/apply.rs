@@ -67,12 +67,6 @@ impl MetadataImage {
                         .remove(index, &decode_uuid(&record.id)?, &mut self.usage)
                 {
                     self.note_remote_deletion(&topic, tenant.unwrap_or_default());
-                    self.deleted_topics.insert(
-                        topic.id,
-                        &topic.name,
-                        index,
-                        tenant.unwrap_or_default(),
-                    );
                 }
             }
             ChangeKind::PartitionsAdded(record) => {

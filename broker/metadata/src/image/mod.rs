@@ -18,7 +18,6 @@ pub use topic::{INTERNAL_TOPICS, Topic, is_internal};
 
 use crate::acls::Acls;
 use crate::change::{BrokerStateRecord, ObservedProgress};
-use crate::deleted_topics::DeletedTopics;
 use crate::remote::RemoteStorageState;
 use crate::{
     BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
@@ -73,7 +72,6 @@ pub struct MetadataImage {
     pub quotas: Quotas,
     pub acls: Acls,
     pub scram: ScramCredentials,
-    deleted_topics: DeletedTopics,
     /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
     pub usage: ImageUsage,
     pub owners: Owners,
@@ -104,7 +102,6 @@ impl Default for MetadataImage {
             quotas: Quotas::default(),
             acls: Acls::default(),
             scram: ScramCredentials::default(),
-            deleted_topics: DeletedTopics::default(),
             usage: ImageUsage::default(),
             owners: Owners::default(),
             fenced_replicas: BTreeSet::new(),
@@ -123,12 +120,6 @@ impl MetadataImage {
 
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
         self.topics.by_id(id)
-    }
-
-    /// Returns the name of a topic that exists or was deleted recently.
-    pub fn topic_name(&self, id: &Uuid) -> Option<&str> {
-        let current = self.topic_by_id(id).map(|topic| topic.name.as_str());
-        current.or_else(|| self.deleted_topics.name(id))
     }
 
     pub fn partition_of(&self, group: RaftGroupId) -> Option<&Partition> {

@@ -1,7 +1,7 @@
 //! Converts the image to and from the snapshot of the metadata raft group. Derived state, such as
 //! the usage totals, is not stored: loading rebuilds it with the code that applies changes.
 
-use super::{Broker, MetadataImage, Topic, decode_uuid};
+use super::{Broker, MetadataImage, Topic};
 use crate::acls::AclsChanged;
 use crate::change::{ConfigsChanged, MetadataSnapshot};
 use crate::{MetadataFault, ScramChanged, quotas};
@@ -32,7 +32,6 @@ impl MetadataImage {
             quotas: quotas::records(&self.quotas),
             acls: self.acls.records(),
             scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
-            deleted_topics: self.deleted_topics.records(),
             owners: self.owners.records(),
             features: self
                 .features
@@ -89,14 +88,6 @@ impl MetadataImage {
         })?;
         if let Some(record) = &snapshot.scram {
             image.change_scram(record);
-        }
-        for record in &snapshot.deleted_topics {
-            image.deleted_topics.insert(
-                decode_uuid(&record.id)?,
-                &record.name,
-                record.index,
-                &record.tenant,
-            );
         }
         image.fenced_replicas.extend(&snapshot.fenced_replicas);
         image

@@ -126,27 +126,6 @@ fn full_image_accepts_an_acl_that_denies() {
 }
 
 #[test]
-fn tenant_that_deletes_many_topics_evicts_only_their_names() {
-    let mut controller = TestController::upgraded(1);
-    let mut create_and_delete = |principal: &str, name: &str| {
-        let id = topic(controller.submit(create(name, 1)).unwrap()).id;
-        controller
-            .submit(by(principal, MetadataCommand::DeleteTopic(id)))
-            .unwrap();
-        id
-    };
-    let first = ["admin", "alice", "mallory"].map(|name| create_and_delete(name, name));
-    for number in 0..1000 {
-        create_and_delete("mallory", &format!("t{number}"));
-    }
-    let image = controller.image();
-    let names = first.map(|id| image.topic_name(&id));
-    assert_eq!(names, [Some("admin"), Some("alice"), None]);
-    let restored = controller.restored().to_snapshot().deleted_topics;
-    assert!(restored.iter().any(|topic| topic.tenant == "alice"));
-}
-
-#[test]
 fn images_share_their_configs_until_one_is_written() {
     let mut controller = TestController::upgraded(1);
     for (command, is_shared) in [

@@ -271,6 +271,19 @@ fn find_coordinator() -> millrace_wire::messages::FindCoordinatorRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn absent_kafka_feature_can_be_disabled_but_a_misspelled_one_cannot() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    for (feature, expected) in [
+        ("eligible.leader.replicas.version", ErrorCode::None),
+        ("groups.version", ErrorCode::InvalidUpdateVersion),
+    ] {
+        let (code, _) = update_feature(&mut client, 2, feature, 0, SAFE_DOWNGRADE, false).await;
+        assert_eq!(code, expected, "{feature}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_feature_updates_are_rejected() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;

@@ -7,8 +7,9 @@ mod quotas;
 mod scram;
 
 use crate::failure::{CommandError, Failure, describe_error};
-use crate::{Output, args, connect};
+use crate::{Output, args, connect, log};
 use entity::{Entity, EntityType};
+use millrace_admin::ignored_settings;
 use millrace_client::Client;
 use millrace_client::admin::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, GroupFilter, ResourceType,
@@ -92,6 +93,10 @@ async fn alter(
             .map(|(name, value)| AlterConfig::Set(name.to_owned(), value.to_owned())),
     );
     client.alter_configs(&resource, &changes, false).await?;
+
+    let names = Vec::from_iter(set.iter().map(|(name, _)| name));
+    let warnings = ignored_settings::after_change(client, &resource, &names).await;
+    log::config_warnings(&resource, &warnings);
     print_completed(entity, out)
 }
 
@@ -265,9 +270,11 @@ async fn describe_one(
         .filter(|entry| show_all || is_dynamic(kind, name, entry))
         .collect();
     visible.sort_by(|a, b| a.name.cmp(&b.name));
-    for entry in visible {
+    for entry in &visible {
         writeln!(out, "{}", format_entry(entry))?;
     }
+    out.flush()?;
+    log::config_warnings(&resource, &ignored_settings::among(visible));
     Ok(())
 }
 
@@ -338,6 +345,7 @@ mod tests {
             source: ConfigSource::DynamicTopic,
             is_sensitive: false,
             is_read_only: false,
+            ignored_reason: None,
             synonyms: vec![
                 synonym(
                     "cleanup.policy",

@@ -2,7 +2,8 @@
 
 use super::options::{DescribeFilter, TopicsArgs};
 use super::{TopicCommandError, matching_topics, require_match};
-use crate::Output;
+use crate::{Output, log};
+use millrace_admin::ignored_settings;
 use millrace_client::admin::{ConfigEntry, ConfigResource, ConfigSource, Reassignment};
 use millrace_client::{Client, Error, Partition, Topic, TopicPartition, uuid};
 use std::collections::BTreeMap;
@@ -59,14 +60,18 @@ pub async fn run(
 
     let moving = client.list_reassignments().await.unwrap_or_default();
     for topic in topics {
-        let configs = client
-            .describe_configs(&ConfigResource::topic(&topic.name))
-            .await?;
+        let resource = ConfigResource::topic(&topic.name);
+        let configs = client.describe_configs(&resource).await?;
         let alive = &client.metadata().brokers;
         let is_broker_alive = |id: i32| alive.is_empty() || alive.contains_key(&id);
         out.write_all(
             format_topic(&topic, &configs, &moving, filter, &is_broker_alive).as_bytes(),
         )?;
+
+        if filter.describes_topics() {
+            out.flush()?;
+            log::config_warnings(&resource, &ignored_settings::among(&configs));
+        }
     }
     Ok(())
 }
@@ -241,6 +246,7 @@ mod tests {
             source,
             is_sensitive: false,
             is_read_only: false,
+            ignored_reason: None,
             synonyms: Vec::new(),
         };
         let configs = [

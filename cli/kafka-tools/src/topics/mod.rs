@@ -6,7 +6,8 @@ mod options;
 use crate::failure::{self, Failure};
 use crate::pattern::TopicPattern;
 use crate::{Output, args, log};
-use millrace_client::admin::{NewPartitions, NewTopic, TopicRef};
+use millrace_admin::ignored_settings;
+use millrace_client::admin::{ConfigResource, NewPartitions, NewTopic, TopicRef};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
 use options::TopicsArgs;
@@ -123,7 +124,9 @@ async fn create(
         ));
     }
 
-    let mut results = client.create_topics(&[topic], false).await?;
+    let mut results = client
+        .create_topics(std::slice::from_ref(&topic), false)
+        .await?;
     match results.pop() {
         Some(Err(error))
             if error.code() == Some(ErrorCode::TopicAlreadyExists) && args.if_not_exists =>
@@ -131,7 +134,13 @@ async fn create(
             Ok(())
         }
         Some(Err(error)) => Err(error.into()),
-        Some(Ok(_)) | None => Ok(writeln!(out, "Created topic {name}.")?),
+        Some(Ok(_)) | None => {
+            let resource = ConfigResource::topic(name);
+            let names = Vec::from_iter(topic.configs.iter().map(|(name, _)| name.as_str()));
+            let warnings = ignored_settings::after_change(client, &resource, &names).await;
+            log::config_warnings(&resource, &warnings);
+            Ok(writeln!(out, "Created topic {name}.")?)
+        }
     }
 }
 

@@ -282,3 +282,31 @@ fn quickstart_topic_lifecycle() {
         "Error while executing topic command : Topic 'TOPIC' does not exist as expected\n"
     );
 }
+
+#[test]
+fn ignored_settings_cause_warnings_only_on_standard_error() {
+    let broker = BackgroundBroker::start();
+    let warnings = |line: &str| {
+        let line = format!("{line} --bootstrap-server {}", broker.bootstrap);
+        let output = run_tool(&Vec::from_iter(line.split(' ')), "");
+        assert!(output.status.success(), "{line}: {output:?}");
+        assert!(!String::from_utf8_lossy(&output.stdout).contains("no effect"));
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+
+    for line in [
+        "kafka-topics --topic t --create --config flush.ms=1 --config retention.ms=60000",
+        "kafka-topics --topic t --describe",
+        "kafka-configs --topic t --alter --add-config flush.ms=2",
+        "kafka-configs --topic t --describe --all",
+    ] {
+        let expected = "Warning: on topic t, flush.ms has no effect: every record is synced to \
+                        disk before it is acknowledged\n";
+        assert_eq!(warnings(line), expected, "{line}");
+    }
+
+    let effective = "kafka-configs --topic t --alter --add-config retention.ms=70000";
+    assert_eq!(warnings(effective), "");
+    let threads = "kafka-configs --broker-defaults --alter --add-config num.io.threads=9";
+    assert!(warnings(threads).contains("on all brokers, num.io.threads has no effect"));
+}

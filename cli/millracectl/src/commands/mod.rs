@@ -103,7 +103,11 @@ async fn settings_of(
             entry.value.as_deref()
         };
         let value = value.map(|value| hide_setting(&entry.name, value));
-        fields! { name: entry.name, source: entry.source.name(), value: value }
+        let note = entry
+            .ignored_reason
+            .as_ref()
+            .map(|reason| format!("no effect: {reason}"));
+        fields! { name: entry.name, source: entry.source.name(), value: value, note: note }
     });
     Ok(rows.collect())
 }

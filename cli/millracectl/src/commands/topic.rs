@@ -9,6 +9,7 @@ use clap::{ArgGroup, Args, Subcommand, value_parser};
 use millrace_admin::health::{
     drop_unreachable_leaders, is_offline, is_under_replicated, reachable_offsets,
 };
+use millrace_admin::ignored_settings;
 use millrace_admin::offsets::{self, Offsets, Position};
 use millrace_client::admin::{
     AlterConfig, ConfigResource, NewPartitions, NewTopic, OffsetSpec, TopicRef,
@@ -185,8 +186,8 @@ async fn create(options: CreateOptions, session: &Session) -> Result<()> {
     let configs = Vec::from_iter(
         options
             .config
-            .into_iter()
-            .map(|(name, value)| (name, Some(value))),
+            .iter()
+            .map(|(name, value)| (name.clone(), Some(value.clone()))),
     );
     let topics = Vec::from_iter(options.names.iter().map(|name| NewTopic {
         name: name.clone(),
@@ -195,7 +196,14 @@ async fn create(options: CreateOptions, session: &Session) -> Result<()> {
         configs: configs.clone(),
         ..NewTopic::default()
     }));
-    let results = session.kafka().await?.create_topics(&topics, false).await?;
+    let kafka = session.kafka().await?;
+    let results = kafka.create_topics(&topics, false).await?;
+
+    // The new topics have the same settings, so one of them stands for all.
+    if let Some(created) = results.iter().position(Result::is_ok) {
+        warn_about_ignored(&kafka, &options.names[created], &options.config).await;
+    }
+
     let results = options.names.iter().zip(results).filter(|(name, result)| {
         let code = result.as_ref().err().and_then(|error| error.code());
         let is_skipped = options.if_not_exists && code == Some(ErrorCode::TopicAlreadyExists);
@@ -205,6 +213,15 @@ async fn create(options: CreateOptions, session: &Session) -> Result<()> {
         !is_skipped
     });
     session.report("topic", "created", results)
+}
+
+/// Warns about those of a topic's new settings that have no effect.
+async fn warn_about_ignored(kafka: &Client, topic: &str, settings: &[(String, String)]) {
+    let resource = ConfigResource::topic(topic);
+    let names = Vec::from_iter(settings.iter().map(|(name, _)| name.as_str()));
+    for warning in ignored_settings::after_change(kafka, &resource, &names).await {
+        output::note(format!("warning: {warning}"));
+    }
 }
 
 async fn describe(name: &str, includes_defaults: bool, session: &Session) -> Result<()> {
@@ -253,8 +270,8 @@ async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
 
     let set = options
         .config
-        .into_iter()
-        .map(|(name, value)| AlterConfig::Set(name, value));
+        .iter()
+        .map(|(name, value)| AlterConfig::Set(name.clone(), value.clone()));
     let changes = Vec::from_iter(set.chain(options.unset.into_iter().map(AlterConfig::Delete)));
     let apply = async |validate_only| -> Result<()> {
         if !changes.is_empty() {
@@ -290,6 +307,7 @@ async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
     }
 
     apply(false).await?;
+    warn_about_ignored(&kafka, name, &options.config).await;
     session.done("topic", name, "altered")
 }
 

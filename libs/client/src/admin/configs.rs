@@ -6,7 +6,6 @@
 use super::topics::{classify_result, missing_result};
 use crate::Error;
 use crate::client::Client;
-use crate::wire::ErrorCode;
 use crate::wire::messages::describe_configs_request::DescribeConfigsResource;
 use crate::wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -14,6 +13,9 @@ use crate::wire::messages::incremental_alter_configs_request::{
 use crate::wire::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest, StrBytes,
 };
+use crate::wire::{ErrorCode, ignored_config};
+
+const FIRST_VERSION_WITH_DOCUMENTATION: i16 = 3;
 
 /// The kind of resource that a configuration belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -139,6 +141,8 @@ pub struct ConfigEntry {
     pub source: ConfigSource,
     pub is_sensitive: bool,
     pub is_read_only: bool,
+    /// The reason why the setting has no effect. Only Millrace's brokers report one.
+    pub ignored_reason: Option<String>,
     pub synonyms: Vec<ConfigSynonym>,
 }
 
@@ -224,7 +228,11 @@ impl Client {
                     Some(id) => self.broker(id).await?,
                     None => self.any_broker().await?,
                 };
-                let response = connection.send(&request).await?;
+                let version = connection.negotiated_version::<DescribeConfigsRequest>(i16::MAX)?;
+                let mut request = request.clone();
+                request.include_documentation = version >= FIRST_VERSION_WITH_DOCUMENTATION;
+
+                let response = connection.send_version(version, &request).await?;
                 let result = response
                     .results
                     .into_iter()
@@ -241,6 +249,11 @@ impl Client {
             source: ConfigSource::from_code(config.config_source),
             is_sensitive: config.is_sensitive,
             is_read_only: config.read_only,
+            ignored_reason: config
+                .documentation
+                .as_deref()
+                .and_then(ignored_config::reason)
+                .map(str::to_owned),
             synonyms: config
                 .synonyms
                 .into_iter()

@@ -59,6 +59,9 @@ struct KafkaConfig {
     is_default: bool,
     is_read_only: bool,
     is_sensitive: bool,
+    /// The reason why the setting has no effect. Absent if the brokers apply it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ignored_reason: Option<String>,
     source: &'static str,
     synonyms: Vec<Synonym>,
 }
@@ -183,6 +186,7 @@ async fn describe(cluster: &Cluster, owner: ConfigOwner) -> Result<Vec<Resource<
             is_default: entry.source == ConfigSource::Default,
             is_read_only: entry.is_read_only,
             is_sensitive: entry.is_sensitive,
+            ignored_reason: entry.ignored_reason,
             source: entry.source.name(),
             synonyms: synonyms.collect(),
         };
@@ -214,7 +218,11 @@ async fn list(
         };
         let values = settings.iter().flat_map(|Resource { fields, .. }| {
             let inherited = fields.synonyms.iter().flat_map(|synonym| &synonym.value);
-            fields.value.iter().chain(inherited)
+            fields
+                .value
+                .iter()
+                .chain(inherited)
+                .chain(&fields.ignored_reason)
         });
         let bytes = values.map(String::len).sum::<usize>() + settings.len() * SETTING_BYTES;
         let too_many = |_| {

@@ -5,7 +5,7 @@ use super::{connect_as, start};
 use crate::harness::{
     Broker, Client, batch, error, fetch_request, name, text, wait_for_coordinator,
 };
-use millrace_metadata::acls::Operation::{Describe, Read, Write};
+use millrace_metadata::acls::Operation::{Read, Write};
 use millrace_metadata::acls::ResourceType::{Group, Topic};
 use millrace_wire::ErrorCode::{self, TopicAuthorizationFailed};
 use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
@@ -75,8 +75,8 @@ async fn super_users_of_a_listener_replace_those_of_the_broker() {
 }
 
 #[tokio::test]
-async fn hidden_and_missing_topics_look_the_same() {
-    let (_broker, mut admin, mut alice) = start_with_topics().await;
+async fn hidden_and_missing_topics_look_the_same_by_name() {
+    let (_broker, _admin, mut alice) = start_with_topics().await;
     let hidden = alice.topic_metadata("hidden").await;
     let missing = alice.topic_metadata("missing").await;
     assert_eq!(hidden.with_name(None), missing.with_name(None));
@@ -88,45 +88,23 @@ async fn hidden_and_missing_topics_look_the_same() {
         all.into_iter().map(|it| it.name).collect::<Vec<_>>(),
         [Some(name("open"))]
     );
-
-    let hidden = admin.topic_metadata("hidden").await.topic_id;
-    let missing = Uuid::from_u128(77);
-    assert_eq!(
-        metadata_by_id(&mut alice, hidden).await,
-        TopicAuthorizationFailed
-    );
-    assert_eq!(
-        metadata_by_id(&mut alice, missing).await,
-        TopicAuthorizationFailed
-    );
-    admin.allow("alice", Describe, Topic, "*").await;
-    assert_eq!(
-        metadata_by_id(&mut alice, missing).await,
-        ErrorCode::UnknownTopicId
-    );
 }
 
 #[tokio::test]
-async fn id_of_a_deleted_topic_is_authorized_by_its_former_name() {
-    let (broker, mut admin, _) = start_with_topics().await;
-    let open = admin.topic_metadata("open").await;
-    let hidden = admin.topic_metadata("hidden").await;
-    admin
-        .call(
-            5,
-            &DeleteTopicsRequest::default().with_topic_names(vec![name("open"), name("hidden")]),
-        )
-        .await;
-    let broker = broker.restart().await;
-    let mut alice = connect_as(&broker, "alice").await;
-    assert_eq!(
-        metadata_by_id(&mut alice, open.topic_id).await,
-        ErrorCode::UnknownTopicId
-    );
-    assert_eq!(
-        metadata_by_id(&mut alice, hidden.topic_id).await,
-        TopicAuthorizationFailed
-    );
+async fn hidden_topic_id_is_denied_and_unknown_id_is_retriable() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    let hidden = admin.topic_metadata("hidden").await.topic_id;
+    let deleted = admin.topic_metadata("open").await.topic_id;
+    let deletion = DeleteTopicsRequest::default().with_topic_names(vec![name("open")]);
+    admin.call(5, &deletion).await;
+
+    for (id, expected) in [
+        (hidden, TopicAuthorizationFailed),
+        (deleted, ErrorCode::UnknownTopicId),
+        (Uuid::from_u128(77), ErrorCode::UnknownTopicId),
+    ] {
+        assert_eq!(metadata_by_id(&mut alice, id).await, expected);
+    }
 }
 
 #[tokio::test]

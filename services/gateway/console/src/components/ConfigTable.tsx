@@ -9,7 +9,7 @@ import { Checkbox, Input } from "./fields";
 import { FormDialog } from "./FormDialog";
 import { Badge } from "./indicators";
 import { Card } from "./layout";
-import { Empty, Loaded } from "./states";
+import { Empty, Loaded, Notice } from "./states";
 import { Table } from "./Table";
 
 /** The settings at `url`. Those whose source is `ownSource` are set on this very resource. */
@@ -55,7 +55,12 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
                 title: "Value",
                 kind: "mono",
                 value: (config) => config.value,
-                render: (config) => <ValueCell config={config} />,
+                render: (config) => (
+                  <>
+                    <ValueCell config={config} />
+                    {config.ignored_reason && <IgnoredNote config={config} />}
+                  </>
+                ),
               },
               {
                 title: "Source",
@@ -87,6 +92,14 @@ function ValueCell({ config: { name, value, is_sensitive } }: { config: KafkaCon
   );
 }
 
+function IgnoredNote({ config }: { config: KafkaConfigResource }) {
+  return (
+    <div className="muted">
+      <Badge tone={config.is_default ? "neutral" : "warn"}>No effect</Badge> {config.ignored_reason}
+    </div>
+  );
+}
+
 function EditDialog({ url, config }: { url: string; config: KafkaConfigResource }) {
   return (
     <FormDialog
@@ -94,9 +107,12 @@ function EditDialog({ url, config }: { url: string; config: KafkaConfigResource 
       submitLabel="Save"
       submit={async ({ value }) => {
         await request("PUT", url + path`/${config.name}`, { value } satisfies ConfigValue);
-        return `Saved ${config.name}.`;
+        return `Saved ${config.name}${config.ignored_reason ? ", which has no effect" : ""}.`;
       }}
     >
+      {config.ignored_reason && (
+        <Notice tone="warn">This setting has no effect: {config.ignored_reason}.</Notice>
+      )}
       <Input
         label="Value"
         name="value"

@@ -1,11 +1,17 @@
 import { useState } from "react";
 import { useNavigate } from "react-router";
-import type { CreateTopic, PartitionCount, TopicDetails } from "../../api/generated";
+import type {
+  CreateTopic,
+  KafkaConfigList,
+  PartitionCount,
+  TopicDetails,
+} from "../../api/generated";
 import { path, request } from "../../api/http";
 import { useClusterUrl } from "../../api/session";
 import { type FormValues, Input, parsePairs, Select, TextArea } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
 import { Notice } from "../../components/states";
+import { toast } from "../../components/toasts";
 import { plural } from "../../lib/format";
 
 const HOUR_MS = 3_600_000;
@@ -18,6 +24,15 @@ const RETENTIONS = [
   [String(30 * 24 * HOUR_MS), "30 days"],
   ["-1", "Unlimited"],
 ] as const;
+
+/** Warns about a new topic's settings that have no effect, if the user may read its settings. */
+async function warnAboutIgnored(configsUrl: string) {
+  const configs = await request<KafkaConfigList>("GET", configsUrl).catch(() => null);
+  const warnings = (configs?.data ?? [])
+    .filter((config) => config.ignored_reason && config.source === "DYNAMIC_TOPIC_CONFIG")
+    .map((config) => `${config.name} has no effect: ${config.ignored_reason}.`);
+  if (warnings.length > 0) toast(warnings.join(" "), "warn");
+}
 
 export function CreateTopicDialog() {
   const url = `${useClusterUrl()}/topics`;
@@ -32,6 +47,7 @@ export function CreateTopicDialog() {
         ...parsePairs("Other settings", settings),
       ],
     } satisfies CreateTopic);
+    if (settings) await warnAboutIgnored(url + path`/${name!}/configs`);
     return `Created topic ${name}.`;
   }
   return (
