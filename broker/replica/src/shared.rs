@@ -18,7 +18,7 @@ use millrace_storage::seal::Checkpoint;
 use parking_lot::RwLock;
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
-use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 pub(super) struct SharedPartition {
@@ -279,6 +279,17 @@ impl SharedPartition {
     }
 
     pub fn set_config(&self, config: TopicConfig) {
+        // Records that have expired so far might not expire again under another retention.
+        let retention = |config: &TopicConfig| {
+            let deletes = config.cleanup_policy.is_delete();
+            deletes.then_some((config.retention_ms, config.retention_bytes))
+        };
+        if retention(&self.config.read()) != retention(&config) {
+            let log_start = self.view.positions().log_start;
+            self.requested_log_start
+                .fetch_max(log_start.0, Ordering::Relaxed);
+        }
+
         *self.config.write() = Arc::new(config);
         self.apply_config();
     }

@@ -32,7 +32,8 @@ impl PartitionHandle {
     }
 
     /// Returns the highest offset that [`Self::delete_records`] was given since this replica
-    /// started. The deletion need not be committed.
+    /// started, or the log start at the last change of retention if that is higher. The deletion
+    /// need not be committed.
     pub fn requested_log_start(&self) -> Offset {
         Offset(self.shared.requested_log_start.load(Ordering::Relaxed))
     }

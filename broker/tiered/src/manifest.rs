@@ -230,12 +230,6 @@ impl Manifest {
             .find(|recovery| recovery.protects(object))
     }
 
-    /// Returns false if the name alone shows that the object is not part of this log.
-    pub fn may_need(&self, object: ObjectName) -> bool {
-        (self.first_sequence..self.next_sequence).contains(&object.sequence)
-            && object.term <= self.term
-    }
-
     /// Returns the offset up to which an `earlier` manifest of the partition describes the same
     /// records as this one. That is its end, unless a recovery has made the two logs diverge.
     pub fn shared_end(&self, earlier: &Manifest) -> Offset {

@@ -1,7 +1,7 @@
 //! Searches in a partition's objects. A search starts in the manifest, and reads a footer for each
 //! folded entry that it has to look into.
 
-use crate::{BlockLocation, Footer, Manifest, ManifestEntry};
+use crate::{BlockLocation, Footer, Manifest, ManifestEntry, ObjectName};
 use millrace_common::ids::Offset;
 use std::ops::Range;
 use std::sync::Arc;
@@ -95,6 +95,26 @@ pub async fn by_sequence<S: FooterSource>(
     first_object(source, manifest, contains)
         .await
         .map_err(|(_, error)| error)
+}
+
+/// Returns true if the object is part of the manifest's log, or an orphan of it. The objects that a
+/// recovery left behind are neither, although the log has reused their sequence numbers.
+pub async fn may_need<S: FooterSource>(
+    source: &S,
+    manifest: &Manifest,
+    object: ObjectName,
+) -> Result<bool, S::Error> {
+    let sequences = manifest.first_sequence..manifest.next_sequence;
+    if !sequences.contains(&object.sequence) || object.term > manifest.term {
+        return Ok(false);
+    }
+    if !manifest.protects(object) {
+        return Ok(true);
+    }
+
+    // Merged recoveries also protect the objects that this log committed between them.
+    let committed = by_sequence(source, manifest, object.sequence).await?;
+    Ok(committed.is_some_and(|entry| entry.object == object))
 }
 
 /// Returns the first block that overlaps `offsets` and whose largest timestamp is at least

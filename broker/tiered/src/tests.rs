@@ -272,6 +272,24 @@ fn logs_share_only_the_records_before_the_first_recovery_between_them() {
 }
 
 #[test]
+fn log_needs_only_its_own_objects_after_recoveries_are_merged() {
+    let mut partition = FakePartition::default();
+    let mut lost = Vec::new();
+    let mut live = Vec::new();
+    for term in 2..40 {
+        lost.push(partition.put(term - 1, &[1]).entry().object);
+        partition.manifest.note_recovery(term);
+        live.push(partition.upload(term, &[2]));
+    }
+    assert!(partition.manifest.protects(live[0]));
+
+    let may_need = |name| now(search::may_need(&partition, &partition.manifest, name)).unwrap();
+    assert!(live.into_iter().all(may_need));
+    assert!(!lost.into_iter().any(may_need));
+    assert!(partition.sweep(40).is_empty());
+}
+
+#[test]
 fn lost_leaders_footer_explains_the_objects_that_they_deleted() {
     let mut partition = FakePartition::default();
     partition.upload(2, &[1]);

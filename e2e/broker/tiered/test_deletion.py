@@ -8,6 +8,7 @@ from harness.admin import Admin
 from harness.faults import BROKER_DOWN
 from harness.metrics import metric
 
+from .commands import RESTORE_TOPIC, follow
 from .support import (
     EARLIEST,
     LATEST_TIERED,
@@ -15,6 +16,7 @@ from .support import (
     Partition,
     alter_topic,
     values,
+    wait_for_backup,
 )
 
 pytestmark = pytest.mark.millrace_only("the tests look into Millrace's bucket")
@@ -91,6 +93,22 @@ def test_expiry_waits_for_the_next_upload_and_delete_records_does_not(start_tier
     expire(retention_hours=4, log_start=3)
     alter_topic(partition.cluster, "events", "segment.ms=3000")
     wait_until("the wait ends", lambda: sequences(bucket, directory) == [3, 4, 5, 6])
+
+
+def test_purged_records_are_not_restored_after_the_retention_is_raised(start_tiered, bucket):
+    cluster = start_tiered()
+    partition = Partition.create(cluster, "orders")
+    purged = partition.write_objects(2)
+    directory = partition.directory(bucket)
+    objects = set(bucket.keys(directory))
+    alter_topic(cluster, "orders", "retention.bytes=0")
+    partition.wait_for(EARLIEST, len(purged))
+
+    alter_topic(cluster, "orders", "retention.bytes=987654321")
+    wait_until("the objects are deleted", lambda: objects.isdisjoint(bucket.keys(directory)))
+    wait_for_backup(bucket, b"987654321", "/metadata/")
+    follow(cluster.nodes[1], RESTORE_TOPIC)
+    assert Partition(cluster, "orders-restored").offset(EARLIEST) == len(purged)
 
 
 def test_slow_partition_uploads_once_in_segment_ms_while_its_records_expire(start_tiered):

@@ -1,8 +1,11 @@
 """Follows docs/operations/recover.md to save records that only the bucket still has."""
 
+import re
+
 import pytest
 from harness import wait_until
 from harness.admin import Admin
+from harness.clients import create_topic
 from harness.faults import DISK_REPLACED
 from harness.metrics import metric
 
@@ -62,6 +65,13 @@ def restore(cluster, name, number):
     return millrace(cluster.nodes[1], f"restore server.properties {options}")
 
 
+def follow_hint(cluster, report):
+    """Runs the only restore that a report suggests, and returns the restored values."""
+    (options,) = re.findall(r"use `millrace restore` with (.*)", report)
+    millrace(cluster.nodes[1], f"restore server.properties {options} --as hinted")
+    return Partition(cluster, "hinted").read_values()
+
+
 @pytest.mark.expect_warnings(INCOMPLETE_COPY)
 def test_records_that_a_stale_survivor_lacks_are_reported_and_restored(cluster, bucket):
     orders, node = create_orders(cluster), cluster.nodes[1]
@@ -76,7 +86,8 @@ def test_records_that_a_stale_survivor_lacks_are_reported_and_restored(cluster, 
     assert "orders-0: offsets 3 to 8" in report and "--before-recovery=1" in report
     assert Partition(cluster, "orders-restored").read_values() == shared + later
     wait_for_report(cluster, "orders-0: offsets 3 to 8", 6)
-    follow(node, RESTORE_LOST, guide="recover.md")
+    assert "no partition has" in restore(cluster, "unmatched", 7)
+    assert "no partition has" not in follow(node, RESTORE_LOST, guide="recover.md")
     assert Partition(cluster, "orders-lost").read_values() == shared + lost
     assert orders.read_values() == shared + later
 
@@ -86,6 +97,43 @@ def test_records_that_a_stale_survivor_lacks_are_reported_and_restored(cluster, 
     report = restore(cluster, "trimmed", 1)
     assert "topic trimmed: 6 offsets" in report and "are missing" not in report
     assert Partition(cluster, "trimmed").read() == list(enumerate(lost, 3))
+
+
+def test_report_of_a_cluster_restore_leads_to_all_lost_records(cluster, bucket, start_tiered):
+    orders = create_orders(cluster)
+    shared = orders.write_objects(1)
+    stop_survivor(cluster)
+    lost = orders.write_objects(3, seed=1)
+    recover(cluster)
+    orders.write_objects(1, seed=2)
+    cluster.close()
+
+    setting = "millrace.remote.storage.url"
+    url = bucket.broker_settings[setting]
+    new = start_tiered({setting: f"{url}/new"})
+    report = millrace(new.nodes[1], f"restore server.properties --url={url} --cluster={cluster.id}")
+    assert follow_hint(new, report) == shared + lost
+
+
+def test_diverged_objects_are_not_copied_and_hide_no_missing_object(cluster, bucket):
+    orders, node = create_orders(cluster), cluster.nodes[1]
+    orders.write_objects(1)
+    shared = topic_keys(bucket)
+    stop_survivor(cluster)
+    orders.write_objects(2, seed=1)
+    recover(cluster)
+    lost = topic_keys(bucket) - shared
+    orders.write_objects(2, seed=2)
+    later = topic_keys(bucket) - shared - lost
+
+    follow(node, RESTORE_TOPIC)
+    (bucket.directory / min(later)).unlink()
+    report = millrace(node, "restore server.properties --topic orders --as damaged --dry-run")
+    assert "1 objects are missing" in report
+
+    # The lost objects are still in the source's directory, and in no other.
+    names = tuple(key.rpartition("/")[2] for key in lost)
+    assert {key for key in topic_keys(bucket) if key.endswith(names)} == lost
 
 
 def test_each_of_two_recoveries_can_be_chosen(cluster):
@@ -131,6 +179,13 @@ def test_topic_and_partition_that_the_survivor_never_saw_are_restored(cluster, b
     assert Partition(cluster, "orders-lost", 1).read_values() == added
     millrace(node, "restore server.properties --topic unseen --before-recovery=1")
     assert Partition(cluster, "unseen").read_values() == unseen
+
+    # The name now belongs to a new topic, which must not hide the lost one.
+    Partition(cluster, "unseen").write_objects(1, seed=3)
+    create_topic(cluster, "after-recovery")
+    wait_for_backup(bucket, b"after-recovery", "/metadata/")
+    report = millrace(node, "restore server.properties --topic unseen --as newest --dry-run")
+    assert follow_hint(cluster, report) == unseen
 
 
 @pytest.mark.expect_warnings("its data is not in any directory")

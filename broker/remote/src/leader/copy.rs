@@ -7,6 +7,7 @@ use super::Pass;
 use crate::FailureReason;
 use crate::bucket::{Bucket, copy_memory_bytes, object_key};
 use crate::error::TaskError;
+use crate::restore::objects_of_log;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millrace_limits::Holder;
 use millrace_tiered::writer::BLOCK_BYTES;
@@ -60,8 +61,11 @@ impl Pass {
         let mut objects: Vec<_> = listed
             .into_iter()
             .filter_map(|object| Some((ObjectName::parse(&object.name)?, object.bytes)))
-            .filter(|(name, _)| manifest.may_need(*name) && !existing.contains(name))
+            .filter(|(name, _)| !existing.contains(name))
             .collect();
+        let names = objects.iter().map(|(name, _)| *name).collect();
+        let wanted = objects_of_log(source, from, manifest, names).await?;
+        objects.retain(|(name, _)| wanted.contains(name));
 
         // The newest object comes first, because its footer describes the log. The oldest follow,
         // because they expire first.

@@ -35,6 +35,7 @@ impl Pass {
             return Ok(());
         }
         self.state.lock().retention_checked_at = Some(Instant::now());
+
         let _permit = self.storage.leaders.store_tasks.acquire().await;
         let manifest = self.manifest();
         let handle = self.handle.clone();
@@ -111,7 +112,6 @@ impl Pass {
             .try_collect()
             .await?;
         if is_full {
-            self.report_diverged_logs(&manifest, &listed).await?;
             self.skip_lost_deletions(&manifest, &listed).await?;
         }
 
@@ -119,10 +119,12 @@ impl Pass {
         let deletable = sweep::deletable(&footers, &manifest, self.term, &listed).await;
         let count = bucket.delete(&manifest.directory, deletable).await?;
         stats::add(&self.storage.stats.deleted_objects, count);
+        self.state.lock().swept_to = manifest.first_sequence;
 
-        let mut state = self.state.lock();
-        state.swept_to = manifest.first_sequence;
         if is_full {
+            // The report comes last, so that an unreadable object cannot stop the deletions.
+            self.report_diverged_logs(&manifest, &listed).await?;
+            let mut state = self.state.lock();
             let delay = if std::mem::take(&mut state.may_have_late_objects) {
                 self.storage.delete_delay().min(FULL_SWEEP_INTERVAL)
             } else {
@@ -154,7 +156,7 @@ impl Pass {
             .sum();
         if self.state.lock().diverged_offsets != offsets {
             for (number, log) in numbered {
-                let records = log.describe(&topic.name, number);
+                let records = log.describe(&format!("--topic={}", topic.name), number);
                 tracing::warn!(
                     "tiered storage: partition {}-{}: {records}",
                     topic.name,

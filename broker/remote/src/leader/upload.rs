@@ -60,6 +60,7 @@ impl Pass {
     fn is_log_start_due(&self, log_start: Offset) -> bool {
         // Expired records can wait, because they would expire again after a restore. Records that
         // DeleteRecords has removed cannot, and an earlier leader may have served such a request.
+        // Neither can records that expired under other retention settings.
         let inherited = *self.state.lock().first_log_start.get_or_insert(log_start);
         let requested = self.handle.requested_log_start().max(inherited);
 

@@ -15,8 +15,13 @@
 use super::newest_footer;
 use crate::StoreError;
 use crate::bucket::Bucket;
-use millrace_tiered::{Footer, Manifest, ObjectName};
+use crate::footers::FooterCache;
+use millrace_tiered::{Footer, Manifest, ObjectName, search};
+use std::collections::HashSet;
 use std::ops::Range;
+
+/// Searches in the order of sequence numbers need only a few footers at a time.
+const FOOTER_CACHE_BYTES: usize = 1 << 20;
 
 pub(crate) struct DivergedLog {
     /// The footer of the log's newest intact object.
@@ -26,11 +31,12 @@ pub(crate) struct DivergedLog {
 }
 
 impl DivergedLog {
-    /// Describes the records, and how to restore them. `number` counts from 1.
-    pub fn describe(&self, topic: &str, number: usize) -> String {
+    /// Describes the records, and how to restore them. `topic_options` are the command's options
+    /// that select the topic, and `number` counts from 1.
+    pub fn describe(&self, topic_options: &str, number: usize) -> String {
         format!(
             "offsets {} to {} from before a recovery are in the bucket, and the partition may lack \
-             them; use `millrace restore` with --topic={topic} --before-recovery={number}",
+             them; use `millrace restore` with {topic_options} --before-recovery={number}",
             self.offsets.start,
             self.offsets.end - 1
         )
@@ -64,4 +70,29 @@ pub(crate) async fn diverged_logs(
     }
     logs.reverse();
     Ok(logs)
+}
+
+/// Returns the objects among `names` that the log of `manifest` [may need](search::may_need).
+pub(crate) async fn objects_of_log(
+    bucket: &Bucket,
+    directory: &str,
+    manifest: &Manifest,
+    mut names: Vec<ObjectName>,
+) -> Result<HashSet<ObjectName>, StoreError> {
+    let cache = FooterCache::new(bucket.clone(), FOOTER_CACHE_BYTES);
+    let footers = cache.of(directory);
+    names.sort_by_key(|name| name.sequence);
+
+    let mut objects = HashSet::new();
+    for name in names {
+        let is_needed = match search::may_need(&footers, manifest, name).await {
+            // No consumer could find the object either, so it counts as missing.
+            Err(error) if error.is_damage() => false,
+            result => result?,
+        };
+        if is_needed {
+            objects.insert(name);
+        }
+    }
+    Ok(objects)
 }

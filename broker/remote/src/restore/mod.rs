@@ -19,7 +19,7 @@ mod source;
 mod survey;
 mod topics;
 
-pub(crate) use diverged::diverged_logs;
+pub(crate) use diverged::{diverged_logs, objects_of_log};
 pub(crate) use survey::newest_footer;
 
 use crate::RemoteStorage;
@@ -193,9 +193,9 @@ impl RemoteStorage {
         let mut survey = TopicSurvey::take(&source, topic).await?;
         if survey.is_empty() {
             let url = &report.source;
-            return Err(TaskError::Other(format!(
-                "{url} has no readable objects of topic {name}"
-            )));
+            let mut reasons = vec![format!("{url} has no readable objects of topic {name}")];
+            reasons.extend(report.notes);
+            return Err(TaskError::Other(reasons.join("; it has ")));
         }
 
         survey.topic.name = new_name.to_owned();

@@ -7,6 +7,7 @@ use crate::bucket::Bucket;
 use crate::error::TaskError;
 use crate::{RemoteStorage, StoreError, blocking, controller};
 use bytes::Bytes;
+use futures_util::TryStreamExt as _;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{self, Backup};
 use millrace_process::clock::now_ms;
@@ -21,6 +22,9 @@ pub(super) struct Source {
     directory: String,
     /// The log indexes of the metadata backups, newest first.
     backups: Vec<u64>,
+    /// See [`RestoreRequest::url`].
+    url: Option<String>,
+    is_own_cluster: bool,
     /// See [`RestoreRequest::before_recovery`].
     pub before_recovery: Option<NonZeroUsize>,
 }
@@ -61,6 +65,8 @@ impl Source {
                     bucket,
                     directory: directory.clone(),
                     backups: backups.clone(),
+                    url: request.url.clone(),
+                    is_own_cluster: request.cluster.is_none(),
                     before_recovery: request.before_recovery,
                 });
             }
@@ -88,6 +94,18 @@ impl Source {
         key.split('/').next() == Some(&self.directory)
     }
 
+    /// Returns the options of `millrace restore` that select `topic`, even after a restore has
+    /// created another topic of its name. The directory is unique, which a cluster ID may not be.
+    pub fn options_for(&self, topic: &SourceTopic) -> String {
+        let mut options = Vec::from_iter(self.url.iter().map(|url| format!("--url={url}")));
+        if !self.is_own_cluster {
+            options.push(format!("--cluster={}", self.directory));
+        }
+        options.push(format!("--topic={}", topic.name));
+        options.push(format!("--topic-id={}", topic.id_in_bucket()));
+        options.join(" ")
+    }
+
     pub fn report(&self) -> RestoreReport {
         RestoreReport {
             source: self.bucket.url(&self.directory),
@@ -95,10 +113,11 @@ impl Source {
         }
     }
 
-    /// Reads a backup. If it is damaged, this adds a gap to the report and returns `None`.
+    /// Reads a backup. If it is damaged, this reports `contents` as a gap and returns `None`.
     async fn backup(
         &self,
         index: u64,
+        contents: &str,
         report: &mut RestoreReport,
     ) -> Result<Option<Arc<MetadataImage>>, TaskError> {
         let key = controller::backup_key(&self.directory, index);
@@ -110,7 +129,7 @@ impl Source {
         };
         match decoded {
             Err(error) if error.is_damage() => {
-                report.gaps.push(format!("newer metadata: {error}"));
+                report.gaps.push(format!("{contents}: {error}"));
                 Ok(None)
             }
             decoded => Ok(Some(decoded?)),
@@ -122,7 +141,7 @@ impl Source {
         report: &mut RestoreReport,
     ) -> Result<Arc<MetadataImage>, TaskError> {
         for index in &self.backups {
-            if let Some(image) = self.backup(*index, report).await? {
+            if let Some(image) = self.backup(*index, "newer metadata", report).await? {
                 return Ok(image);
             }
         }
@@ -137,8 +156,15 @@ impl Source {
         id: Option<&str>,
         report: &mut RestoreReport,
     ) -> Result<SourceTopic, TaskError> {
+        // A topic that a recovery has lost is only in the backups from before that recovery.
+        let mut topics: Vec<SourceTopic> = Vec::new();
         for index in &self.backups {
-            let Some(image) = self.backup(*index, report).await? else {
+            let contents = if topics.is_empty() {
+                "newer metadata"
+            } else {
+                "possibly older topics of this name"
+            };
+            let Some(image) = self.backup(*index, contents, report).await? else {
                 continue;
             };
             let deleted = image
@@ -151,15 +177,34 @@ impl Source {
                 .topic(name)
                 .filter(|topic| topic.remote.is_some())
                 .map(|topic| SourceTopic::of(&image, topic));
-            let mut topics = Vec::from_iter(deleted.chain(current));
-            topics.retain(|topic| id.is_none_or(|id| topic.id_in_bucket() == id));
-            if let Some(newest) = topics.pop() {
-                report.notes.extend(topics.iter().map(|older| {
-                    let id = older.id_in_bucket();
-                    format!("an older, deleted topic {name}; restore it with --topic-id={id}")
-                }));
-                return Ok(newest);
+            for topic in deleted.chain(current).rev() {
+                if id == Some(topic.id_in_bucket()) {
+                    return Ok(topic);
+                }
+                let is_known = topics
+                    .iter()
+                    .any(|known| known.directory == topic.directory);
+                if id.is_none() && !is_known {
+                    topics.push(topic);
+                }
             }
+        }
+
+        let mut topics = topics.into_iter();
+        if let Some(newest) = topics.next() {
+            for older in topics {
+                // An old backup also lists topics whose objects have been deleted since.
+                if let Some(directory) = &older.directory
+                    && self.bucket.list(directory).try_next().await?.is_some()
+                {
+                    let options = self.options_for(&older);
+                    report.notes.push(format!(
+                        "an older topic {name}, which was deleted or lost; use `millrace restore` \
+                         with {options}"
+                    ));
+                }
+            }
+            return Ok(newest);
         }
 
         let with_id = id.map(|id| format!(" with ID {id}")).unwrap_or_default();

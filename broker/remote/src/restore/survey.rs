@@ -1,15 +1,15 @@
 //! Finds what the bucket has of a topic: the newest object of each partition, and whether all the
 //! objects before it exist.
 
-use super::diverged_logs;
 use super::source::Source;
+use super::{diverged_logs, objects_of_log};
 use crate::StoreError;
 use crate::bucket::Bucket;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millrace_metadata::remote::DeletedRemoteTopic;
 use millrace_metadata::{MetadataImage, Topic};
-use millrace_tiered::{Footer, Manifest, ObjectName};
-use std::collections::{BTreeMap, BTreeSet};
+use millrace_tiered::{Footer, ObjectName};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use uuid::Uuid;
 
@@ -74,6 +74,8 @@ pub(super) struct RestorePoint {
     pub bytes: u64,
     pub newest_record_ms: Option<i64>,
     pub is_backup: bool,
+    /// Whether the object ends a diverged log.
+    pub is_diverged: bool,
     /// The highest term of any object in the partition's directory.
     pub term: u64,
 }
@@ -105,18 +107,20 @@ impl TopicSurvey {
             // recovery has lost.
             let partitions = partitions_in_bucket(&source.bucket, directory).await?;
             let name = topic.name.as_str();
+            let options = &source.options_for(&topic);
             if source.before_recovery.is_some() {
                 topic.partitions = topic.partitions.max(partitions);
             } else if partitions > topic.partitions {
                 gaps.push(format!(
                     "topic {name}: the bucket has {partitions} partitions, but the metadata only \
-                     {}; use `millrace restore` with --topic={name} --before-recovery=1",
+                     {}; use `millrace restore` with {options} --before-recovery=1",
                     topic.partitions
                 ));
             }
 
             let surveys = stream::iter(0..topic.partitions).map(|index| async move {
-                let found = survey_partition(source, name, format!("{directory}/{index}")).await?;
+                let directory = format!("{directory}/{index}");
+                let found = survey_partition(source, options, directory).await?;
                 Ok::<_, StoreError>((index, found))
             });
             let mut surveys = std::pin::pin!(surveys.buffered(CONCURRENT_SURVEYS));
@@ -125,6 +129,18 @@ impl TopicSurvey {
                 let describe = |gap| format!("partition {}-{index}: {gap}", topic.name);
                 gaps.extend(missing.into_iter().map(describe));
             }
+        }
+
+        // This is no error, because only the next upload records a recovery in the bucket.
+        if let Some(number) = source.before_recovery
+            && !points.values().any(|point| point.is_diverged)
+        {
+            gaps.push(format!(
+                "topic {}: no partition has a separate log for --before-recovery={number}, so each \
+                 gets its newest log, which is from before a recovery only if the partition has \
+                 not uploaded since",
+                topic.name
+            ));
         }
 
         // After a takeover, the objects stay in the directory of the cluster that was taken over.
@@ -178,7 +194,7 @@ async fn partitions_in_bucket(bucket: &Bucket, directory: &str) -> Result<u32, S
 
 async fn survey_partition(
     source: &Source,
-    topic: &str,
+    topic_options: &str,
     directory: String,
 ) -> Result<(Option<RestorePoint>, Vec<String>), StoreError> {
     let bucket = &source.bucket;
@@ -191,27 +207,30 @@ async fn survey_partition(
     // Choose one of the partition's logs, and report the others.
     let current = footer.manifest();
     let diverged = diverged_logs(bucket, &directory, &current, &names, &mut gaps).await?;
+    let mut is_diverged = false;
     for (number, log) in (1..).zip(diverged) {
         if source.before_recovery.map(usize::from) == Some(number) {
             gaps.push("the records that were written after the recovery".to_owned());
             footer = log.footer;
+            is_diverged = true;
         } else {
-            gaps.push(log.describe(topic, number));
+            gaps.push(log.describe(topic_options, number));
         }
     }
 
     // The current log deletes the objects that it shares with a diverged log when they expire.
     let manifest = footer.manifest();
+    let objects = objects_of_log(bucket, &directory, &manifest, names.clone()).await?;
     let mut log_start = manifest.log_start;
     let mut needed = manifest.first_sequence..manifest.next_sequence;
-    if find_missing(&manifest, &names, needed.clone()).is_some() {
+    if find_missing(&objects, needed.clone()).is_some() {
         log_start = log_start.max(current.deleted_end(&manifest).0);
         let deleted_to = current
             .recovery_protecting(footer.entry().object)
             .map_or(0, |recovery| recovery.sequence.min(current.first_sequence));
         needed.start = needed.start.max(deleted_to);
     }
-    if let Some(MissingObjects { first, count }) = find_missing(&manifest, &names, needed) {
+    if let Some(MissingObjects { first, count }) = find_missing(&objects, needed) {
         gaps.push(format!(
             "{count} objects are missing from {}, beginning with number {first}; consumers get an \
              error there until kafka-delete-records.sh moves the log start past them",
@@ -226,6 +245,7 @@ async fn survey_partition(
         bytes: manifest.stored_bytes(),
         newest_record_ms: newest_ms.filter(|ms| *ms >= 0),
         is_backup: footer.is_backup,
+        is_diverged,
         term: names.iter().map(|name| name.term).max().unwrap_or(0),
     };
     Ok((Some(point), gaps))
@@ -237,15 +257,11 @@ struct MissingObjects {
     count: u64,
 }
 
-/// Finds the sequence numbers in `needed` for which `names` has no object of the manifest's log.
-fn find_missing(
-    manifest: &Manifest,
-    names: &[ObjectName],
-    needed: Range<u64>,
-) -> Option<MissingObjects> {
-    let present: BTreeSet<u64> = names
+/// Finds the sequence numbers in `needed` that none of `objects` has.
+fn find_missing(objects: &HashSet<ObjectName>, needed: Range<u64>) -> Option<MissingObjects> {
+    let present: BTreeSet<u64> = objects
         .iter()
-        .filter(|name| manifest.may_need(**name) && needed.contains(&name.sequence))
+        .filter(|name| needed.contains(&name.sequence))
         .map(|name| name.sequence)
         .collect();
     let first = needed.clone().find(|number| !present.contains(number))?;
