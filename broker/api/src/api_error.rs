@@ -194,6 +194,7 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         metadata::MetadataRejection::TopicExists(_) => ErrorCode::TopicAlreadyExists,
         metadata::MetadataRejection::TopicCollides { .. } => ErrorCode::InvalidTopicException,
         metadata::MetadataRejection::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
+        metadata::MetadataRejection::TopicDeletionDisabled => ErrorCode::TopicDeletionDisabled,
         metadata::MetadataRejection::NoReassignment => ErrorCode::NoReassignmentInProgress,
         metadata::MetadataRejection::NotCreated(_)
         | metadata::MetadataRejection::PartitionChanged => ErrorCode::EligibleLeadersNotAvailable,

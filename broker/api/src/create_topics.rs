@@ -39,6 +39,13 @@ pub async fn handle(
     let config = ctx.broker.config();
     let mut response = CreateTopicsResponse::default();
 
+    // The barrier before this handler may have timed out, and a topic keeps its size for good.
+    let needs_defaults = request.topics.iter().any(|topic| {
+        uses_defaults(topic) && ctx.broker.metadata.image().topic(&topic.name).is_none()
+    });
+    if needs_defaults && let Err(error) = ctx.refresh_controller_settings(deadline).await {
+        return reject_all(&request, &error);
+    }
     let controller = ctx.broker.metadata.controller_settings();
     for topic in &mut request.topics {
         fill_in_defaults(topic, &controller);
@@ -58,12 +65,7 @@ pub async fn handle(
     if count_partitions(&requested) > MAX_PARTITIONS_PER_REQUEST {
         let reason = "The request creates too many partitions; split it into smaller requests.";
         let error = ApiError::new(ErrorCode::PolicyViolation, reason);
-        response.topics = request
-            .topics
-            .iter()
-            .map(|topic| error_result(&topic.name, error.clone()))
-            .collect();
-        return Reply::Response(response);
+        return reject_all(&request, &error);
     }
 
     let results = requested.len().min(MAX_PARTITIONS_PER_REQUEST as usize);
@@ -123,10 +125,23 @@ pub async fn handle(
     Reply::Response(response)
 }
 
+fn reject_all(request: &CreateTopicsRequest, error: &ApiError) -> Reply<CreateTopicsResponse> {
+    let results = request
+        .topics
+        .iter()
+        .map(|topic| error_result(&topic.name, error.clone()))
+        .collect();
+    Reply::Response(CreateTopicsResponse::default().with_topics(results))
+}
+
+fn uses_defaults(topic: &CreatableTopic) -> bool {
+    topic.assignments.is_empty() && (topic.num_partitions == -1 || topic.replication_factor == -1)
+}
+
 /// Replaces a partition count or a replication factor of -1 with the active controller's default,
 /// unless the replicas are assigned manually.
 fn fill_in_defaults(topic: &mut CreatableTopic, controller: &ControllerSettings) {
-    if !topic.assignments.is_empty() {
+    if !uses_defaults(topic) {
         return;
     }
     if topic.num_partitions == -1 {

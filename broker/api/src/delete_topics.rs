@@ -34,14 +34,11 @@ pub async fn handle(
     let mut response = DeleteTopicsResponse::default();
 
     // Kafka reads only the controller's setting. A deletion cannot be undone, so a broker that is
-    // configured to refuse it does so too.
+    // configured to refuse it does so too. The copy of the controller's setting may be outdated,
+    // so the controller checks each deletion again.
     let controller = ctx.broker.metadata.controller_settings();
     if !controller.delete_topic_enable || !ctx.broker.config().delete_topic_enable {
-        let error = if ctx.version >= FIRST_VERSION_WITH_DISABLED_ERROR {
-            ErrorCode::TopicDeletionDisabled
-        } else {
-            ErrorCode::InvalidRequest
-        };
+        let error = disabled_error(ctx.version);
         let reject = |topic| result(topic, Err(ApiError::new(error, ""))).with_error_message(None);
         response.responses = requested.into_iter().map(reject).collect();
         return Reply::Response(response);
@@ -76,6 +73,21 @@ async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(),
     ctx.change_metadata(MetadataCommand::DeleteTopic(id), deadline)
         .await
         .map(drop)
+        .map_err(|error| match error.code {
+            ErrorCode::TopicDeletionDisabled => {
+                ApiError::new(disabled_error(ctx.version), error.message)
+            }
+            _ => error,
+        })
+}
+
+/// Returns the error that tells a client of this request version that deletion is disabled.
+fn disabled_error(version: i16) -> ErrorCode {
+    if version >= FIRST_VERSION_WITH_DISABLED_ERROR {
+        ErrorCode::TopicDeletionDisabled
+    } else {
+        ErrorCode::InvalidRequest
+    }
 }
 
 /// Returns the topics to delete, and error results for entries that are invalid, unknown or

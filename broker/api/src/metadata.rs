@@ -39,6 +39,10 @@ const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 12;
 /// The memory for one partition in a response, as a struct and encoded.
 const PARTITION_BYTES: usize = 320;
 
+/// The software names (KIP-511) of the clients that can safely lose a broker while leaders change.
+/// Any other client may embed librdkafka, which cannot; see [`Cluster::was_recently_up`].
+const CLIENTS_WITHOUT_LISTING_DELAY: [&str; 2] = ["apache-kafka-java", "millrace-client"];
+
 pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<MetadataResponse> {
     let broker = &ctx.broker;
     let mut topics = match &request.topics {
@@ -221,10 +225,17 @@ pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataR
     let image = ctx.broker.metadata.image();
 
     // Admin clients send requests to every listed broker, so one that has shut down is omitted at
-    // once. librdkafka must first learn of the new leaders; see `Cluster::was_recently_up`.
+    // once. A minority keeps listing it, or a list of groups would look complete without its share.
     let software = ctx.caller.software.get();
-    let needs_delay = software.is_some_and(|(name, _)| is_librdkafka(name));
-    let is_listed = |id| cluster.was_recently_up(id) && (needs_delay || !cluster.has_shut_down(id));
+    let omits_at_once =
+        software.is_some_and(|(name, _)| CLIENTS_WITHOUT_LISTING_DELAY.contains(&name.as_str()));
+    let is_listed = |id| {
+        if omits_at_once && cluster.has_shut_down(id) {
+            cluster.may_be_up(id)
+        } else {
+            cluster.was_recently_up(id)
+        }
+    };
 
     let reachable = image
         .brokers
@@ -242,11 +253,6 @@ pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataR
     reachable.collect()
 }
 
-/// Returns true for the software name (KIP-511) of librdkafka and of its common bindings.
-fn is_librdkafka(software: &str) -> bool {
-    software.contains("rdkafka") || software.starts_with("confluent-kafka")
-}
-
 async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
     let broker = &ctx.broker;
     // The metadata topic is never auto-created.
@@ -255,7 +261,10 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
         return;
     }
 
-    let size = ctx.auto_created_size().await;
+    // Without an active controller, the topics are reported as unknown and the client asks again.
+    let Ok(size) = ctx.auto_created_size().await else {
+        return;
+    };
     let partitions = size.partitions as usize;
     if (missing.len() as u64).saturating_mul(partitions as u64) > MAX_PARTITIONS_PER_REQUEST {
         let topics = missing.len();

@@ -4,9 +4,11 @@
 //! change that another broker has already acknowledged.
 
 use super::RequestContext;
+use super::api_error::ApiError;
 use super::audit::Uncancellable;
+use millrace_metadata::MetadataError;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Barriers share the controller's queue, and the requests in flight to it, with metadata changes.
 pub(crate) const MAX_BARRIERS: usize = 128;
@@ -20,22 +22,36 @@ const TIMEOUT_WITHOUT_QUORUM: Duration = Duration::from_millis(200);
 
 impl RequestContext {
     /// Runs [`millrace_metadata::MetadataHandle::read_barrier`] within the caller's allowance of
-    /// the barriers. Returns true if the barrier passed in time.
+    /// the barriers.
+    async fn read_barrier(&self) -> Result<(), MetadataError> {
+        let slot = self
+            .broker
+            .metadata_barriers
+            .reserve(&self.memory_holder, 1)
+            .await;
+        let metadata = self.broker.metadata.clone();
+
+        // A timeout does not withdraw the command, so the command keeps the slot until it ends.
+        let command = Uncancellable::new(async move {
+            let _slot = slot;
+            metadata.read_barrier().await
+        });
+        command.await
+    }
+
+    /// Updates this broker's copy of the active controller's settings, which is outdated after the
+    /// controller has restarted or changed. Fails unless a controller responds before `deadline`.
+    pub(super) async fn refresh_controller_settings(
+        &self,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        Ok(timeout_at(deadline, self.read_barrier()).await??)
+    }
+
+    /// Waits briefly for the read barrier. Returns true if the barrier passed in time.
     pub(super) async fn metadata_barrier(&self) -> bool {
         let broker = &self.broker;
-        let barrier = async {
-            let slot = broker
-                .metadata_barriers
-                .reserve(&self.memory_holder, 1)
-                .await;
-            let metadata = broker.metadata.clone();
-            // A timeout does not withdraw the command, so the command keeps the slot until it ends.
-            let command = Uncancellable::new(async move {
-                let _slot = slot;
-                metadata.read_barrier().await
-            });
-            command.await
-        };
+        let barrier = self.read_barrier();
         let lacks_quorum = async {
             tokio::time::sleep(TIMEOUT_WITHOUT_QUORUM).await;
             let status = broker

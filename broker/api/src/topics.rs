@@ -189,8 +189,9 @@ pub(super) struct TopicSize {
 impl RequestContext {
     /// Returns the size of auto-created topics. As in Kafka, a value that this broker sets
     /// explicitly takes precedence over the active controller's.
-    pub(super) async fn auto_created_size(&self) -> TopicSize {
-        self.metadata_barrier().await;
+    pub(super) async fn auto_created_size(&self) -> Result<TopicSize, ApiError> {
+        let deadline = Instant::now() + REPLICA_WAIT_TIMEOUT;
+        self.refresh_controller_settings(deadline).await?;
         let controller = self.broker.metadata.controller_settings();
         let config = self.broker.config();
 
@@ -204,10 +205,10 @@ impl RequestContext {
         } else {
             controller.default_replication_factor
         };
-        TopicSize {
+        Ok(TopicSize {
             partitions: u32::try_from(partitions).unwrap_or(1),
             replicas: u16::try_from(replicas).unwrap_or(1),
-        }
+        })
     }
 
     /// Creates a topic for a Metadata request.

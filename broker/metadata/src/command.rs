@@ -249,4 +249,6 @@ pub enum MetadataRejection {
     /// The command is too large, or would grow the image beyond its limits.
     #[error("{0}")]
     LimitExceeded(String),
+    #[error("topics cannot be deleted: delete.topic.enable is false on the active controller")]
+    TopicDeletionDisabled,
 }

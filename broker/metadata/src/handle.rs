@@ -154,11 +154,7 @@ impl MetadataHandle {
     /// has not noticed yet that it was deposed completes it with stale metadata. Before an action
     /// that cannot be undone, use [`MetadataHandle::linearizable_read_barrier`].
     pub async fn read_barrier(&self) -> Result<(), MetadataError> {
-        let no_change = MetadataCommand::ChangeConfigs {
-            resource: ConfigResource::AllBrokers,
-            changes: Default::default(),
-        };
-        self.submit_with_retries(no_change, None).await.map(drop)
+        self.submit_with_retries(no_change(), None).await.map(drop)
     }
 
     /// Returns once the local image has every change that was committed before this call.
@@ -251,12 +247,24 @@ impl MetadataHandle {
         &self,
         command: MetadataCommand,
     ) -> Result<CommandResponse, MetadataError> {
+        // Only the active controller may forbid a command. An empty command in its place finds out
+        // whether this node is active, and otherwise redirects the caller.
+        let is_forbidden =
+            !self.own_settings.delete_topic_enable && is_requested_deletion(&command);
+        let command = if is_forbidden { no_change() } else { command };
+
         let (sender, receiver) = oneshot::channel();
         let reply = Reply::new(move |result| {
             let _ = sender.send(result);
         });
         (self.submit)(command, reply);
         let output = receiver.await.unwrap_or(Err(RaftError::Stopped))?;
+        if is_forbidden {
+            return Err(RaftError::Rejected(
+                MetadataRejection::TopicDeletionDisabled,
+            ));
+        }
+
         Ok(CommandResponse {
             output,
             version: self.image().version,
@@ -270,6 +278,22 @@ impl MetadataHandle {
         let seen = images.wait_for(|image| image.version >= version);
         matches!(tokio::time::timeout_at(deadline, seen).await, Ok(Ok(_)))
     }
+}
+
+/// Returns a command that the active controller completes without writing to the log.
+fn no_change() -> MetadataCommand {
+    MetadataCommand::ChangeConfigs {
+        resource: ConfigResource::AllBrokers,
+        changes: Default::default(),
+    }
+}
+
+/// Returns whether the command deletes a topic for a client.
+fn is_requested_deletion(command: &MetadataCommand) -> bool {
+    let MetadataCommand::Requested(_, requested) = command else {
+        return false;
+    };
+    matches!(**requested, MetadataCommand::DeleteTopic(_))
 }
 
 /// Returns whether the image already reflects the command.

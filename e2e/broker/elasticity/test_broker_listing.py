@@ -7,13 +7,21 @@ from confluent_kafka.admin import AdminClient
 from harness import assert_stays, wait_until
 from harness.clients import TIMEOUT_S, create_topic
 from harness.faults import BROKER_DOWN, DISK_REPLACED
-from harness.wire_client import WireClient
+from harness.protocol import Connection, kafka_protocol
+from harness.tools import run, script
 
 LISTING_PERIOD_S = 12
 
 
 def metadata(node):
-    return WireClient(node.address).send(node.address, "Metadata", 9, {"Topics": None})
+    """Returns the metadata that Java's client would get."""
+    protocol = kafka_protocol()
+    software = {"ClientSoftwareName": "apache-kafka-java", "ClientSoftwareVersion": "4.0.0"}
+    with Connection(node.address, TIMEOUT_S) as connection:
+        connection.send(protocol.request("ApiVersions", 3, software))
+        connection.receive()
+        connection.send(protocol.request("Metadata", 9, {"Topics": None}))
+        return protocol.decode_response("Metadata", 9, connection.receive())
 
 
 def listed(node):
@@ -25,7 +33,9 @@ def partition(node):
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
-def test_broker_that_has_shut_down_is_listed_only_for_librdkafka(start_cluster):
+def test_broker_that_has_shut_down_is_unlisted_at_once_only_for_known_clients(
+    start_cluster, tmp_path
+):
     cluster = start_cluster(nodes=3)
     create_topic(cluster, "orders", replica_assignment=[[1, 2, 3]])
     witness, stopped = cluster.nodes[2], cluster.nodes[3]
@@ -38,8 +48,12 @@ def test_broker_that_has_shut_down_is_listed_only_for_librdkafka(start_cluster):
     wait_until_offline()
     assert listed(witness) == [1, 2]
     assert 3 not in partition(witness)["IsrNodes"]
-    librdkafka = AdminClient({"bootstrap.servers": witness.address})
-    assert sorted(librdkafka.list_topics(timeout=TIMEOUT_S).brokers) == [1, 2, 3]
+    for name in ("librdkafka", "karafka", "ClickHouse"):
+        client = AdminClient({"bootstrap.servers": witness.address, "client.software.name": name})
+        assert sorted(client.list_topics(timeout=TIMEOUT_S).brokers) == [1, 2, 3], name
+    tool = script(tmp_path, "kafka-cluster.sh")
+    endpoints = run([*tool, "list-endpoints", "--bootstrap-server", witness.address]).stdout
+    assert [line.split()[0] for line in endpoints.splitlines()] == ["ID", "1", "2"]
 
     # The earlier shutdown must not make a crash look like another one.
     stopped.start()
@@ -47,6 +61,22 @@ def test_broker_that_has_shut_down_is_listed_only_for_librdkafka(start_cluster):
     stopped.kill()
     wait_until_offline()
     assert listed(witness) == [1, 2, 3]
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_minority_keeps_listing_brokers_that_have_shut_down(start_cluster, tmp_path):
+    cluster = start_cluster(nodes=3)
+    create_topic(cluster, "orders", replica_assignment=[[1, 2, 3]])
+    survivor = cluster.nodes[1]
+    cluster.nodes[3].stop()
+    cluster.nodes[2].stop()
+    wait_until("both are out of sync", lambda: not {2, 3} & set(partition(survivor)["IsrNodes"]))
+    assert_stays("all are listed", lambda: listed(survivor) == [1, 2, 3], 2)
+
+    # An empty list would claim that the cluster has no groups.
+    tool = script(tmp_path, "kafka-consumer-groups.sh")
+    options = ["--list", "--timeout", 2000, "--bootstrap-server", survivor.address]
+    assert run([*tool, *options], check=False).returncode != 0
 
 
 @pytest.mark.expect_warnings(*DISK_REPLACED)

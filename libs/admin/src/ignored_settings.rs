@@ -13,11 +13,18 @@ use tokio::time::{sleep, timeout};
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns a warning for each ignored setting that was given a value.
-pub fn among<'a>(entries: impl IntoIterator<Item = &'a ConfigEntry>) -> Vec<String> {
+/// Returns a warning for each ignored setting of `resource` that was given a value. The values
+/// that a topic inherits are left out, because they would be repeated for every topic.
+pub fn among<'a>(
+    resource: &ConfigResource,
+    entries: impl IntoIterator<Item = &'a ConfigEntry>,
+) -> Vec<String> {
     entries
         .into_iter()
-        .filter(|entry| entry.source != ConfigSource::Default)
+        .filter(|entry| match resource.kind {
+            ResourceType::Topic => entry.source == ConfigSource::DynamicTopic,
+            _ => entry.source != ConfigSource::Default,
+        })
         .filter_map(warning)
         .collect()
 }
@@ -54,6 +61,11 @@ pub async fn after_change(
 }
 
 fn warning(entry: &ConfigEntry) -> Option<String> {
+    // This common value asks for what the brokers do anyway.
+    if entry.name == "unclean.leader.election.enable" && entry.value.as_deref() == Some("false") {
+        return None;
+    }
+
     let reason = entry.ignored_reason.as_ref()?;
     Some(format!("{} has no effect: {reason}", entry.name))
 }

@@ -274,7 +274,7 @@ async fn describe_one(
         writeln!(out, "{}", format_entry(entry))?;
     }
     out.flush()?;
-    log::config_warnings(&resource, &ignored_settings::among(visible));
+    log::config_warnings(&resource, &ignored_settings::among(&resource, visible));
     Ok(())
 }
 

@@ -70,7 +70,7 @@ pub async fn run(
 
         if filter.describes_topics() {
             out.flush()?;
-            log::config_warnings(&resource, &ignored_settings::among(&configs));
+            log::config_warnings(&resource, &ignored_settings::among(&resource, &configs));
         }
     }
     Ok(())
