@@ -75,6 +75,8 @@
           <java>
             <includes>
               <include>.mvn/wrapper/*.java</include>
+              <!-- This module is formatted even when its profile is not active. -->
+              <include>kafka-tests/src/**/*.java</include>
               <include>src/**/*.java</include>
             </includes>
             <googleJavaFormat>
@@ -87,4 +89,14 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- This module downloads 160 MB, so only the suite of the same name builds it. -->
+    <profile>
+      <id>kafka-tests</id>
+      <modules>
+        <module>kafka-tests</module>
+      </modules>
+    </profile>
+  </profiles>
 </project>

@@ -112,19 +112,19 @@ def go_program(module, package="."):
     return cached("go", [package, *files], build) / "program"
 
 
-def maven_jars(pom):
+def maven_jars(pom, kafka_version=KAFKA_VERSION):
     """Returns a directory with the dependencies in a pom.xml, which may refer to ${kafka}."""
 
     def build(directory):
-        options = ["-f", pom, f"-Dkafka={KAFKA_VERSION}", "-DincludeScope=runtime"]
+        options = ["-f", pom, f"-Dkafka={kafka_version}", "-DincludeScope=runtime"]
         _maven("dependency:copy-dependencies", directory, *options)
 
-    return cached("jars", [pom, KAFKA_VERSION], build)
+    return cached("jars", [pom, kafka_version], build)
 
 
-def kafka_jars():
+def kafka_jars(version=KAFKA_VERSION):
     """Returns a directory with Apache Kafka's broker, clients and tools."""
-    return maven_jars(KAFKA_FILES / "pom.xml")
+    return maven_jars(KAFKA_FILES / "pom.xml", version)
 
 
 def maven_file(coordinates):
@@ -163,10 +163,11 @@ def java_classes(sources, class_path=None):
 
 
 @functools.cache
-def service_class_path(service):
+def service_class_path(service, profile=""):
     """Installs a Java service of services/ as its launcher does, and returns its class path."""
     ensure_installed("java")
-    argument_file = Path(execute(REPOSITORY / "services" / "java-class-path.sh", service, service))
+    script = REPOSITORY / "services" / "java-class-path.sh"
+    argument_file = Path(execute(script, service, service, profile))
     return re.match(r'-cp "(.*)"', argument_file.read_text())[1]
 
 
