@@ -259,9 +259,9 @@ class Protocol:
 
 
 @functools.cache
-def kafka_protocol():
-    """Returns the codec for the Apache Kafka version of the tests."""
-    return Protocol(kafka_jars() / f"kafka-clients-{KAFKA_VERSION}.jar")
+def kafka_protocol(version=KAFKA_VERSION):
+    """Returns the codec for a version of Apache Kafka."""
+    return Protocol(kafka_jars(version) / f"kafka-clients-{version}.jar")
 
 
 def encode_length(count, flexible, fmt):

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from .installed import KAFKA_FILES, REPOSITORY, kafka_jars
+from .installed import KAFKA_FILES, KAFKA_VERSION, REPOSITORY, kafka_jars
 
 # The serial collector and a single compiler tier halve the startup time, but lower the throughput.
 FAST_STARTUP = ("-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
@@ -46,15 +46,15 @@ class Millrace:
 
 
 class Kafka:
-    """Runs the Apache Kafka version of kafka/pom.xml, which is downloaded on first use.
+    """Runs Apache Kafka, by default the version of kafka/pom.xml. It is downloaded on first use.
 
     `server_options` are the JVM options of the brokers. A benchmark must not use the default.
     """
 
     name = "kafka"
 
-    def __init__(self, server_options=FAST_STARTUP):
-        self.jars, self._server_options = kafka_jars(), server_options
+    def __init__(self, server_options=FAST_STARTUP, version=KAFKA_VERSION):
+        self.jars, self._server_options = kafka_jars(version), server_options
 
     def node_settings(self, host, ports):
         return {}
@@ -63,15 +63,17 @@ class Kafka:
         return {}
 
     def storage_command(self):
-        return java("kafka.tools.StorageTool")
+        return java("kafka.tools.StorageTool", jars=self.jars)
 
     def server_command(self, properties):
-        return java("kafka.Kafka", properties, options=self._server_options, log="server")
+        options = self._server_options
+        return java("kafka.Kafka", properties, options=options, log="server", jars=self.jars)
 
 
-def java(main_class, *arguments, classes=None, options=FAST_STARTUP, log="tools"):
+def java(main_class, *arguments, classes=None, options=FAST_STARTUP, log="tools", jars=None):
     """Returns the command that runs a class from Apache Kafka or from the class path `classes`."""
-    class_path = f"{classes}:{kafka_jars()}/*" if classes else f"{kafka_jars()}/*"
+    jars = jars or kafka_jars()
+    class_path = f"{classes}:{jars}/*" if classes else f"{jars}/*"
     logging = f"-Dlog4j2.configurationFile={KAFKA_FILES / f'log4j2-{log}.yaml'}"
     return ["java", *options, logging, "-cp", class_path, main_class, *map(str, arguments)]
 

@@ -76,5 +76,12 @@ fn parse(creation: &AclCreation) -> Result<Acl, ApiError> {
             "The principal '{principal}' has no type; write User:{principal}."
         )));
     }
+    // Kafka 4.4 accepts CIDR ranges. Here, a Deny ACL with one would silently match no client.
+    if acl.host.is_empty() || acl.host.contains('/') {
+        let host = &acl.host;
+        return Err(invalid_request(&format!(
+            "The host '{host}' must be one IP address or *; ranges are not supported."
+        )));
+    }
     Ok(acl)
 }

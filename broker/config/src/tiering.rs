@@ -30,6 +30,7 @@ pub struct Tiering {
     pub local_retention_ms: Option<i64>,
     pub local_retention_bytes: Option<u64>,
     /// A record is uploaded once it has reached either of these lags, or at once without any.
+    /// Every record has reached a lag of zero, whatever its timestamp.
     pub copy_lag_ms: Option<i64>,
     pub copy_lag_bytes: Option<u64>,
 }
@@ -46,7 +47,7 @@ impl Tiering {
                 SAME_AS_LOCAL => local,
                 lag => lag,
             };
-            ((local >= 0).then_some(local), (lag > 0).then_some(lag))
+            ((local >= 0).then_some(local), (lag >= 0).then_some(lag))
         };
         let (local_retention_ms, copy_lag_ms) = limits("ms");
         let (local_retention_bytes, copy_lag_bytes) = limits("bytes");

@@ -83,7 +83,10 @@ impl PartitionHandle {
         now_ms: i64,
     ) -> Result<Offset, ReadError> {
         let config = self.config();
-        let lag = config.tiering.map(|tiering| Retention {
+        let delayed = config
+            .tiering
+            .filter(|tiering| tiering.copy_lag_ms != Some(0) && tiering.copy_lag_bytes != Some(0));
+        let lag = delayed.map(|tiering| Retention {
             max_age_ms: tiering.copy_lag_ms,
             max_bytes: tiering.copy_lag_bytes,
             ..Retention::default()

@@ -161,7 +161,8 @@ def observe_offsets(cluster):
     observe("empty")
     if cluster.system.name == "millrace":
         # Kafka never uploads its active segment. This holds back the last batch in the same way.
-        assert alter(cluster, "offsets", {"remote.copy.lag.bytes": "1", "segment.ms": "1"}) == 0
+        lag = {"remote.copy.lag.bytes": "1", "remote.copy.lag.ms": "-1"}
+        assert alter(cluster, "offsets", lag | {"segment.ms": "1"}) == 0
     for timestamp_ms in (1000, 2000, 3000, 4000):
         produce(timestamp_ms)
     partition.wait_for(LATEST_TIERED, 2)

@@ -146,7 +146,11 @@ def test_many_consumers_share_the_smallest_memory_for_downloads(start_tiered):
 
 def test_copy_lag_holds_back_the_newest_records(start_tiered):
     cluster = start_tiered()
-    config = {"local.retention.bytes": 8 << 20, "remote.copy.lag.bytes": 3 << 20}
+    config = {
+        "local.retention.bytes": 8 << 20,
+        "remote.copy.lag.bytes": 3 << 20,
+        "remote.copy.lag.ms": -1,
+    }
     partition = Partition.create(cluster, config=config)
     partition.write(values(6000))
     wait_until("the old records are uploaded", lambda: partition.offset(PENDING_UPLOAD) > 900)

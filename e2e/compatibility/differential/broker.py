@@ -10,6 +10,8 @@ from harness.protocol import CLOSED, NO_RESPONSE, Connection, batch, kafka_proto
 from .cases import Case
 from .errors import codes, error_codes, succeeded
 
+# The release of Apache Kafka whose protocol Millrace implements.
+REFERENCE_VERSION = "4.4.0"
 RESPONSE_TIMEOUT_S = 20
 RETRY_TIMEOUT_S = 10
 READY_TIMEOUT_S = 60
@@ -57,7 +59,7 @@ class BrokerClient:
     def __init__(self, node, scope, cleanup, listener="PLAINTEXT"):
         self.node, self.scope, self.cleanup, self._listener = node, scope, cleanup, listener
         self.client_id = NAME_PREFIX + scope
-        self.protocol = kafka_protocol().with_client_id(self.client_id)
+        self.protocol = kafka_protocol(REFERENCE_VERSION).with_client_id(self.client_id)
         self.ids = {}  # Maps a topic's label to its id.
         self.producer_labels = {}  # Maps a producer id to its transactional id.
         self.connect()

@@ -125,10 +125,13 @@ def differences(kafka, other, path=""):
         return found
     if isinstance(kafka, list) and isinstance(other, list):
         if len(kafka) == len(other):
+            # The position of a config changes with every release, so its name identifies it.
+            by_name = path.endswith(".Configs") and has_unique_names(kafka)
+            labels = [config["Name"] for config in kafka] if by_name else range(len(kafka))
             return [
                 d
-                for i, (a, b) in enumerate(zip(kafka, other))
-                for d in differences(a, b, f"{path}[{i}]")
+                for label, a, b in zip(labels, kafka, other)
+                for d in differences(a, b, f"{path}[{label}]")
             ]
         if has_unique_names(kafka) and has_unique_names(other):
             kafka_items, other_items = ({v["Name"]: v for v in values} for values in (kafka, other))

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 from harness.systems import Kafka
 
-from .broker import BrokerClient
+from .broker import REFERENCE_VERSION, BrokerClient
 from .cases import ByPrincipal
 from .compare import abbreviate, compare, merge_principals
 from .errors import error_codes
@@ -21,7 +21,14 @@ def pytest_itemcollected(item):
 
 
 @pytest.fixture(scope="session")
-def clusters(start_session_cluster, system):
+def systems(system):
+    """The reference and the system under test. With --system kafka, both are the reference."""
+    reference = Kafka(version=REFERENCE_VERSION)
+    return reference, (reference if system.name == "kafka" else system)
+
+
+@pytest.fixture(scope="session")
+def clusters(start_session_cluster, systems):
     """Apache Kafka and the system under test, each with one broker."""
     settings = {
         # A topic's configs are compared with their sources, and these must be the defaults.
@@ -30,7 +37,7 @@ def clusters(start_session_cluster, system):
         "num.partitions": 1,
         "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
     }
-    return [start_session_cluster(system=each, settings=settings) for each in (Kafka(), system)]
+    return [start_session_cluster(system=each, settings=settings) for each in systems]
 
 
 @pytest.fixture

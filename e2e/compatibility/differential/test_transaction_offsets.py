@@ -22,6 +22,8 @@ TOPIC = "txn-input"
 PARTITION_0 = {TOPIC: [0]}
 UNSTABLE, UNKNOWN_PARTITION = "UNSTABLE_OFFSET_COMMIT", "UNKNOWN_TOPIC_OR_PARTITION"
 UNKNOWN_MEMBER, ILLEGAL_GENERATION = "UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION"
+# This version of TxnOffsetCommit has topic ids and more specific errors (KIP-1319).
+TOPIC_ID_VERSION = 6
 
 
 @differential
@@ -87,6 +89,7 @@ def commit_offsets(broker, version):
     case, group = cases_of(f"TxnOffsetCommit v{version}"), f"commit-offsets-{version}"
     protocol = V2 if version >= V2.offset_commit else V1
     not_added = "TRANSACTION_ABORTABLE" if version >= 4 else "INVALID_TXN_STATE"
+    unknown_topic = "UNKNOWN_TOPIC_ID" if version >= TOPIC_ID_VERSION else UNKNOWN_PARTITION
     producer = Producer.start(broker, group, epoch=2)
 
     def commit(partitions, offset, producer=producer, **options):
@@ -98,7 +101,7 @@ def commit_offsets(broker, version):
     for name, invalid, error in producer.invalid_copies("INVALID_PRODUCER_EPOCH"):
         yield case(name, commit(PARTITION_0, 2, invalid), error)
     yield case("no topics", commit({}, 3))
-    yield case("an unknown topic", commit({"missing": [0]}, 3), UNKNOWN_PARTITION)
+    yield case("an unknown topic", commit({"missing": [0]}, 3), unknown_topic)
     yield case("state after the errors", describe(producer, group))
     yield case("offsets after the errors", fetch_offsets(broker, group))
     yield case("an offset", commit(PARTITION_0, 10))
@@ -107,7 +110,8 @@ def commit_offsets(broker, version):
         response = commit(PARTITION_0, 4, producer.copy(epoch=epoch))
         yield case(f"{name} epoch with a pending offset", response, "INVALID_PRODUCER_EPOCH")
     response = commit({TOPIC: [1, 9], "missing": [0]}, 11, metadata=None)
-    yield case("known and unknown partitions, null metadata", response, UNKNOWN_PARTITION)
+    errors = dict.fromkeys([UNKNOWN_PARTITION, unknown_topic])
+    yield case("known and unknown partitions, null metadata", response, *errors)
     response = commit({TOPIC: [2]}, 5, metadata="x" * 4_097)
     yield case("metadata that is too large", response, "OFFSET_METADATA_TOO_LARGE")
     yield case("offsets before the commit", fetch_offsets(broker, group), UNSTABLE)
@@ -132,7 +136,11 @@ def commit_as_members(broker, version, case, group, attempts):
     # Versions before 3 have no member fields, so only the first attempt applies to them.
     for offset, attempt in enumerate(attempts if version >= 3 else attempts[:1]):
         name, member_id, generation, instance_id, error = attempt
-        member = {"MemberId": member_id, "GenerationId": generation, "GroupInstanceId": instance_id}
+        member = {
+            "MemberId": member_id,
+            "GenerationIdOrMemberEpoch": generation,
+            "GroupInstanceId": instance_id,
+        }
         yield case(
             name, add_and_commit(producer, version, group, PARTITION_0, offset, **member), error
         )
@@ -145,9 +153,10 @@ def classic_members(broker, version):
     if version >= 3:
         producer = Producer.start(broker, f"{group}-early")
         response = add_and_commit(
-            producer, version, group, PARTITION_0, 1, MemberId="m", GenerationId=1
+            producer, version, group, PARTITION_0, 1, MemberId="m", GenerationIdOrMemberEpoch=1
         )
-        yield case("a generation of an unknown group", response, ILLEGAL_GENERATION)
+        error = "GROUP_ID_NOT_FOUND" if version >= TOPIC_ID_VERSION else ILLEGAL_GENERATION
+        yield case("a generation of an unknown group", response, error)
     static = {"GroupId": broker.name(group), "GroupInstanceId": "instance"}
     body = {"SessionTimeoutMs": 300_000, "RebalanceTimeoutMs": 300_000, "ProtocolType": "other"}
     joined = send(broker, "JoinGroup", 5, {**static, **body, "Protocols": [{"Name": "any"}]})
@@ -155,7 +164,15 @@ def classic_members(broker, version):
     member, generation = joined["MemberId"], joined["GenerationId"]
     identity = {"MemberId": member, "GenerationId": generation}
     if version >= 3:
-        response = add_and_commit(producer, version, group, {TOPIC: [1]}, 1, **identity)
+        response = add_and_commit(
+            producer,
+            version,
+            group,
+            {TOPIC: [1]},
+            1,
+            MemberId=member,
+            GenerationIdOrMemberEpoch=generation,
+        )
         yield case("during a rebalance", response)
         producer.end(V2.end, ABORT)
     yield case("SyncGroup", send(broker, "SyncGroup", 3, {**static, **identity}))
@@ -191,13 +208,14 @@ def consumer_members(broker, version):
     )
     assert succeeded(joined), f"{broker} rejected ConsumerGroupHeartbeat: {joined}"
     epoch = joined["MemberEpoch"]
+    stale = "STALE_MEMBER_EPOCH" if version >= TOPIC_ID_VERSION else ILLEGAL_GENERATION
     attempts = (
         ("no member", "", -1, None, "NONE"),
         ("the member", member, epoch, None, "NONE"),
         ("the member and an unknown instance id", member, epoch, "other", "NONE"),
-        ("an epoch before the assignment", member, epoch - 1, None, ILLEGAL_GENERATION),
-        ("a future epoch", member, epoch + 1, None, ILLEGAL_GENERATION),
-        ("the member without an epoch", member, -1, None, ILLEGAL_GENERATION),
+        ("an epoch before the assignment", member, epoch - 1, None, stale),
+        ("a future epoch", member, epoch + 1, None, stale),
+        ("the member without an epoch", member, -1, None, stale),
         ("an epoch without a member", "", epoch, None, UNKNOWN_MEMBER),
         ("an unknown member", "other", epoch, None, UNKNOWN_MEMBER),
     )

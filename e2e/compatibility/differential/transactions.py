@@ -9,7 +9,7 @@ import struct
 
 from harness.protocol import batch, crc32c
 
-from .broker import READY_TIMEOUT_S, RETRY_TIMEOUT_S, BrokerClient, poll
+from .broker import READY_TIMEOUT_S, RETRY_TIMEOUT_S, UNKNOWN_ID, BrokerClient, poll
 from .errors import succeeded
 
 OFFSETS_TOPIC, STATE_TOPIC = "__consumer_offsets", "__transaction_state"
@@ -197,6 +197,7 @@ class Producer:
         topics = [
             {
                 "Name": self.broker.name(label),
+                "TopicId": self.broker.ids.get(label, UNKNOWN_ID),
                 "Partitions": [{"PartitionIndex": index, **item} for index in indexes],
             }
             for label, indexes in partitions.items()

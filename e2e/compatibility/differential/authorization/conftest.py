@@ -1,11 +1,10 @@
 """Replaces the brokers of the differential tests with brokers that enforce ACLs."""
 
 import pytest
-from harness.systems import Kafka
 
 from .settings import SaslCluster
 
 
 @pytest.fixture(scope="session")
-def clusters(start_session_cluster, system):
-    return [start_session_cluster(SaslCluster, each) for each in (Kafka(), system)]
+def clusters(start_session_cluster, systems):
+    return [start_session_cluster(SaslCluster, each) for each in systems]

@@ -70,7 +70,8 @@ def test_acl_validation(broker):
         creations.append((f"principal '{principal}'", VALID | {"Principal": principal}, INVALID))
     for principal in ("User:", ":alice", "Group:a", "User:a:b", "User:CN=a, O=b"):
         creations.append((f"principal '{principal}'", VALID | {"Principal": principal}, []))
-    for host in ("", "not a host", "::1"):
+    creations.append(("host ''", VALID | {"Host": ""}, INVALID))
+    for host in ("not a host", "::1", "10.0.0.0/8"):
         creations.append((f"host '{host}'", VALID | {"Host": host}, []))
     for field in ("ResourceType", "ResourcePatternType", "Operation", "PermissionType"):
         creations += [

@@ -1,7 +1,6 @@
 """The scenarios of test_patterns.py, on brokers that allow access to a resource without ACLs."""
 
 import pytest
-from harness.systems import Kafka
 
 from ..cases import differential
 from .settings import SaslCluster
@@ -9,9 +8,9 @@ from .test_patterns import decisions
 
 
 @pytest.fixture
-def clusters(start_cluster, system):
+def clusters(start_cluster, systems):
     settings = {"allow.everyone.if.no.acl.found": "true"}
-    return [start_cluster(SaslCluster, each, settings=settings) for each in (Kafka(), system)]
+    return [start_cluster(SaslCluster, each, settings=settings) for each in systems]
 
 
 @differential

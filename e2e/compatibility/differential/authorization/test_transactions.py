@@ -69,7 +69,7 @@ def test_transactions(broker):
         body = add_offsets()
         matrix.prepare("AddOffsetsToTxn", 3, body)
         entries = [{"PartitionIndex": client.index, "CommittedOffset": 1}]
-        return {**body, "Topics": matrix.topics(labels, Partitions=entries)}
+        return {**body, "Topics": matrix.topics(labels, with_id=True, Partitions=entries)}
 
     def end(_, client):
         return {**start_transaction(matrix, next(new_labels), ONE, client.index), "Committed": True}
@@ -107,7 +107,7 @@ def test_transactions(broker):
     )
     yield from matrix.cases("AddOffsetsToTxn", "a group", add_offsets, f"{WRITE}+Group:Read")
     yield from matrix.one_and_mixed(
-        "TxnOffsetCommit", commit_offsets, f"{WRITE}+Group:Read+Topic:Read"
+        "TxnOffsetCommit", commit_offsets, f"{WRITE}+Group:Read+Topic:Read", also=[5]
     )
     body = offset_fetch_request(matrix, ONE, MIXED[:2], partitions) | {"RequireStable": True}
     yield matrix.state("TxnOffsetCommit: the pending offsets afterwards", "OffsetFetch", 8, body)

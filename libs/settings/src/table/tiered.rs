@@ -100,7 +100,7 @@ settings! {
         "The class path of the remote storage manager.";
     "remote.log.storage.manager.impl.prefix", String, "rsm.config.", NonEmpty, Medium, ReadOnly, Ignored(REMOTE_MANIFEST),
         "The prefix of the settings passed to the remote storage manager.";
-    "log.remote.copy.lag.bytes", Long, "0", AtLeast(-1), Medium, ClusterWide, Supported,
+    "log.remote.copy.lag.bytes", Long, "-1", AtLeast(-1), Medium, ClusterWide, Supported,
         "How many bytes of newer data must exist before a record is copied to remote storage \
          (Kafka 4.4).";
     "log.remote.copy.lag.ms", Long, "0", AtLeast(-1), Medium, ClusterWide, Supported,

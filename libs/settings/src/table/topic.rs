@@ -80,12 +80,12 @@ settings! {
         "Whether an out-of-sync replica may become leader when no in-sync replica is available." => ["unclean.leader.election.enable"];
     "errors.deadletterqueue.group.enable", Boolean, "false", Any, Medium, Topic, Ignored(SHARE_GROUPS),
         "Whether share groups may use this topic as a dead-letter topic (Kafka 4.4).";
-    "max.decompressed.message.bytes", Int, "2147483647", AtLeast(0), Medium, Topic,
+    "max.decompressed.message.bytes", Int, "2147483639", AtLeast(0), Medium, Topic,
         Rejected("record size is limited by max.message.bytes and the built-in decompression \
              limit; remove this setting"),
         "The size limit for a record after decompression (Kafka 4.4).";
-    "remote.copy.lag.bytes", Long, "0", AtLeast(-1), Medium, Topic, Supported,
-        "How many bytes of newer data must exist before a record is copied to remote storage, unless it has reached remote.copy.lag.ms. With 0, only that setting applies, and with -1, the local retention does (Kafka 4.4)." => ["log.remote.copy.lag.bytes"];
+    "remote.copy.lag.bytes", Long, "-1", AtLeast(-1), Medium, Topic, Supported,
+        "How many bytes of newer data must exist before a record is copied to remote storage, unless it has reached remote.copy.lag.ms. With 0, it is copied at once, and -1 stands for the local retention (Kafka 4.4)." => ["log.remote.copy.lag.bytes"];
     "remote.copy.lag.ms", Long, "0", AtLeast(-1), Medium, Topic, Supported,
-        "How long a record waits before it is copied to remote storage, unless it has reached remote.copy.lag.bytes. With 0, only that setting applies, and with -1, the local retention does (Kafka 4.4)." => ["log.remote.copy.lag.ms"];
+        "How long a record waits before it is copied to remote storage, unless it has reached remote.copy.lag.bytes. With 0, it is copied at once, and -1 stands for the local retention (Kafka 4.4)." => ["log.remote.copy.lag.ms"];
 }
