@@ -110,6 +110,11 @@ pub trait LogStore {
 /// replica should be reported with `report_unreachable`.
 pub trait Transport {
     fn send(&mut self, group: RaftGroupId, messages: Vec<Message>);
+    /// Sends small messages that are never repeated, on a connection whose failure the recipient
+    /// notices. They may overtake other messages.
+    fn send_urgent(&mut self, group: RaftGroupId, messages: Vec<Message>) {
+        self.send(group, messages);
+    }
     /// Returns whether the broker hosting `peer` is believed to be alive. Quiescence relies on
     /// this, so an implementation that returns true must call the worker's `liveness_changed`
     /// whenever the result changes, and `leader_lost` when a leader's broker goes down.
@@ -117,9 +122,9 @@ pub trait Transport {
         let _ = (group, peer);
         false
     }
-    /// Returns whether the broker hosting `peer` is up, has just been heard from, and has no raft
-    /// worker that hangs. A late message from `peer` then means that a worker is busy, and causes
-    /// no election. `liveness_changed` must be called when a worker starts to hang.
+    /// Returns whether the broker hosting `peer` is reachable, has just been heard from, and has no
+    /// raft worker that hangs. A late message from `peer` then means that a worker is busy, and
+    /// causes no election. `liveness_changed` must be called when a worker starts to hang.
     fn is_responsive(&self, group: RaftGroupId, peer: PeerId) -> bool {
         self.is_up(group, peer)
     }

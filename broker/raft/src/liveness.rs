@@ -197,11 +197,12 @@ pub(super) fn relay_term(node: &Node<impl GroupLog>, transport: &mut impl Transp
     // This excludes the metadata group, which never quiesces and has a replica on every node.
     let leader = node.raft.leader_id;
     if transport.is_up(node.group(), leader) {
-        let others = node
+        let notices = node
             .other_peers()
             .into_iter()
-            .filter(|peer| *peer != leader);
-        send_to(node, UNAVAILABLE, others, transport);
+            .filter(|peer| *peer != leader)
+            .map(|peer| node.new_message(UNAVAILABLE, peer));
+        transport.send_urgent(node.group(), notices.collect());
     }
 }
 

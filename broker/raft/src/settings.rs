@@ -57,7 +57,7 @@ impl Default for RaftSettings {
             election_ticks: 10,
             heartbeat_ticks: 2,
             quiesce_after_ticks: 5,
-            wake_ups_per_tick: 5,
+            wake_ups_per_tick: 1,
             wake_up_interval_ticks: 600,
             max_groups_per_tick: 512,
             max_elections: 512,

@@ -49,6 +49,10 @@ impl Transport for WorkerTransport {
         self.0.send(group, messages);
     }
 
+    fn send_urgent(&mut self, group: RaftGroupId, messages: Vec<Message>) {
+        self.0.send_urgent(group, messages);
+    }
+
     fn flush(&mut self) {
         self.0.flush();
     }

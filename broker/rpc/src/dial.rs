@@ -61,7 +61,6 @@ pub(super) async fn dial_loop(
         lane,
         attempt: 0,
         address_states: Vec::new(),
-        bulk_failing_since: None,
     };
     let mut backoff = BACKOFF.build();
 
@@ -115,8 +114,6 @@ struct Dialer<'a> {
     attempt: usize,
     /// Per-address state, reset when any address connects.
     address_states: Vec<AddressState>,
-    /// Since when the bulk lane has failed to connect although the urgent lane is connected.
-    bulk_failing_since: Option<Instant>,
 }
 
 #[derive(Clone, Default)]
@@ -152,15 +149,21 @@ impl Dialer<'_> {
 
     /// Closes the urgent connection if the bulk lane keeps failing to connect. The other broker
     /// would otherwise count this one as up, although no message of a partition reaches it.
-    fn check_bulk_lane(&mut self, has_failed: bool) {
-        let is_urgent_connected = self.peer.queue(Lane::Urgent).instance().is_some();
-        if self.lane != Lane::Bulk || !has_failed || !is_urgent_connected {
-            self.bulk_failing_since = None;
+    fn check_bulk_lane(&self, has_failed: bool) {
+        if self.lane != Lane::Bulk {
             return;
         }
-        let since = *self.bulk_failing_since.get_or_insert_with(Instant::now);
+
+        let is_urgent_connected = self.peer.queue(Lane::Urgent).instance().is_some();
+        let mut failing_since = self.peer.bulk_failing_since.lock();
+        if !has_failed || !is_urgent_connected {
+            *failing_since = None;
+            return;
+        }
+
+        let since = *failing_since.get_or_insert_with(Instant::now);
         if since.elapsed() >= self.context.settings.bulk_connect_timeout {
-            self.bulk_failing_since = None;
+            *failing_since = None;
             self.peer.bulk_failed.notify_waiters();
         }
     }

@@ -160,7 +160,7 @@ impl std::fmt::Display for VersionRange {
 /// A traffic class. Each lane has its own connection, so bulk data never delays urgent messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
-    /// Keepalives, the metadata quorum's raft messages, notifications and RPCs.
+    /// Keepalives, the metadata quorum's raft messages, relayed terms, notifications and RPCs.
     Urgent,
     /// Partitions' raft messages and large RPC requests.
     Bulk,
@@ -381,6 +381,16 @@ impl Peers {
     pub fn silence(&self, broker: BrokerId) -> Duration {
         let ticks = self.context.detector.lock().silent_ticks(broker);
         self.context.settings.tick_interval() * ticks
+    }
+
+    /// Returns whether the bulk lane to `broker` has failed to connect for the idle timeout. The
+    /// time counts from the first failure with a connected urgent lane, so that neither a broker
+    /// that has just started nor a congested connection counts as broken.
+    pub fn is_bulk_lane_broken(&self, broker: BrokerId) -> bool {
+        self.context
+            .peer(broker)
+            .and_then(|peer| *peer.bulk_failing_since.lock())
+            .is_some_and(|since| since.elapsed() >= self.context.settings.idle_timeout)
     }
 
     /// Returns whether the broker's host refused the last connection attempt. Unlike a timeout,

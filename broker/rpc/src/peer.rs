@@ -81,6 +81,8 @@ pub(super) struct Peer {
     pub(super) timeout_due: Notify,
     /// Closes the outbound urgent connection, because the bulk lane cannot connect.
     pub(super) bulk_failed: Notify,
+    /// Since when the bulk lane has failed to connect although the urgent lane is connected.
+    pub(super) bulk_failing_since: Mutex<Option<Instant>>,
     /// Whether every address refused the last attempt to open the urgent connection.
     pub(super) refuses_connections: AtomicBool,
     inbound: Mutex<[Option<InboundConnection>; 2]>,
@@ -111,6 +113,7 @@ impl Peer {
             redial: Default::default(),
             timeout_due: Notify::new(),
             bulk_failed: Notify::new(),
+            bulk_failing_since: Mutex::default(),
             refuses_connections: AtomicBool::new(false),
             inbound: Mutex::default(),
             reported_up: Mutex::default(),

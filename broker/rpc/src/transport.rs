@@ -1,5 +1,5 @@
 //! The raft transport: routes messages to the brokers that host their replicas, and batches them
-//! per broker.
+//! per broker and lane.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub struct PeerTransport {
     lane: Lane,
     /// Each route is sorted by peer, because that of the metadata group lists every node.
     routes: HashMap<RaftGroupId, Vec<(PeerId, BrokerId)>>,
-    batches: BTreeMap<BrokerId, MessageBatch>,
+    batches: BTreeMap<(BrokerId, Lane), MessageBatch>,
 }
 
 #[derive(Debug, Default)]
@@ -63,15 +63,35 @@ impl PeerTransport {
         (*found == peer).then_some(*broker)
     }
 
-    fn add_to_batch(&mut self, broker: BrokerId, group: RaftGroupId, message: &Message) {
-        let batch = self.batches.entry(broker).or_default();
+    fn send_on(&mut self, lane: Lane, group: RaftGroupId, messages: Vec<Message>) {
+        for message in messages {
+            match self.broker_of(group, message.to) {
+                Some(broker) => self.add_to_batch(broker, lane, group, &message),
+                None if message.get_msg_type() == MessageType::MsgSnapshot => {
+                    self.context
+                        .handler
+                        .on_snapshot_sent(group, message.to, false);
+                }
+                None => {}
+            }
+        }
+    }
+
+    fn add_to_batch(
+        &mut self,
+        broker: BrokerId,
+        lane: Lane,
+        group: RaftGroupId,
+        message: &Message,
+    ) {
+        let batch = self.batches.entry((broker, lane)).or_default();
         // Start a new frame if the message might not fit into the current one.
         let max_bytes = self.context.settings.max_frame_bytes.min(MAX_BATCH_BYTES);
         if batch.messages > 0 && batch.body.len() + max_encoded_len(message) > max_bytes {
             let full = std::mem::take(batch);
-            self.send_batch(broker, full);
+            self.send_batch(broker, lane, full);
         }
-        let batch = self.batches.entry(broker).or_default();
+        let batch = self.batches.entry((broker, lane)).or_default();
         messages::put(&mut batch.body, group, message);
         batch.messages += 1;
         if message.get_msg_type() == MessageType::MsgSnapshot {
@@ -79,11 +99,11 @@ impl PeerTransport {
         }
         if batch.messages as usize == messages::MAX_MESSAGES {
             let full = std::mem::take(batch);
-            self.send_batch(broker, full);
+            self.send_batch(broker, lane, full);
         }
     }
 
-    fn send_batch(&self, broker: BrokerId, batch: MessageBatch) {
+    fn send_batch(&self, broker: BrokerId, lane: Lane, batch: MessageBatch) {
         let MessageBatch {
             body,
             messages,
@@ -104,7 +124,7 @@ impl PeerTransport {
         }
         let handler = &*self.context.handler;
         match self.context.peer(broker) {
-            Some(peer) => peer.send_messages(self.lane, frame, handler),
+            Some(peer) => peer.send_messages(lane, frame, handler),
             None => {
                 for (group, peer) in frame.snapshots {
                     handler.on_snapshot_sent(group, peer, false);
@@ -116,23 +136,17 @@ impl PeerTransport {
 
 impl Transport for PeerTransport {
     fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
-        for message in messages {
-            match self.broker_of(group, message.to) {
-                Some(broker) => self.add_to_batch(broker, group, &message),
-                None if message.get_msg_type() == MessageType::MsgSnapshot => {
-                    self.context
-                        .handler
-                        .on_snapshot_sent(group, message.to, false);
-                }
-                None => {}
-            }
-        }
+        self.send_on(self.lane, group, messages);
+    }
+
+    fn send_urgent(&mut self, group: RaftGroupId, messages: Vec<Message>) {
+        self.send_on(Lane::Urgent, group, messages);
     }
 
     fn flush(&mut self) {
-        while let Some((broker, batch)) = self.batches.pop_first() {
+        while let Some(((broker, lane), batch)) = self.batches.pop_first() {
             if batch.messages > 0 {
-                self.send_batch(broker, batch);
+                self.send_batch(broker, lane, batch);
             }
         }
     }

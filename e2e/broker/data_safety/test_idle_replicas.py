@@ -32,9 +32,15 @@ NOT_LEADER_OR_FOLLOWER = 6
 
 
 @pytest.fixture
-def cluster(start_cluster):
+def peer_timeout_ms():
+    return 2000
+
+
+@pytest.fixture
+def cluster(start_cluster, peer_timeout_ms):
     """Three brokers with quiesced partitions, all of which broker 1 leads."""
-    cluster = start_cluster(ProxiedCluster, nodes=3, settings=SETTINGS)
+    settings = SETTINGS | {"millrace.peer.timeout.ms": str(peer_timeout_ms)}
+    cluster = start_cluster(ProxiedCluster, nodes=3, settings=settings)
     create_topic(cluster, "t", len(PARTITIONS), replica_assignment=[[1, 2, 3]] * len(PARTITIONS))
     WireAdmin(cluster).wait_until_in_sync(["t"])
     elect_preferred(cluster, 1)
@@ -89,6 +95,19 @@ def test_paused_leader_learns_of_a_successor_that_it_cannot_reach(cluster, loses
     wait_for_reaction("broker 1 leads nothing", lambda: not led_by(cluster, 1))
 
 
+@pytest.mark.parametrize("peer_timeout_ms", [30_000])
+@pytest.mark.parametrize("reopens", [False, True])
+def test_leader_learns_of_a_successor_after_a_pause_within_the_peer_timeout(cluster, reopens):
+    cluster.cut(1, 2)
+    with cluster.nodes[1].hanging():
+        cluster.blocked.add((3, 1, BULK))
+        wait_for_reaction("the others lead", lambda: led_by(cluster, 2, 3) == PARTITIONS)
+        if reopens:
+            cluster.blocked.discard((3, 1, BULK))
+
+    wait_for_reaction("broker 1 leads nothing", lambda: not led_by(cluster, 1))
+
+
 def test_leader_steps_down_if_it_cannot_connect_to_its_last_follower(cluster):
     # Without broker 2, there is no successor of which broker 1 could learn.
     cluster.nodes[2].kill()
@@ -98,6 +117,23 @@ def test_leader_steps_down_if_it_cannot_connect_to_its_last_follower(cluster):
         "broker 1 rejects writes", lambda: write_to_broker_1(cluster) == NOT_LEADER_OR_FOLLOWER
     )
     wait_for_reaction("the idle leaders step down too", lambda: not led_by(cluster, 1))
+
+
+def test_leader_steps_down_without_a_bulk_connection_to_its_last_follower(cluster):
+    cluster.cut(1, 2)
+    cluster.blocked.add((1, 3, BULK))
+
+    wait_for_reaction(
+        "broker 1 rejects writes", lambda: write_to_broker_1(cluster) == NOT_LEADER_OR_FOLLOWER
+    )
+    wait_for_reaction("another broker leads", lambda: ("t", 0) in led_by(cluster, 2, 3))
+
+
+@pytest.mark.parametrize("peer_timeout_ms", [30_000])
+def test_leader_keeps_leading_without_bulk_connections_within_the_peer_timeout(cluster):
+    cluster.blocked |= {(1, 2, BULK), (1, 3, BULK)}
+
+    assert_stays("broker 1 accepts writes", lambda: write_to_broker_1(cluster) == 0, 4)
 
 
 def test_followers_replace_a_leader_whose_raft_messages_are_lost(cluster):

@@ -74,6 +74,10 @@ impl Transport for ClusterTransport {
         self.transport.send(group, messages);
     }
 
+    fn send_urgent(&mut self, group: RaftGroupId, messages: Vec<Message>) {
+        self.transport.send_urgent(group, messages);
+    }
+
     fn flush(&mut self) {
         self.transport.flush();
     }

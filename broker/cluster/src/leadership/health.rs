@@ -191,11 +191,12 @@ impl DiskHealth {
 
 impl Leadership {
     /// Returns true if `broker` is known to be working, although it may be busy: it is up, reports
-    /// no hung thread, and is not late with a keepalive.
+    /// no hung thread, is not late with a keepalive, and can be sent the partitions' messages.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
         self.context.is_up(broker)
             && !self.health.has_hung_threads(broker)
             && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
+            && !self.context.peers().is_bulk_lane_broken(broker)
     }
 
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
