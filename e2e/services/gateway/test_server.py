@@ -2,12 +2,15 @@
 
 import http.client
 import shutil
+import socket
 import ssl
+import subprocess
 from contextlib import closing
 from urllib.parse import urlsplit
 
 import pytest
 from harness import wait_until
+from harness.cluster import write_properties
 from harness.gateway import BROKER_UNREACHABLE, Gateway
 from harness.http_api import HttpApi
 from harness.server import http as fetch
@@ -19,6 +22,19 @@ from .rest_proxy import Instance, create_instance, post_records, post_values
 pytestmark = pytest.mark.quick
 
 CONSOLE = {"X-Millrace-Console": "1"}
+
+
+def test_no_listener_serves_until_all_are_bound(cluster, tmp_path):
+    gateway = Gateway(cluster, tmp_path)
+    registry = urlsplit(gateway.registry_url)
+    write_properties(tmp_path / "gateway.properties", gateway.settings)
+
+    with closing(gateway.ports), socket.create_server((registry.hostname, registry.port)):
+        result = subprocess.run(gateway.command, capture_output=True, text=True, timeout=60)
+
+    output = result.stdout + result.stderr
+    assert f"cannot listen on {gateway.registry_url}" in output
+    assert "serving the" not in output
 
 
 def test_https_serves_a_verified_certificate_and_reloads_it(start_gateway, cluster):
