@@ -39,7 +39,8 @@ pub async fn handle(
     let config = ctx.broker.config();
     let mut response = CreateTopicsResponse::default();
 
-    // The barrier before this handler may have timed out, and a topic keeps its size for good.
+    // The read barrier before this handler may have timed out. A new topic must not get its
+    // partition count or replication factor from an outdated copy of the controller's settings.
     let needs_defaults = request.topics.iter().any(|topic| {
         uses_defaults(topic) && ctx.broker.metadata.image().topic(&topic.name).is_none()
     });

@@ -225,7 +225,8 @@ pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataR
     let image = ctx.broker.metadata.image();
 
     // Admin clients send requests to every listed broker, so one that has shut down is omitted at
-    // once. A minority keeps listing it, or a list of groups would look complete without its share.
+    // once. A broker without a quorum keeps listing it. Otherwise, ListGroups would succeed without
+    // the groups that the stopped broker coordinated.
     let software = ctx.caller.software.get();
     let omits_at_once =
         software.is_some_and(|(name, _)| CLIENTS_WITHOUT_LISTING_DELAY.contains(&name.as_str()));

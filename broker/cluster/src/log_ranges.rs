@@ -28,7 +28,6 @@ pub struct LogRange {
     pub log_start: i64,
     pub high_watermark: i64,
     /// The offset after the last record in the bucket, or 0.
-    #[serde(default)]
     pub tiered_end: i64,
 }
 

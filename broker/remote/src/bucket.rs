@@ -22,8 +22,10 @@ const PART_BYTES: usize = 8 << 20;
 const CONCURRENT_PARTS: usize = 2;
 
 /// A streamed copy holds one part of the smallest size that S3 accepts, so that several copies fit
-/// into the memory for uploads. It also holds a chunk of the download, of about the second size.
+/// into the memory for uploads.
 const COPY_PART_BYTES: usize = 5 << 20;
+
+/// The approximate size of the downloaded chunk that a streamed copy holds beside its part.
 const COPY_CHUNK_BYTES: usize = 256 << 10;
 
 const PAGE_OBJECTS: usize = 10_000;

@@ -4,8 +4,8 @@
 //! short-lived partition become indexed runs, and all others are copied to the column families.
 //! When the whole log exceeds its budget, the oldest indexed runs are copied too.
 //!
-//! An indexed run keeps every segment from its first one on, so a few records could keep a large
-//! log. Records are therefore indexed, and stay indexed, only if they are a substantial part of it.
+//! Segments are recycled in order, so one small indexed run keeps all later segments on disk.
+//! Records are therefore indexed, and stay indexed, only if they are a substantial part of the log.
 //!
 //! - `sealer.rs`: the rounds, which the maintenance thread also runs on demand.
 //! - `lifetime.rs`: which partitions count as short-lived.

@@ -122,8 +122,8 @@ impl LeaderTable {
 
     /// Ends all leaderships of `broker`. This visits every entry, once for each restart.
     ///
-    /// A step-down is no longer final afterwards, because a replica that was created anew can reach
-    /// the same term again. The inbox rejects late announcements of the previous process.
+    /// A step-down is no longer final afterwards, because a recreated replica can reach the same
+    /// term again. The inbox rejects late announcements of the previous process.
     pub fn end_process(&mut self, broker: BrokerId) {
         let led = self.known.values_mut();
         for cached in led.filter(|cached| cached.broker == broker) {
