@@ -11,6 +11,9 @@ from .record import PASSED, Record
 from .runner import Runner
 from .suites import RECORD, Suites, parameters
 
+# Most suites keep two cores busy. Running more at once saves no time, and makes tests time out.
+DEFAULT_JOBS = max(1, (os.cpu_count() or 1) // 2)
+
 
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="verify", description=__doc__)
@@ -19,7 +22,7 @@ def parse_arguments():
     add("--long", action="store_true", help="run suites of variable length at their full length")
     add("--force", action="store_true", help="also run the suites that have passed")
     add("--status", action="store_true", help="print the table and run nothing")
-    add("--jobs", type=int, default=2, help="how many suites may run at once (default: 2)")
+    add("--jobs", type=int, default=DEFAULT_JOBS, help="how many suites may run at once")
     add("--shard", type=shard, default="1/1", help="I/N runs every Nth suite, from the Ith on")
     add("--root", type=Path, default=Path(__file__).resolve().parents[2], help="the repository")
     return parser.parse_args()

@@ -25,7 +25,9 @@ pytestmark = pytest.mark.xdist_group("debezium")
 FIRST_SEED = int(os.environ.get("SEED", "1"))
 SEEDS = range(FIRST_SEED, FIRST_SEED + 20)
 TRANSACTIONS_PER_KILL = 6
-SINK_WORKER = copies.CONVERTERS | {
+# Only a worker that gets killed has a short session. In the quick build on a busy machine,
+# converting the largest values can delay heartbeats for longer than that.
+KILLED_WORKER = copies.CONVERTERS | {
     "consumer.session.timeout.ms": SESSION_TIMEOUT_MS,
     "consumer.heartbeat.interval.ms": 300,
     # Small batches ensure that there is still a backlog when the worker is killed.
@@ -62,7 +64,7 @@ def start_copying(cluster, database, source, connect_worker):
     """Returns a function that starts to copy existing tables, and returns the sinks' worker."""
     connectors = []
 
-    def start(tables, partitions=None):
+    def start(tables, partitions=None, worker_settings=copies.CONVERTERS):
         """By default, Debezium creates the topics. With `partitions`, each sink has two tasks."""
         database.execute("".join(map(copies.create_existing_copy, tables)))
         sinks = [copies.sink_settings(database, copy, tables) for copy in copies.COPIES]
@@ -76,7 +78,7 @@ def start_copying(cluster, database, source, connect_worker):
         )
         connectors.append(name)
         copies.wait_for_topics(cluster, source, tables)
-        worker = connect_worker(cluster, sinks, SINK_WORKER)
+        worker = connect_worker(cluster, sinks, worker_settings)
         copies.wait_until_equal(database, source, worker, tables)
         return worker
 
@@ -137,7 +139,7 @@ def test_copy_equals_its_source_after_random_changes_and_kills(
     workloads = [Workload(prefix, seed, truncates=not partitions) for seed in SEEDS]
     tables = [workload.table for workload in workloads]
     database.execute("".join(workload.create() for workload in workloads))
-    sink = start_copying(tables, partitions)
+    sink = start_copying(tables, partitions, KILLED_WORKER)
     # A truncate would hide earlier differences, so each round ends with a comparison.
     for _ in range(12 if is_long else 3):
         kill_while_writing(sink, change_tables)
