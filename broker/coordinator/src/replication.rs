@@ -4,7 +4,7 @@
 //! the configured replication factor, so the missing replicas are added once enough brokers are up.
 
 use millrace_cluster::reconcile::Replicas;
-use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
+use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage, Partition};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
@@ -30,7 +30,10 @@ pub(super) async fn maintain_replication_factor(
             continue;
         }
 
-        let Some((id, plan)) = plan_missing_replicas(&image, topic, replication_factor, is_up)
+        let leaders = replicas.cluster().leaders();
+        let has_leader = |partition: &Partition| leaders.get(partition.group).is_some();
+        let Some((id, plan)) =
+            plan_missing_replicas(&image, topic, replication_factor, is_up, has_leader)
         else {
             continue;
         };
@@ -79,6 +82,7 @@ fn plan_missing_replicas(
     topic: &str,
     replication_factor: usize,
     is_up: impl Fn(BrokerId) -> bool,
+    has_leader: impl Fn(&Partition) -> bool,
 ) -> Option<(Uuid, Vec<(u32, Vec<BrokerId>)>)> {
     let topic = image.topic(topic)?;
     let is_up = |id| is_up(id) && image.accepts_replicas(id);
@@ -102,6 +106,12 @@ fn plan_missing_replicas(
         let was_reassigned = partition.last_peer as usize != partition.replicas.len();
         let is_deliberate = was_reassigned && topic.is_pinned;
         if is_deliberate || partition.is_reassigning() || !partition.can_be_reassigned() {
+            continue;
+        }
+
+        // Only a leader can fill new replicas. A partition without one may be waiting for
+        // `millrace strays adopt`, which fails if the replicas change while it runs.
+        if !has_leader(partition) {
             continue;
         }
 
@@ -135,7 +145,7 @@ mod tests {
     use super::*;
     use crate::OFFSETS_TOPIC;
     use millrace_common::ports::RaftGroupId;
-    use millrace_metadata::{Broker, Partition, Topic};
+    use millrace_metadata::{Broker, Topic};
     use std::sync::Arc;
 
     fn image(brokers: &[(BrokerId, &str)], replicas: &[&[BrokerId]]) -> MetadataImage {
@@ -174,17 +184,17 @@ mod tests {
     fn missing_replicas_are_spread_across_racks_and_brokers() {
         let brokers = [(1, "a"), (2, "a"), (3, "b"), (4, "c")];
         let image = image(&brokers, &[&[1], &[1], &[1, 3, 4]]);
-        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true)
+        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true, |_| true)
             .expect("some partitions need replicas");
         assert_eq!(plan, [(0, vec![1, 3, 4]), (1, vec![1, 3, 4])]);
-        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |id| id != 4)
+        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |id| id != 4, |_| true)
             .expect("some partitions need replicas");
         assert_eq!(plan, [(0, vec![1, 3, 2]), (1, vec![1, 3, 2])]);
         let mut changed = image.clone();
         changed.amend_partitions(|partition| {
             partition.last_peer += u64::from(partition.group == RaftGroupId(1))
         });
-        let (_, plan) = plan_missing_replicas(&changed, OFFSETS_TOPIC, 3, |_| true)
+        let (_, plan) = plan_missing_replicas(&changed, OFFSETS_TOPIC, 3, |_| true, |_| true)
             .expect("some partitions need replicas");
         assert_eq!(
             plan.len(),
@@ -194,14 +204,23 @@ mod tests {
     }
 
     #[test]
+    fn partition_without_a_leader_is_left_unchanged() {
+        let image = image(&[(1, "a"), (2, "b"), (3, "c")], &[&[1], &[1]]);
+        let has_leader = |partition: &Partition| partition.group == RaftGroupId(2);
+        let (_, plan) = plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true, has_leader)
+            .expect("one partition needs replicas");
+        assert_eq!(plan, [(1, vec![1, 2, 3])]);
+    }
+
+    #[test]
     fn no_replicas_are_added_if_satisfied_or_brokers_are_too_few() {
         let image = image(&[(1, "a"), (2, "b")], &[&[1], &[1, 2]]);
         assert_eq!(
-            plan_missing_replicas(&image, OFFSETS_TOPIC, 1, |_| true),
+            plan_missing_replicas(&image, OFFSETS_TOPIC, 1, |_| true, |_| true),
             None
         );
         assert_eq!(
-            plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true),
+            plan_missing_replicas(&image, OFFSETS_TOPIC, 3, |_| true, |_| true),
             None,
             "two replicas are less available than one"
         );
