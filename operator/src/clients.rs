@@ -47,6 +47,9 @@ pub struct KafkaTransport {
     pub new_client: Arc<dyn Fn(ClientConfig) -> Client + Send + Sync>,
     /// Sends a GET request to a broker's admin port. Tests answer in the broker's place.
     pub admin_get: Arc<dyn Fn(IpAddr, String) -> AdminResponse + Send + Sync>,
+    /// Sends a request to a gateway's schema registry. Tests answer in the registry's place.
+    pub registry_call:
+        Arc<dyn Fn(http::Endpoint, http::JsonRequest) -> AdminResponse + Send + Sync>,
 }
 
 pub type AdminResponse = BoxFuture<'static, Result<Value, http::Error>>;
@@ -59,12 +62,18 @@ fn admin_get(ip: IpAddr, path: String) -> AdminResponse {
     Box::pin(async move { endpoint.get(&path).await })
 }
 
+fn registry_call(endpoint: http::Endpoint, request: http::JsonRequest) -> AdminResponse {
+    let http::JsonRequest { method, path, body } = request;
+    Box::pin(async move { endpoint.call(method, &path, body.as_ref()).await })
+}
+
 impl Default for KafkaTransport {
     fn default() -> KafkaTransport {
         KafkaTransport {
             thread: LocalPoolHandle::new(1),
             new_client: Arc::new(Client::new),
             admin_get: Arc::new(admin_get),
+            registry_call: Arc::new(registry_call),
         }
     }
 }
@@ -230,6 +239,18 @@ impl KafkaClients {
 
     pub fn admin_get(&self, ip: IpAddr, path: &str) -> AdminResponse {
         (self.transport.admin_get)(ip, path.to_owned())
+    }
+
+    /// Sends a request to a schema registry, unless this operator may have lost the lease.
+    pub async fn registry_call(
+        &self,
+        endpoint: &http::Endpoint,
+        request: http::JsonRequest,
+    ) -> Result<Value, http::Error> {
+        if !self.fence.is_open() {
+            return Err(http::Error::Transport(FencedError.to_string()));
+        }
+        (self.transport.registry_call)(endpoint.clone(), request).await
     }
 
     /// Drops the client of a deleted cluster, closing its connections.

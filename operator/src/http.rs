@@ -1,8 +1,10 @@
-//! JSON requests to the admin ports of brokers, Flink and Kafka Connect.
+//! JSON requests to the admin ports of brokers, Flink and Kafka Connect, and to schema registries.
 
 use crate::untrusted::{self, MAX_MESSAGE_BYTES, cut, memory};
 use axum::BoxError;
 use axum::http::{Method, Request, header};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use millrace_http_client::{HttpClient, Response};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -32,12 +34,19 @@ pub enum Error {
     Malformed(String),
 }
 
+/// The arguments of [`Endpoint::call`].
+pub struct JsonRequest {
+    pub method: Method,
+    pub path: String,
+    pub body: Option<Value>,
+}
+
 /// A pod's port. Each request uses a new connection, because another pod may reuse the address.
 #[derive(Clone)]
 pub struct Endpoint {
     pub address: SocketAddr,
     /// The TLS settings, and the name that the server's certificate must have.
-    pub tls: Option<(Arc<ClientConfig>, &'static str)>,
+    pub tls: Option<(Arc<ClientConfig>, String)>,
     /// The value of the `Authorization` header.
     pub authorization: Option<String>,
     pub timeout: Duration,
@@ -104,10 +113,16 @@ impl Endpoint {
         client.max_buffer_bytes = MAX_BUFFER_BYTES;
         client.charge_memory = memory::charge;
         if let Some((config, name)) = &self.tls {
-            client.tls = Some((config.clone(), ServerName::try_from(*name)?));
+            client.tls = Some((config.clone(), ServerName::try_from(name.clone())?));
         }
         Ok(client.send(request).await?)
     }
+}
+
+/// Returns the `Authorization` header for HTTP Basic authentication.
+pub fn basic_authorization(user: &str, password: &str) -> String {
+    let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
+    format!("Basic {credentials}")
 }
 
 /// Escapes a path segment or a query value.

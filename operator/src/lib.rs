@@ -9,6 +9,7 @@
 //! - [`stream`], [`connect`] and [`connector`]: run the pods of SQL jobs, Kafka Connect and native
 //!   connectors, with the helpers in [`workload`].
 //! - [`gateway`]: runs the REST API, console and schema registry of a KafkaCluster, likewise.
+//! - [`schema`]: registers KafkaSchemas in that schema registry.
 //! - [`pki`]: certificate authorities, which live in [`secrets`].
 //! - [`untrusted`]: the limits on what tenants' pods and objects can make the operator do.
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
@@ -43,9 +44,11 @@ pub mod preconditions;
 pub mod quantity;
 pub mod report;
 pub mod retries;
+mod route_status;
 pub mod run;
 pub mod runtime;
 pub mod scheduler;
+pub mod schema;
 pub mod scope;
 pub mod secrets;
 pub mod settings;

@@ -10,11 +10,11 @@ use crate::events::EventPublisher;
 use crate::lease::{Candidate, Fence, LeaderElector};
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
-use crate::scope::WatchScope;
+use crate::scope::{NamespaceAccess, WatchScope};
 use crate::settings::{CommonSettings, Settings};
 use crate::untrusted::memory;
 use crate::workload::WorkloadContext;
-use crate::{api_client, connect, connector, gateway, stream, topic, user};
+use crate::{api_client, connect, connector, gateway, schema, stream, topic, user};
 use anyhow::{Context as _, bail};
 use futures_util::future::{select_all, try_join4};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -75,9 +75,19 @@ pub async fn lead(
         () = wait_for_api_server(&elector) => admin.set_ready(),
     }
 
+    // The watched namespaces are fixed from here on. Kubernetes restarts the process if it exits.
+    let check = NamespaceAccess::check(transport.clone(), settings.common.namespaces());
+    let Some(access) = stop.run_until_cancelled(check).await else {
+        return Ok(());
+    };
+    admin
+        .metrics
+        .set_ignored_namespaces(access.forbidden().len());
+
     // Only the holder of the lease may write.
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
+        () = access.changed() => return Ok(()),
         () = elector.acquire() => {}
     }
     tracing::info!(
@@ -112,7 +122,7 @@ pub async fn lead(
         )),
         scope: WatchScope {
             client,
-            namespace: settings.common.namespace.clone(),
+            namespaces: access.accessible(),
         },
         metrics: admin.metrics.clone(),
         tasks: tasks.clone(),
@@ -129,7 +139,15 @@ pub async fn lead(
         dependents.clone(),
         settings.clusters.clone(),
     );
-    let topic_controller = topic::run(runtime.clone(), clusters.clone(), dependents.topics);
+    let (topics, topic_writer) = topic::TopicOwners::new(&runtime, clusters.clone());
+    let topic_controller = topic::run(
+        runtime.clone(),
+        clusters.clone(),
+        dependents.topics,
+        topics.clone(),
+        topic_writer,
+    );
+    let schema_controller = schema::run(workloads.clone(), topics);
     let user_controller = user::run(runtime, clusters, dependents.users);
     let controllers = vec![
         ("cluster", tasks.spawn(cluster_controller)),
@@ -137,13 +155,15 @@ pub async fn lead(
         ("connect", tasks.spawn(connect::run(workloads.clone()))),
         ("connector", tasks.spawn(connector::run(workloads.clone()))),
         ("gateway", tasks.spawn(gateway::run(workloads.clone()))),
+        ("schema", tasks.spawn(schema_controller)),
         ("stream", tasks.spawn(stream::run(workloads))),
         ("user", tasks.spawn(user_controller)),
     ];
 
-    // Run until the lease is lost, a controller ends, or the process is asked to stop.
+    // Run until the lease is lost, the access changes, a controller ends, or a stop is requested.
     let (lost_lease, result) = tokio::select! {
         () = elector.keep_renewing() => (true, Ok(())),
+        () = access.changed() => (false, Ok(())),
         result = supervise(controllers, stop) => (false, result),
     };
 
@@ -196,7 +216,7 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
     }
     let scope = WatchScope {
         client: api_client::fenced(transport, fence, Arc::default()),
-        namespace: common.namespace,
+        namespaces: common.namespaces(),
     };
     let release_all = try_join4(
         release::release::<KafkaTopic>(&scope),

@@ -2,7 +2,7 @@
 //! `e2e/kubernetes/crds` checks the same cases against a real API server.
 
 use millrace_operator::api::validation::{
-    CLUSTERS, CONNECTORS, CONNECTS, STREAMS, TOPICS, USERS, ValidationError,
+    CLUSTERS, CONNECTORS, CONNECTS, SCHEMAS, STREAMS, TOPICS, USERS, ValidationError,
 };
 use serde_json::Value;
 
@@ -34,6 +34,7 @@ fn validate(manifest: &Value, before: Option<&Value>) -> Vec<ValidationError> {
         Some("KafkaCluster") => CLUSTERS.check(manifest, before),
         Some("KafkaTopic") => TOPICS.check(manifest, before),
         Some("KafkaUser") => USERS.check(manifest, before),
+        Some("KafkaSchema") => SCHEMAS.check(manifest, before),
         Some("KafkaStream") => STREAMS.check(manifest, before),
         Some("KafkaConnect") => CONNECTS.check(manifest, before),
         Some("KafkaConnector") => CONNECTORS.check(manifest, before),
@@ -94,6 +95,11 @@ fn invalid_topics_are_rejected_with_helpful_messages() {
 #[test]
 fn invalid_users_are_rejected_with_helpful_messages() {
     check(include_str!("refused/users.yaml"), 20);
+}
+
+#[test]
+fn invalid_schemas_are_rejected_with_helpful_messages() {
+    check(include_str!("refused/schemas.yaml"), 4);
 }
 
 #[test]

@@ -30,20 +30,29 @@ roleRef:
   name: {{ $name }}-lease
 subjects:
   {{- toYaml $subjects | nindent 2 }}
+{{- $kind := empty .Values.watchNamespaces | ternary "ClusterRole" "Role" }}
+{{- range $namespace := .Values.watchNamespaces | default (list "") }}
 ---
-# The custom resources and the objects created for them, in all namespaces or in watchNamespace.
+# The custom resources and the objects created for them, in all namespaces or in a watched one.
 apiVersion: rbac.authorization.k8s.io/v1
-kind: {{ ternary "Role" "ClusterRole" (not (empty .Values.watchNamespace)) }}
+kind: {{ $kind }}
 metadata:
   name: {{ $name }}
-  {{- with .Values.watchNamespace }}
-  namespace: {{ . }}
+  {{- with $namespace }}
+  namespace: {{ quote . }}
   {{- end }}
   labels:
-    {{- include "millrace.labels" . | nindent 4 }}
+    {{- include "millrace.labels" $ | nindent 4 }}
 rules:
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters, kafkatopics, kafkausers, kafkastreams, kafkaconnects, kafkaconnectors]
+    resources:
+      - kafkaclusters
+      - kafkatopics
+      - kafkausers
+      - kafkaschemas
+      - kafkastreams
+      - kafkaconnects
+      - kafkaconnectors
     verbs: [get, list, watch]
   # Manages finalizers.
   - apiGroups: [millrace.dev]
@@ -54,7 +63,7 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Each schema registry has its own KafkaUser.
+  # Each schema registry has its own KafkaUser, and one with which the operator logs in to it.
   - apiGroups: [millrace.dev]
     resources: [kafkausers]
     verbs: [create, delete]
@@ -63,6 +72,7 @@ rules:
       - kafkaclusters/status
       - kafkatopics/status
       - kafkausers/status
+      - kafkaschemas/status
       - kafkastreams/status
       - kafkaconnects/status
       - kafkaconnectors/status
@@ -105,6 +115,12 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, watch, create, patch, delete]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [tlsroutes, httproutes, backendtlspolicies]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [cert-manager.io]
+    resources: [certificates]
+    verbs: [get, list, create, patch, delete]
   # Deletes pods to restart brokers, and annotates pods with their rack and addresses.
   - apiGroups: [""]
     resources: [pods]
@@ -129,20 +145,21 @@ rules:
     verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
-kind: {{ ternary "RoleBinding" "ClusterRoleBinding" (not (empty .Values.watchNamespace)) }}
+kind: {{ $kind }}Binding
 metadata:
   name: {{ $name }}
-  {{- with .Values.watchNamespace }}
-  namespace: {{ . }}
+  {{- with $namespace }}
+  namespace: {{ quote . }}
   {{- end }}
   labels:
-    {{- include "millrace.labels" . | nindent 4 }}
+    {{- include "millrace.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
-  kind: {{ ternary "Role" "ClusterRole" (not (empty .Values.watchNamespace)) }}
+  kind: {{ $kind }}
   name: {{ $name }}
 subjects:
   {{- toYaml $subjects | nindent 2 }}
+{{- end }}
 ---
 # Racks and nodePort addresses come from nodes. Nodes are cluster-scoped, so each release needs its own ClusterRole.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -36,6 +36,20 @@ def avro_sink(kafka):
     kafka.namespace.kubectl("delete", "kafkaconnector", "print")
 
 
+@pytest.fixture
+def example_schemas(gateway):
+    """Applies the example KafkaSchemas. Their subjects and the operator's user outlive them."""
+    namespace, subjects = gateway.namespace, ("payments-value", "money.proto")
+    namespace.apply(example("gateway/schemas"))
+    namespace.wait_until_ready("kafkaschemas", *subjects)
+    yield
+    namespace.kubectl("delete", "kafkaschemas", "--all")
+    for subject in subjects:
+        for query in ("", "?permanent=true"):
+            gateway.service(REGISTRY, "admin").call("DELETE", f"/subjects/{subject}{query}")
+    namespace.kubectl("delete", "kafkauser", "events-schema-operator")
+
+
 def test_status_has_the_urls_and_the_replicas(gateway):
     status = gateway.status()
     assert status["url"] == f"https://{SERVICE_HOST}:{REST}"
@@ -64,6 +78,28 @@ def test_both_replicas_register_schemas_and_serve_those_of_the_other(gateway):
         assert register(first, "first") != register(second, "second")
         for api in (first, second):
             wait_for_value("the versions", lambda: api.get(VERSIONS), list(range(1, before + 3)))
+
+
+def test_kafka_schema_adds_compatible_versions_and_deletes_none(gateway, example_schemas):
+    namespace, registry = gateway.namespace, gateway.service(REGISTRY, "admin")
+    payments = ("kafkaschemas", "payments-value")
+    text = namespace.get(*payments)["spec"]["schema"]
+    first_id = namespace.status(*payments)["schemaId"]
+    assert registry.get("/config/payments-value")["compatibilityLevel"] == "BACKWARD_TRANSITIVE"
+
+    namespace.change(*payments, schema=text.replace("string id", "double id"))
+    assert "cannot read records" in namespace.wait_until_not_ready(*payments, "Incompatible")
+    namespace.change(*payments, schema="message {")
+    namespace.wait_until_not_ready(*payments, "RejectedByRegistry")
+
+    namespace.change(*payments, schema=text.replace("}", "string note = 3; }"), compatibility=None)
+    namespace.wait_until_ready(*payments)
+    assert namespace.status(*payments)["version"] == 2
+    registry.request("GET", "/config/payments-value").assert_error(404)
+
+    namespace.kubectl("delete", *payments)
+    assert registry.get("/subjects/payments-value/versions") == [1, 2]
+    assert registry.get(f"/schemas/ids/{first_id}")["schema"] == text
 
 
 def test_session_cookie_of_one_replica_is_valid_on_the_other(gateway):

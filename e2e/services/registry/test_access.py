@@ -3,6 +3,7 @@
 import pytest
 from harness.clients import create_topic
 from harness.gateway import gateway_replicas
+from harness.metrics import metric
 from harness.security import sasl_login
 
 from .subjects import avro, field, numbered, referring, register, submit
@@ -57,6 +58,18 @@ def test_requests_need_credentials(registry, issuer, subject):
     for api in (registry.anonymous(), registry.as_user("admin", "wrong"), registry.with_token("x")):
         assert_status(api, requests, 401)
     assert_status(registry.with_token(issuer.token("admin")), requests, 200)
+
+
+def test_administrator_without_rights_on_the_topic_causes_no_denials(
+    secured_cluster, registry, subject, new_user, name
+):
+    def denials():
+        nodes = secured_cluster.nodes.values()
+        return sum(metric(node, "millrace_authorization_denials_total") for node in nodes)
+
+    administrator, before = registry.as_user(new_user(ALTER_CLUSTER)), denials()
+    assert_status(administrator, reads(subject, avro(name=name)) + writes(subject), 200)
+    assert denials() == before
 
 
 def test_reading_needs_describe_and_writing_needs_write(registry, subject, new_user, name):

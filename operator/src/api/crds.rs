@@ -1,7 +1,8 @@
 //! Generates the CustomResourceDefinitions that are committed in `crds/`.
 
 use super::{
-    KafkaCluster, KafkaConnect, KafkaConnector, KafkaStream, KafkaTopic, KafkaUser, rules,
+    KafkaCluster, KafkaConnect, KafkaConnector, KafkaSchema, KafkaStream, KafkaTopic, KafkaUser,
+    rules,
 };
 use kube::CustomResourceExt as _;
 use serde::Serialize;
@@ -18,6 +19,7 @@ pub fn all() -> Vec<Definition> {
         clusters(),
         topics(),
         users(),
+        schemas(),
         streams(),
         connects(),
         connectors(),
@@ -42,6 +44,13 @@ pub fn users() -> Definition {
     Definition {
         file: "kafkausers.yaml",
         definition: finalize(&KafkaUser::crd(), rules::user::object()),
+    }
+}
+
+pub fn schemas() -> Definition {
+    Definition {
+        file: "kafkaschemas.yaml",
+        definition: finalize(&KafkaSchema::crd(), rules::schema::object()),
     }
 }
 

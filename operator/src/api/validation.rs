@@ -44,6 +44,7 @@ pub fn user(user: &KafkaUser) -> Vec<ValidationError> {
 pub static CLUSTERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::clusters().schema()));
 pub static TOPICS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::topics().schema()));
 pub static USERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::users().schema()));
+pub static SCHEMAS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::schemas().schema()));
 pub static STREAMS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::streams().schema()));
 pub static CONNECTS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::connects().schema()));
 pub static CONNECTORS: LazyLock<Schema> =

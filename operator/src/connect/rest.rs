@@ -2,13 +2,11 @@
 
 use crate::api::connector::ConnectorState;
 use crate::cluster;
-use crate::http::{Endpoint, Error, escape};
+use crate::http::{Endpoint, Error, basic_authorization, escape};
 use crate::secrets::{SecretData, random_password};
 use crate::untrusted::{self, MAX_LIST_ENTRIES, MAX_NAME_BYTES, cut};
 use crate::workload::{Workload, WorkloadContext, root_cause};
 use axum::http::Method;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -104,10 +102,7 @@ pub struct ConnectApi(Endpoint);
 impl ConnectApi {
     pub fn new(address: IpAddr, password: &str) -> ConnectApi {
         ConnectApi(Endpoint {
-            authorization: Some(format!(
-                "Basic {}",
-                BASE64_STANDARD.encode(format!("{USER}:{password}"))
-            )),
+            authorization: Some(basic_authorization(USER, password)),
             timeout: REQUEST_TIMEOUT,
             ..Endpoint::new(SocketAddr::new(address, REST_PORT))
         })

@@ -1,4 +1,4 @@
-//! The operator's own record of the topics, users and jobs that belong to other namespaces.
+//! The operator's own record of the topics, users, jobs and subjects of other namespaces.
 //!
 //! An object's status has *owned IDs*: topic IDs, a user name or a job name. A tenant may be able
 //! to write that status, so the *ledger* maps each owned ID to its real owner. There is one for
@@ -13,9 +13,11 @@
 //! |---|---|---|
 //! | KafkaTopic | `TOPIC_ID` | `NAMESPACE` |
 //! | KafkaStream | `JOB_NAME` | `NAMESPACE/UID` |
+//! | KafkaSchema | `CLUSTER_ID/SUBJECT` | `NAMESPACE` |
 //! | KafkaUser | `CLUSTER_ID/USER_NAME` | `NAMESPACE/UID` |
 //!
 //! A user's entry also has the size of its ACLs, which stay even if its KafkaUser is gone.
+//! A subject's entry likewise has the size of its versions.
 //!
 //! A missing ledger, as after a restore, is filled from the objects that have a grant and are
 //! older than this process. It is stored at the first reconcile of any tenant's object, so a tenant
@@ -61,8 +63,9 @@ const ENTRY_OVERHEAD_BYTES: usize = 6;
 const WRITE_BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 /// The broker metadata for the ACLs of other namespaces' users, of which each namespace has an
 /// allowance. It is half of the smallest default of `millrace.metadata.max.bytes`. The brokers
-/// apply no allowance, because the operator is a super user.
-const ACL_CAPACITY_BYTES: usize = 16 << 20;
+/// apply no allowance, because the operator is a super user. Subjects have the same capacity, which
+/// is half of the default of `schema.registry.max.bytes`.
+const SIZE_CAPACITY_BYTES: usize = 16 << 20;
 /// The Secrets that are read at once. Their memory is charged only when they have arrived.
 const LOAD_SLOTS: usize = 4;
 /// A deleted cluster's ledger stays cached for one to two of these intervals. If the cluster is
@@ -108,6 +111,19 @@ impl Owners {
         Some(namespace_of(owner).to_owned())
     }
 
+    /// Returns the size that is recorded for `owned_id`.
+    pub fn size_of(&self, owned_id: &str) -> usize {
+        let value = self.entries.get(&format!("{}{owned_id}", self.key_prefix));
+        value.map_or(0, |value| split_value(value).1)
+    }
+
+    /// Returns the size to which `owned_id` may grow in the object's namespace.
+    pub fn size_limit(&self, object: &impl Recorded, owned_id: &str) -> usize {
+        let key = format!("{}{owned_id}", self.key_prefix);
+        let namespace = object.namespace().unwrap_or_default();
+        size_limit(&self.entries, &self.key_prefix, &namespace, &key)
+    }
+
     /// Returns each owned ID with its namespace.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.entries.iter().filter_map(|(key, owner)| {
@@ -133,7 +149,7 @@ fn is_owned_by(entries: &Entries, key: &str, object: &impl Recorded) -> bool {
 
 fn namespace_of(owner: &str) -> &str {
     owner
-        .split_once('/')
+        .split_once(['/', ' '])
         .map_or(owner, |(namespace, _)| namespace)
 }
 
@@ -157,8 +173,8 @@ fn exceeds_allowance(entries: &Entries, namespace: &str) -> bool {
     bytes(true) > AllowanceRule::DEFAULT.tenant_limit(CAPACITY_BYTES, bytes(false))
 }
 
-/// Returns the size to which the ACLs of the entry with `key` may grow.
-fn acl_limit(entries: &Entries, prefix: &str, namespace: &str, key: &str) -> usize {
+/// Returns the size to which the ACLs or versions of the entry with `key` may grow.
+fn size_limit(entries: &Entries, prefix: &str, namespace: &str, key: &str) -> usize {
     let bytes = |is_own: bool| -> usize {
         entries
             .iter()
@@ -167,7 +183,7 @@ fn acl_limit(entries: &Entries, prefix: &str, namespace: &str, key: &str) -> usi
             .map(|(_, value)| split_value(value).1)
             .sum()
     };
-    let allowance = AllowanceRule::DEFAULT.tenant_limit(ACL_CAPACITY_BYTES, bytes(false));
+    let allowance = AllowanceRule::DEFAULT.tenant_limit(SIZE_CAPACITY_BYTES, bytes(false));
     allowance.saturating_sub(bytes(true))
 }
 
@@ -316,9 +332,9 @@ impl<K: Recorded> OwnershipLedger<K> {
             .map(|()| None)
     }
 
-    /// Records that the ACLs of the object's user grow from `existing_bytes` to `wanted_bytes`.
+    /// Records that the object's ACLs or versions grow from `existing_bytes` to `wanted_bytes`.
     /// Returns false, and records the existing size, if that exceeds the namespace's allowance.
-    pub async fn reserve_acls(
+    pub async fn reserve_bytes(
         &self,
         cluster: &KafkaCluster,
         object: &K,
@@ -338,7 +354,7 @@ impl<K: Recorded> OwnershipLedger<K> {
         }
         let recorded_bytes = split_value(&ledger.staged[&key]).1;
         let fits = wanted_bytes <= existing_bytes.max(recorded_bytes)
-            || wanted_bytes <= acl_limit(&ledger.staged, &prefix, namespace_of(&owner), &key);
+            || wanted_bytes <= size_limit(&ledger.staged, &prefix, namespace_of(&owner), &key);
         let bytes = if fits { wanted_bytes } else { existing_bytes };
         if bytes != recorded_bytes {
             let mut entries = Entries::clone(&ledger.staged);
@@ -561,10 +577,12 @@ impl<K: Recorded> OwnershipLedger<K> {
         let (api, name) = self.secret(cluster);
         let text = json!(**ledger.staged).to_string();
         let interval = Duration::from_secs_f64(text.len() as f64 / WRITE_BYTES_PER_SECOND);
+        let mut metadata = json!(cluster.spec.object_metadata.for_kind("Secret"));
+        metadata["name"] = json!(name);
         let secret = json!({
             "apiVersion": "v1",
             "kind": "Secret",
-            "metadata": { "name": name },
+            "metadata": metadata,
             "data": { DATA_KEY: ByteString(text.into_bytes()) },
         });
         // If the response is lost, the cached entries are written again.

@@ -15,7 +15,7 @@ const POOL_BYTES: usize = 32 << 20;
 /// The memory of an entry without its text: two allocations, and a slot in a tree node.
 const ENTRY_MEMORY_BYTES: usize = 128;
 
-/// The owner for each key. A space and the size of a user's ACLs may follow the owner.
+/// The owner for each key. A space and the size of its ACLs or versions may follow the owner.
 pub type Entries = BTreeMap<String, String>;
 
 pub fn new_memory_pool() -> Pool {
@@ -71,7 +71,7 @@ pub fn reserve(
         })
 }
 
-/// Splits an entry's value into its owner and the size of its ACLs.
+/// Splits an entry's value into its owner and the size of its ACLs or versions.
 pub fn split_value(value: &str) -> (&str, usize) {
     let (owner, bytes) = value.split_once(' ').unwrap_or((value, ""));
     // The narrow type keeps a sum of crafted sizes from overflowing.

@@ -12,7 +12,7 @@ pub mod teardown;
 pub use outcome::{Interruption, Outcome, POLL_INTERVAL};
 
 use crate::api::cluster_ref::ClusterRef;
-use crate::api::{KafkaCluster, KafkaConnector, KafkaStream, KafkaTopic, KafkaUser};
+use crate::api::{KafkaCluster, KafkaConnector, KafkaSchema, KafkaStream, KafkaTopic, KafkaUser};
 use crate::clients::ClusterEndpoint;
 use crate::cluster::GuardedCluster;
 use crate::object_key::ObjectKey;
@@ -66,6 +66,17 @@ impl Finalized for KafkaUser {
 }
 
 impl Dependent for KafkaUser {
+    fn cluster_ref(&self) -> &ClusterRef {
+        &self.spec.cluster_ref
+    }
+}
+
+impl Finalized for KafkaSchema {
+    /// The operator never adds this finalizer, because a subject outlives its object.
+    const FINALIZER: &'static str = "millrace.dev/schema";
+}
+
+impl Dependent for KafkaSchema {
     fn cluster_ref(&self) -> &ClusterRef {
         &self.spec.cluster_ref
     }

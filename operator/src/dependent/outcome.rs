@@ -64,7 +64,7 @@ impl Outcome {
     pub fn no_cluster(cluster: &ObjectKey) -> Outcome {
         Outcome::waiting(
             "NoCluster",
-            format!("KafkaCluster {cluster} does not exist"),
+            format!("KafkaCluster {cluster} does not exist in the namespaces that are watched"),
         )
     }
 

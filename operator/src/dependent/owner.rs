@@ -14,7 +14,7 @@ use crate::api::KafkaCluster;
 use crate::api::conditions::{Condition, READY};
 use crate::api::grant::Access;
 use crate::object_key::ObjectKey;
-use crate::scope::WatchScope;
+use crate::scope::{WatchScope, merged_list};
 use kube::ResourceExt as _;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
 use serde_json::json;
@@ -78,7 +78,7 @@ pub fn is_owned_by_another<K: Contender>(
 }
 
 /// Returns the outcome for an object that has a rival. It advises a deletion only if `successor`
-/// would accept the object. `noun` is "topic" or "user".
+/// would accept the object. `noun` is "topic", "user" or "subject".
 pub fn taken<K: Contender>(noun: &str, object: &K, access: Access, rival: &ObjectKey) -> Outcome {
     let shares_namespace = object.meta().namespace.as_ref() == Some(&rival.namespace);
     let advice = if access == Access::Adopt || shares_namespace {
@@ -151,14 +151,14 @@ async fn list_duplicates<K: Contender>(
     scope: &WatchScope,
     object: &K,
 ) -> Result<Vec<K>, kube::Error> {
-    let objects: Api<DynamicObject> = scope.api_with(&ApiResource::erase::<K>(&()));
+    let apis: Vec<Api<DynamicObject>> = scope.apis_with(&ApiResource::erase::<K>(&()));
     let mut duplicates = Vec::new();
     for field in [
         "metadata.name".to_owned(),
         format!("spec.{}", K::NAME_FIELD),
     ] {
         let selector = ListParams::default().fields(&format!("{field}={}", object.kafka_name()));
-        for other in objects.list(&selector).await? {
+        for other in merged_list(&apis, &selector).await? {
             let spec = &other.data["spec"];
             let reduced = serde_json::from_value(json!({
                 "metadata": other.metadata,

@@ -3,6 +3,7 @@
 
 use super::{Finalized, finalizer};
 use crate::scope::WatchScope;
+use kube::Client;
 use kube::api::{Api, ListParams};
 
 /// The number of objects per list response.
@@ -11,7 +12,17 @@ const PAGE_SIZE: u32 = 500;
 /// Removes the finalizer from all objects of a kind, and returns how many had it. Nothing is
 /// deleted in Kafka.
 pub async fn release<K: Finalized>(scope: &WatchScope) -> Result<usize, kube::Error> {
-    let objects: Api<K> = scope.api();
+    let mut released = 0;
+    for objects in scope.apis::<K>() {
+        released += release_collection(&scope.client, &objects).await?;
+    }
+    Ok(released)
+}
+
+async fn release_collection<K: Finalized>(
+    client: &Client,
+    objects: &Api<K>,
+) -> Result<usize, kube::Error> {
     let mut page = ListParams::default().limit(PAGE_SIZE);
     let mut released = 0;
     loop {
@@ -25,7 +36,7 @@ pub async fn release<K: Finalized>(scope: &WatchScope) -> Result<usize, kube::Er
             .iter()
             .filter(|object| finalizer::is_present::<K>(*object))
         {
-            match finalizer::set_present::<K>(&scope.client, object, false).await {
+            match finalizer::set_present::<K>(client, object, false).await {
                 Ok(()) => released += 1,
                 Err(kube::Error::Api(status)) if status.is_not_found() => {}
                 Err(error) => return Err(error),

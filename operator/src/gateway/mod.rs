@@ -6,9 +6,11 @@
 //! - `reconcile.rs` does all I/O.
 //! - `plan.rs` chooses the listeners and holds the names.
 //! - `settings.rs`, `secret.rs` and `objects.rs` build the settings, the Secret and the objects.
+//! - `http_route.rs` builds the objects for the Kubernetes Gateway API.
 //! - `connectors.rs` finds the Connect APIs that the console shows.
 
 mod connectors;
+mod http_route;
 mod objects;
 mod plan;
 mod reconcile;
@@ -17,7 +19,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-pub use plan::pod_labels;
+pub use plan::{REGISTRY_PORT, pod_labels, workload_of};
 
 use crate::cluster;
 use crate::workload::WorkloadContext;

@@ -4,11 +4,11 @@ use super::plan::{COMPONENT, GatewayPlan, METRICS_PORT, REGISTRY_PORT, REST_PORT
 use super::secret::HTTPS_TRUSTSTORE;
 use super::settings::{self, FILES_DIRECTORY};
 use crate::objects::{Kind, Manifest, render_properties};
-use crate::workload::native_resources;
+use crate::workload::{Workload, native_resources};
 use serde_json::{Value, json};
 
-/// In the order of creation. The PodMonitor, whose kind may not exist, is last.
-pub const KINDS: [Kind; 8] = [
+/// In the order of creation. The kinds that may not exist are last.
+pub const KINDS: [Kind; 10] = [
     Kind::KafkaUser,
     Kind::ServiceAccount,
     Kind::ConfigMap,
@@ -17,6 +17,8 @@ pub const KINDS: [Kind; 8] = [
     Kind::PodDisruptionBudget,
     Kind::Deployment,
     Kind::PodMonitor,
+    Kind::BackendTlsPolicy,
+    Kind::HttpRoute,
 ];
 
 /// The registry's name in Kafka. The gateway's transactional id starts with it too.
@@ -46,7 +48,10 @@ pub fn build(
     all.push(workload.manifest(Kind::ConfigMap, plan.config_map(), config));
     all.extend(services(plan));
     all.extend(network_policy(plan));
-    all.extend([disruption_budget(plan), deployment]);
+    if plan.cluster.spec.pod_disruption_budget.enabled {
+        all.push(disruption_budget(plan));
+    }
+    all.push(deployment);
     all.extend(pod_monitor(plan));
     (all, revision)
 }
@@ -73,9 +78,8 @@ pub fn registry_user(plan: &GatewayPlan<'_>) -> Option<Manifest> {
             },
         ]});
     }
-    let workload = &plan.workload;
-    let fields = json!({ "spec": spec });
-    Some(workload.manifest(Kind::KafkaUser, workload.name(), fields))
+
+    Some(plan.workload.kafka_user(spec))
 }
 
 /// Returns the name and the number of each port that clients connect to.
@@ -105,7 +109,7 @@ fn services(plan: &GatewayPlan<'_>) -> [Manifest; 2] {
 }
 
 /// By default the gateway admits the same sources as its listener, so it opens no way around the
-/// listener's `networkPolicyPeers`.
+/// listener's `networkPolicyPeers`. The operator is admitted for KafkaSchemas.
 fn network_policy(plan: &GatewayPlan<'_>) -> Option<Manifest> {
     if !plan.cluster.spec.network_policy.enabled {
         return None;
@@ -121,6 +125,7 @@ fn network_policy(plan: &GatewayPlan<'_>) -> Option<Manifest> {
         clients["from"] = json!(sources);
     }
     let own = json!({ "matchLabels": workload.labels() });
+    let operator = Workload::operator_peer(plan.operator_namespace);
     let fields = json!({ "spec": {
         "podSelector": own,
         "policyTypes": ["Ingress"],
@@ -128,6 +133,7 @@ fn network_policy(plan: &GatewayPlan<'_>) -> Option<Manifest> {
             clients,
             { "from": [{ "podSelector": own }], "ports": [port(REST_PORT)] },
             { "ports": [port(METRICS_PORT)] },
+            { "from": [operator], "ports": [port(REGISTRY_PORT)] },
         ],
     }});
     Some(workload.manifest(Kind::NetworkPolicy, workload.name(), fields))

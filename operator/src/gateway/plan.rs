@@ -18,6 +18,7 @@ pub struct GatewayPlan<'a> {
     pub cluster: &'a KafkaCluster,
     pub spec: &'a Gateway,
     pub workload: Workload,
+    pub operator_namespace: &'a str,
     /// The listener for requests on behalf of callers.
     pub caller: AddressedListener<'a>,
     /// The listener for the registry's topic. `None` if the registry is off.
@@ -34,7 +35,12 @@ pub struct AddressedListener<'a> {
 
 pub fn workload_of(cluster: &KafkaCluster) -> Workload {
     let template = cluster.spec.gateway.as_ref().map(|it| it.template.clone());
-    Workload::new(cluster, COMPONENT, &template.unwrap_or_default())
+    let mut template = template.unwrap_or_default();
+
+    // The gateway's own entries come last, so they take precedence over the cluster's.
+    let common = cluster.spec.object_metadata.0.clone();
+    template.object_metadata.0.splice(..0, common);
+    Workload::new(cluster, COMPONENT, &template)
 }
 
 /// Returns the labels that select the gateway's pods in the namespace of the named cluster.
@@ -52,6 +58,7 @@ impl<'a> GatewayPlan<'a> {
         cluster: &'a KafkaCluster,
         spec: &'a Gateway,
         user_ids: UserIds,
+        operator_namespace: &'a str,
     ) -> Result<GatewayPlan<'a>, Outcome> {
         // The schema's rules reject such a spec with a more specific message.
         let addressed = |listener: Option<&'a Listener>| {
@@ -66,6 +73,7 @@ impl<'a> GatewayPlan<'a> {
             cluster,
             spec,
             workload: workload_of(cluster).with_user_ids(user_ids),
+            operator_namespace,
             caller: addressed(cluster.spec.caller_listener())?,
             registry: registry.transpose()?,
         })

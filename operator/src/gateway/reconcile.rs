@@ -6,7 +6,7 @@
 
 use super::plan::{self, GatewayPlan, REGISTRY_PORT, REST_PORT};
 use super::secret::{self, GatewaySecret, SecretInputs};
-use super::{connectors, objects};
+use super::{connectors, http_route, objects};
 use crate::api::KafkaCluster;
 use crate::api::conditions::Condition;
 use crate::api::gateway::{Gateway, GatewayStatus};
@@ -18,7 +18,9 @@ use crate::object_key::ObjectKey;
 use crate::objects::Kind;
 use crate::pki::Certificate;
 use crate::report::{HasConditions, StatusReporter};
+use crate::route_status;
 use crate::scheduler::Action;
+use crate::schema;
 use crate::secrets::{self, SecretData};
 use crate::validation_cache::ValidationCache;
 use crate::workload::{self, Interruption, WorkloadContext};
@@ -126,7 +128,7 @@ impl GatewayReconciler {
         let pods = context.pods(workload).await?;
         status.ready_replicas = pods.iter().filter(|pod| pod.address.is_some()).count() as i32;
         context.check(cluster, workload, &CLUSTERS, &self.validation)?;
-        let plan = &GatewayPlan::new(cluster, spec, context.user_ids)?;
+        let plan = &GatewayPlan::new(cluster, spec, context.user_ids, &context.operator_namespace)?;
         let secret = match self.write_secret(plan).await {
             // The Secret may lack the user's credentials. All other objects stay as they are.
             Err(Interruption::Report(outcome)) => {
@@ -138,15 +140,27 @@ impl GatewayReconciler {
             result => result?,
         };
         let image = &context.images.gateway_image;
-        let (manifests, revision) = objects::build(plan, image, &secret.version());
+        let (mut manifests, revision) = objects::build(plan, image, &secret.version());
+        manifests.extend(http_route::build(plan, &secret.trusted));
         context.sync(workload, &self.kinds, &manifests).await?;
         let url = |port| plan.url(&workload.name(), port);
         status.url = Some(url(REST_PORT));
         status.schema_registry_url = spec.schema_registry.then(|| url(REGISTRY_PORT));
         status.certificates = secret.trusted.chunks(1).map(Certificate::to_pem).collect();
-        Ok(context
+
+        let outcome = context
             .rollout(workload, &pods, &revision, spec.replicas)
-            .await)
+            .await;
+        if !matches!(outcome, Outcome::Ready) {
+            return Ok(outcome);
+        }
+        let client = context.client();
+        let problem =
+            route_status::find_problem(client, &workload.owner, Kind::HttpRoute, &manifests)
+                .await?;
+        Ok(problem.map_or(outcome, |message| {
+            Outcome::waiting("RouteNotAccepted", message)
+        }))
     }
 
     async fn write_secret(&self, plan: &GatewayPlan<'_>) -> Result<GatewaySecret, Interruption> {
@@ -176,6 +190,9 @@ impl GatewayReconciler {
         let workload = &plan::workload_of(cluster);
         let kinds = Vec::from_iter(self.kinds.iter().rev().copied());
         self.context.sync(workload, &kinds, &[]).await?;
+        let login = &schema::login_workload(cluster);
+        self.context.sync(login, &[Kind::KafkaUser], &[]).await?;
+
         let store = workload.secrets(self.context.client());
         match store.read_owned(&plan::secret_name(workload)).await {
             Ok(current) if !current.data.is_empty() => {

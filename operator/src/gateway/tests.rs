@@ -46,7 +46,7 @@ fn parse<T: DeserializeOwned>(value: Value) -> T {
 
 fn plan(cluster: &KafkaCluster) -> GatewayPlan<'_> {
     let spec = cluster.spec.gateway.as_ref().expect("a gateway");
-    GatewayPlan::new(cluster, spec, UserIds::Fixed).expect("a plan")
+    GatewayPlan::new(cluster, spec, UserIds::Fixed, "millrace-system").expect("a plan")
 }
 
 fn find(manifests: Vec<Manifest>, kind: Kind) -> Option<Value> {

@@ -435,7 +435,7 @@ impl StreamReconciler {
         let identity = self.identity(workload).await?;
         let tls = millrace_tls::client_config(&identity.client_settings(&identity.chain));
         let flink = JobManager(Endpoint {
-            tls: tls.ok().map(|config| (config, TLS_NAME)),
+            tls: tls.ok().map(|config| (config, TLS_NAME.to_owned())),
             ..Endpoint::new(SocketAddr::new(address, objects::REST_PORT))
         });
         let state = match flink.state().await {

@@ -24,6 +24,18 @@ pub async fn fetch_state(
     clients.call(cluster, operation).await
 }
 
+/// Returns the ID of a topic, or `None` if it does not exist.
+pub async fn fetch_id(
+    clients: &KafkaClients,
+    cluster: &ClusterEndpoint,
+    topic: &str,
+) -> Result<Option<String>, Error> {
+    let topic = topic.to_owned();
+    let operation = async move |client: Client| describe(&client, &topic).await;
+    let state = clients.call(cluster, operation).await?;
+    Ok(state.map(|state| state.id))
+}
+
 /// Executes `action` on a topic that exists.
 pub async fn alter(
     clients: &KafkaClients,

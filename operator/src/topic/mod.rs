@@ -18,13 +18,18 @@ mod placement;
 mod reconcile;
 mod status;
 
+pub use kafka::fetch_id;
+pub use ownership::access;
+
 use crate::api::KafkaTopic;
 use crate::cluster;
 use crate::controller::run_controller;
 use crate::dependent;
+use crate::dependent::ledger::OwnershipLedger;
 use crate::observed::TriggerQueue;
 use crate::runtime::ControllerRuntime;
 use kube::core::DeserializeGuard;
+use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{self, Store};
 use std::sync::Arc;
 
@@ -32,20 +37,40 @@ use std::sync::Arc;
 /// for the others.
 type GuardedTopic = DeserializeGuard<KafkaTopic>;
 
+/// The watched KafkaTopics and their ledger, from which the ownership of subjects follows too.
+#[derive(Clone)]
+pub struct TopicOwners {
+    pub objects: Store<GuardedTopic>,
+    pub ledger: Arc<OwnershipLedger<KafkaTopic>>,
+}
+
+impl TopicOwners {
+    /// Also returns the writer with which [`run`] fills the store.
+    pub fn new(
+        runtime: &ControllerRuntime,
+        clusters: Store<cluster::GuardedCluster>,
+    ) -> (TopicOwners, Writer<GuardedTopic>) {
+        let (objects, writer) = reflector::store();
+        let ledger = Arc::new(OwnershipLedger::new(runtime, clusters, objects.clone()));
+        (TopicOwners { objects, ledger }, writer)
+    }
+}
+
 /// Runs the controller until shutdown. `clusters` holds the watched KafkaClusters, and `triggers`
 /// yields the clusters whose topics must be reconciled.
 pub async fn run(
     runtime: ControllerRuntime,
     clusters: Store<cluster::GuardedCluster>,
     triggers: TriggerQueue,
+    topics: TopicOwners,
+    writer: Writer<GuardedTopic>,
 ) {
     // Until the cluster store is ready, every topic's cluster would appear to be missing.
     tokio::select! {
         ready = clusters.wait_until_ready() => if ready.is_err() { return },
         () = runtime.stop.cancelled() => return,
     }
-    let (topics, writer) = reflector::store();
-    let topic_keys = dependent::of_triggered_clusters(triggers, topics.clone());
+    let topic_keys = dependent::of_triggered_clusters(triggers, topics.objects.clone());
     let context = reconcile::TopicReconciler::new(&runtime, clusters, topics);
     run_controller(runtime, writer, topic_keys, Arc::new(context)).await;
 }

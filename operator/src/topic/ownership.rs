@@ -3,9 +3,9 @@
 
 use crate::api::grant::{self, Access, Denial};
 use crate::api::{KafkaCluster, KafkaTopic};
-use crate::dependent::Dependent as _;
 use crate::dependent::ledger::{Owners, Recorded};
 use crate::dependent::owner::{self, Contender};
+use crate::dependent::{Dependent, Outcome};
 use crate::object_key::ObjectKey;
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ impl Contender for KafkaTopic {
     }
 
     fn access(&self, cluster: &KafkaCluster) -> Option<Access> {
-        access(self, cluster).ok()
+        access(self, self.topic_name(), cluster).ok()
     }
 
     fn competes(&self, cluster: &KafkaCluster, _: &Owners) -> bool {
@@ -46,13 +46,32 @@ impl Recorded for KafkaTopic {
     }
 }
 
-/// Returns what the cluster allows the KafkaTopic to do with its topic.
-pub fn access(topic: &KafkaTopic, cluster: &KafkaCluster) -> Result<Access, Denial> {
-    if topic.is_local() {
+/// Returns what the cluster allows a KafkaTopic or a KafkaSchema to do with the named topic.
+pub fn access(
+    object: &impl Dependent,
+    topic: &str,
+    cluster: &KafkaCluster,
+) -> Result<Access, Outcome> {
+    if object.is_local() {
         return Ok(Access::Adopt);
     }
-    let namespace = topic.namespace().unwrap_or_default();
-    grant::access(&cluster.spec.topic_grants(), &namespace, topic.topic_name())
+
+    let namespace = object.namespace().unwrap_or_default();
+    grant::access(&cluster.spec.topic_grants(), &namespace, topic).map_err(|denial| {
+        let cluster_key = object.cluster_key();
+        let message = match denial {
+            Denial::NoGrant => format!(
+                "KafkaCluster {cluster_key} does not allow topics from this namespace; add \
+                 {namespace} to its spec.allowedNamespaces or spec.grants"
+            ),
+            Denial::OutsidePrefixes(prefixes) => format!(
+                "KafkaCluster {cluster_key} allows this namespace only topic names that start \
+                 with {}; use such a name instead of {topic}, or extend its spec.grants",
+                prefixes.join(" or ")
+            ),
+        };
+        Outcome::rejected("NotAllowed", message)
+    })
 }
 
 /// The IDs of the topics that this process created. An ID may reach the status only in a later

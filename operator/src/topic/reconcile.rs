@@ -1,11 +1,11 @@
 //! Reconciles one KafkaTopic.
 
-use super::GuardedTopic;
+use super::TopicOwners;
 use super::creation::CreationBatcher;
 use super::decide::{self, AvailableBrokers, Decision, TopicAction, TopicState};
 use super::ownership::{self, CreatedTopics};
 use super::{finalize, kafka, status};
-use crate::api::grant::{Access, Denial};
+use crate::api::grant::Access;
 use crate::api::{KafkaCluster, KafkaTopic, KafkaTopicStatus, validation};
 use crate::clients::{ClusterEndpoint, KafkaClients};
 use crate::cluster;
@@ -22,8 +22,8 @@ use crate::scheduler::Action;
 use crate::scope::WatchScope;
 use crate::validation_cache::ValidationCache;
 use jiff::Timestamp;
+use kube::Resource as _;
 use kube::runtime::reflector::Store;
-use kube::{Resource as _, ResourceExt as _};
 use millrace_client::uuid;
 use millrace_client::wire::ErrorCode;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct TopicReconciler {
     pub(super) reporter: StatusReporter,
     pub(super) clusters: Store<cluster::GuardedCluster>,
     topics: NameIndex<KafkaTopic>,
-    pub(super) ledger: OwnershipLedger<KafkaTopic>,
+    pub(super) ledger: Arc<OwnershipLedger<KafkaTopic>>,
     pub(super) clients: Arc<KafkaClients>,
     validation: ValidationCache,
     creations: CreationBatcher,
@@ -57,14 +57,14 @@ impl TopicReconciler {
     pub fn new(
         runtime: &ControllerRuntime,
         clusters: Store<cluster::GuardedCluster>,
-        topics: Store<GuardedTopic>,
+        topics: TopicOwners,
     ) -> TopicReconciler {
         TopicReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
-            ledger: OwnershipLedger::new(runtime, clusters.clone(), topics.clone()),
+            ledger: topics.ledger,
             clusters,
-            topics: NameIndex::new(topics),
+            topics: NameIndex::new(topics.objects),
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
             creations: CreationBatcher::default(),
@@ -282,27 +282,8 @@ impl TopicReconciler {
         cluster: Option<&cluster::GuardedCluster>,
         owners: &Owners,
     ) -> Result<(ClusterEndpoint, Access), Outcome> {
-        let rejected = |reason, message| Err(Outcome::Rejected { reason, message });
         let cluster = dependent::parsed(cluster, cluster_key)?;
-        let namespace = topic.namespace().unwrap_or_default();
-        let access = match ownership::access(topic, cluster) {
-            Ok(access) => access,
-            Err(Denial::NoGrant) => {
-                let message = format!(
-                    "KafkaCluster {cluster_key} does not allow topics from this namespace; add \
-                     {namespace} to its spec.allowedNamespaces or spec.grants"
-                );
-                return rejected("NotAllowed", message);
-            }
-            Err(Denial::OutsidePrefixes(prefixes)) => {
-                let message = format!(
-                    "KafkaCluster {cluster_key} allows this namespace only topic names that start \
-                     with {}; use such a name, or extend its spec.grants",
-                    prefixes.join(" or ")
-                );
-                return rejected("NotAllowed", message);
-            }
-        };
+        let access = ownership::access(topic, topic.topic_name(), cluster)?;
         if let Some(other) = owner::rival(&self.topics, topic, cluster, owners) {
             return Err(owner::taken("topic", topic, access, &other));
         }

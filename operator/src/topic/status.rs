@@ -49,7 +49,14 @@ pub fn build(
 /// Returns the message for a topic that is ready, with everything that its owner may not expect.
 fn ready_message(topic: &KafkaTopic, status: &KafkaTopicStatus) -> String {
     let mut caveats = Vec::from_iter(status.recreated.iter().map(describe));
-    for name in topic.spec.config.keys() {
+    for (name, value) in &topic.spec.config {
+        // The brokers never elect an unclean leader by themselves, just as this value asks.
+        if name == "unclean.leader.election.enable"
+            && value.to_string().eq_ignore_ascii_case("false")
+        {
+            continue;
+        }
+
         let support = table::topic_setting(name).map(|setting| setting.support);
         if let Some(Support::Ignored(reason)) = support {
             caveats.push(format!("{name} has no effect: {reason}"));

@@ -278,7 +278,7 @@ impl UserReconciler {
         let wanted_bytes = existing_bytes + acl_bytes(&changes.create);
         let fits = self
             .ledger
-            .reserve_acls(
+            .reserve_bytes(
                 cluster,
                 user,
                 user.user_name(),
@@ -347,7 +347,8 @@ impl UserReconciler {
         status: &mut KafkaUserStatus,
     ) -> Result<(), Interruption> {
         // A problem with a Secret must not keep alive a password that the spec no longer has.
-        if user.spec.authentication.kind != UserAuthenticationType::ScramSha512 {
+        let method = user.spec.authentication.kind.listener_type();
+        if !method.uses_password() {
             let changes = state.credential_changes(None, false);
             self.change_credentials(user, cluster, lock, changes)
                 .await?;
@@ -355,7 +356,7 @@ impl UserReconciler {
         }
         let (before, secret, version) = self.write_secret(user, cluster, target).await?;
         status.secret = Some(user.name_any());
-        if let Some(password) = secret.password() {
+        if let Some(password) = method.stored_credential().zip(secret.password()) {
             let version = applied_version(cluster, &version);
             // Setting the same password again changes its salt, which fails logins in progress.
             // Neither an update of the Secret's other keys nor a stale status may cause that.
@@ -423,13 +424,6 @@ impl UserReconciler {
     ) -> Result<CredentialSource, Interruption> {
         let authentication = &user.spec.authentication;
         match (authentication.kind, &authentication.password) {
-            (UserAuthenticationType::ScramSha512, None) => Ok(CredentialSource::GeneratedPassword),
-            (UserAuthenticationType::ScramSha512, Some(source)) => {
-                let password = self
-                    .own_password(user, &source.value_from.secret_key_ref)
-                    .await?;
-                Ok(CredentialSource::OwnPassword(password))
-            }
             (UserAuthenticationType::Tls, _) => {
                 let name = cluster.authority_secret(AuthorityRole::Clients);
                 let data =
@@ -437,10 +431,18 @@ impl UserReconciler {
                 let authority =
                     Authority::from_secret(&data.ok_or_else(|| unusable(&name, MISSING))?)
                         .map_err(|error| unusable(&name, error))?;
+                require_trusted(&authority, cluster)?;
                 Ok(CredentialSource::Certificate(Box::new(authority)))
             }
             (UserAuthenticationType::TlsExternal | UserAuthenticationType::OAuth, _) => {
                 Ok(CredentialSource::External)
+            }
+            (_, None) => Ok(CredentialSource::GeneratedPassword),
+            (_, Some(source)) => {
+                let password = self
+                    .own_password(user, &source.value_from.secret_key_ref)
+                    .await?;
+                Ok(CredentialSource::OwnPassword(password))
             }
         }
     }
@@ -513,6 +515,20 @@ pub(super) fn require_cluster_id(user: &KafkaUser, cluster: &KafkaCluster) -> Re
         return Ok(());
     }
     Err(Outcome::cluster_not_ready(&user.cluster_key()))
+}
+
+/// The user's own CA is not cross-signed, so its certificates would fail until the brokers have it.
+fn require_trusted(authority: &Authority, cluster: &KafkaCluster) -> Result<(), Outcome> {
+    let is_loaded = cluster
+        .authority_status(AuthorityRole::Clients)
+        .is_some_and(|status| status.fingerprint == authority.certificate.fingerprint());
+    if is_loaded || cluster.spec.clients_ca.secret_name.is_none() {
+        return Ok(());
+    }
+
+    let key = ObjectKey::of(cluster);
+    let message = format!("waiting for KafkaCluster {key} to load its new clients CA");
+    Err(Outcome::waiting("ClusterNotReady", message))
 }
 
 fn check_access(

@@ -1,6 +1,7 @@
 //! The names, labels and pod templates of a resource with client pods.
 
 use super::WorkloadPod;
+use crate::api::template::Metadata;
 use crate::api::workload::WorkloadTemplate;
 use crate::apply::Owner;
 use crate::object_key::ObjectKey;
@@ -85,8 +86,14 @@ impl Workload {
         self.owner.selector()
     }
 
+    /// Returns the user's labels and annotations for the objects of a kind.
+    pub fn custom_metadata(&self, kind: &str) -> Metadata {
+        self.template.object_metadata.for_kind(kind)
+    }
+
     pub fn secrets(&self, client: &Client) -> SecretStore {
         SecretStore::of_owner(client, self.owner.clone())
+            .with_metadata(&self.template.object_metadata)
     }
 
     pub fn manifest(&self, kind: Kind, name: String, fields: Value) -> Manifest {
@@ -101,14 +108,34 @@ impl Workload {
                 "ownerReferences": [self.owner.reference],
             },
         });
-        let body = merge_json(base, fields);
+        let custom = json!({ "metadata": self.custom_metadata(kind.name()) });
+        let body = [base, fields].into_iter().fold(custom, merge_json);
         Manifest { kind, name, body }
+    }
+
+    /// Returns a KafkaUser whose Secret has the same custom metadata as the resource's own Secrets.
+    pub fn kafka_user(&self, mut spec: Value) -> Manifest {
+        let metadata = self.custom_metadata("Secret");
+        if !metadata.is_empty() {
+            spec["template"] = json!({ "secret": { "metadata": metadata } });
+        }
+        self.manifest(Kind::KafkaUser, self.name(), json!({ "spec": spec }))
     }
 
     pub fn service_account(&self) -> Manifest {
         let annotations = &self.template.service_account_annotations;
         let fields = json!({ "metadata": { "annotations": annotations } });
         self.manifest(Kind::ServiceAccount, self.name(), fields)
+    }
+
+    /// Returns the source in a NetworkPolicy that selects the operator's pods.
+    pub fn operator_peer(operator_namespace: &str) -> Value {
+        json!({
+            "namespaceSelector": {
+                "matchLabels": { "kubernetes.io/metadata.name": operator_namespace },
+            },
+            "podSelector": { "matchLabels": { NAME_LABEL: names::MANAGER } },
+        })
     }
 
     /// Opens all ports to the resource's own pods, `admin_port` to the operator and to this
@@ -122,12 +149,7 @@ impl Workload {
     ) -> Manifest {
         let port = |port: u16| json!([{ "protocol": "TCP", "port": port }]);
         let own = json!({ "matchLabels": self.labels() });
-        let operator = json!({
-            "namespaceSelector": {
-                "matchLabels": { "kubernetes.io/metadata.name": operator_namespace },
-            },
-            "podSelector": { "matchLabels": { NAME_LABEL: names::MANAGER } },
-        });
+        let operator = Workload::operator_peer(operator_namespace);
         let other = admin_labels.map(|it| json!({ "podSelector": { "matchLabels": it } }));
         let admins = Vec::from_iter([operator].into_iter().chain(other));
         let fields = json!({ "spec": {
@@ -193,7 +215,8 @@ impl Workload {
         }});
         let overrides = self.template.pod_overrides.clone().unwrap_or_default();
         let labels = json!({ "metadata": { "labels": self.component_labels(component) } });
-        [fields, overrides.into(), labels]
+        let custom = json!({ "metadata": self.custom_metadata("Pod") });
+        [custom, fields, overrides.into(), labels]
             .into_iter()
             .fold(base, merge_json)
     }

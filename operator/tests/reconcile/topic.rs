@@ -291,4 +291,11 @@ async fn status_explains_settings_without_effect() {
         "the topic matches its spec, but flush.ms has no effect: every record is synced to disk \
          before it is acknowledged"
     );
+
+    for (value, is_ignored) in [("true", true), ("false", false)] {
+        let config = json!({ "unclean.leader.election.enable": value });
+        harness.patch_spec(TOPIC, json!({ "config": config }));
+        let message = harness.wait_for_reason(TOPIC, "Ready").await;
+        assert_eq!(message.contains("unclean"), is_ignored, "{message}");
+    }
 }

@@ -10,6 +10,8 @@ pub mod cluster;
 pub mod connect;
 pub mod gateway;
 pub mod listener;
+pub mod object_metadata;
+pub mod schema;
 mod settings;
 pub mod stream;
 pub mod tiered_storage;

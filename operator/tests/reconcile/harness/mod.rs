@@ -3,13 +3,16 @@
 mod admin;
 mod api_server;
 mod broker;
+mod image_checks;
 mod managed_fields;
 mod objects;
+mod registry;
 mod store;
 mod tools;
 
 pub use admin::{FAILING_IP, PANICKING_IP, SILENT_IP};
 pub use api_server::{Fault, SERVER_ERROR};
+pub use image_checks::supports_level;
 pub use managed_fields::{field, leaf_paths};
 pub use objects::{CLUSTER, STATEFUL_SET};
 
@@ -24,6 +27,8 @@ use millrace_operator::admin::AdminServer;
 use millrace_operator::clients::KafkaTransport;
 use millrace_operator::run;
 use millrace_operator::settings::Settings;
+use parking_lot::Mutex;
+use registry::FakeRegistry;
 use serde_json::Value;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -45,9 +50,12 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(100);
 pub struct Harness {
     pub api: FakeApiServer,
     pub admin: FakeAdmin,
+    pub registry: Arc<Mutex<FakeRegistry>>,
     /// The command line of the next operator that starts.
     pub arguments: Vec<&'static str>,
     operator: Option<JoinHandle<anyhow::Result<()>>>,
+    /// Holds the metrics of the current operator.
+    probes: AdminServer,
     stop: CancellationToken,
     /// Declared first so that it stops while its controller is still running.
     second_broker: Option<Broker>,
@@ -90,8 +98,10 @@ impl Harness {
         let mut harness = Harness {
             api: FakeApiServer::default(),
             admin: FakeAdmin::default(),
-            arguments: vec!["operator"],
+            registry: Arc::default(),
+            arguments: vec!["operator", "--rollout-soak-seconds=0"],
             operator: None,
+            probes: AdminServer::default(),
             stop: CancellationToken::new(),
             second_broker: None,
             broker,
@@ -114,13 +124,14 @@ impl Harness {
         let config = if reaches_broker {
             self.client_config()
         } else {
-            self.allow_warning("cannot finalize millrace.version");
             let mut config = ClientConfig::new(vec![Address::new("127.0.0.1", 1)]);
             config.api_timeout = Duration::ZERO;
             config
         };
         let admin = self.admin.clone();
+        let registry = self.registry.clone();
         let kafka = KafkaTransport {
+            registry_call: Arc::new(move |pod, request| registry.lock().call(pod, request)),
             admin_get: Arc::new(move |ip, path| admin.get_from(ip, &path)),
             thread: self.kafka_thread.clone(),
             new_client: Arc::new(move |requested| {
@@ -136,9 +147,15 @@ impl Harness {
         self.stop = CancellationToken::new();
         let client = self.api.client();
         let stop = self.stop.clone();
+        self.probes = AdminServer::default();
+        let probes = self.probes.clone();
         self.operator = Some(tokio::spawn(async move {
-            run::lead(&settings, client, kafka, &AdminServer::default(), &stop).await
+            run::lead(&settings, client, kafka, &probes, &stop).await
         }));
+    }
+
+    pub fn has_exited(&self) -> bool {
+        self.operator.as_ref().expect("an operator").is_finished()
     }
 
     pub async fn stop_operator(&mut self) -> anyhow::Result<()> {
@@ -166,7 +183,7 @@ impl Harness {
         self.broker.as_mut().expect("a broker").restart(settings);
     }
 
-    fn client_config(&self) -> ClientConfig {
+    pub fn client_config(&self) -> ClientConfig {
         let broker = self.broker.as_ref().expect("a broker");
         ClientConfig::new(vec![broker.address.clone()])
     }
@@ -243,6 +260,18 @@ impl Harness {
         let ready = ready_condition(&self.get(path)["status"]);
         assert_eq!(ready["status"] == "True", reason == "Ready", "{ready}");
         ready["message"].as_str().expect("a message").to_owned()
+    }
+
+    /// Returns the value of one of the operator's gauges for `CLUSTER`.
+    pub fn cluster_gauge(&self, name: &str) -> Option<i64> {
+        let page = self.metrics_page();
+        let series = format!("millrace_operator_{name}{{kafka_cluster=\"kafka/events\"}} ");
+        page.lines()
+            .find_map(|line| line.strip_prefix(&series)?.parse().ok())
+    }
+
+    pub fn metrics_page(&self) -> String {
+        self.probes.metrics.render().expect("a page")
     }
 
     pub fn count_in_log(&self, text: &str) -> usize {

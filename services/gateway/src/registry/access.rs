@@ -36,10 +36,21 @@ pub async fn is_administrator(caller: &Caller) -> Result<bool> {
     caller.session.may_on_cluster(AclOperation::Alter).await
 }
 
+/// Returns whether a caller that logged in as an administrator still is one. Asking for its rights
+/// on a topic first would make the brokers audit a denial for a request that succeeds.
+async fn is_known_administrator(caller: &Caller) -> Result<bool> {
+    let is_likely = caller.gateway.config.requires_login && caller.holder().is_administrator();
+    Ok(is_likely && is_administrator(caller).await?)
+}
+
 pub async fn require_read(caller: &Caller, subject: &str) -> Result<()> {
     let Some(topic) = topic_of(subject) else {
         return Ok(());
     };
+    if is_known_administrator(caller).await? {
+        return Ok(());
+    }
+
     let may_describe = caller
         .session
         .may_on_topic(topic, AclOperation::Describe)
@@ -64,6 +75,10 @@ pub async fn require_references(caller: &Caller, registration: &Registration) ->
 }
 
 pub async fn require_write(caller: &Caller, command: &Command) -> Result<()> {
+    if is_known_administrator(caller).await? {
+        return Ok(());
+    }
+
     if let Command::Register(registration) = command {
         require_references(caller, registration).await?;
     }
