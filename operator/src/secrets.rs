@@ -4,20 +4,22 @@
 //! replaced on the basis of a stale view. The watch delivers only the metadata of the operator's
 //! own Secrets, to trigger their owners.
 
+use crate::api::KafkaCluster;
+use crate::api::object_metadata::ObjectMetadata;
 use crate::api::template::Metadata;
-use crate::apply::{Owner, Ownership, applied_fields};
+use crate::apply::{Owner, Ownership, applied_fields, merge_parameters};
 use crate::object_key::ObjectKey;
 use crate::objects::names;
 use crate::observed::TriggerQueue;
 use crate::runtime::ControllerRuntime;
-use crate::watch_errors;
+use crate::scope::merged_watch;
 use futures_util::StreamExt as _;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::{Api, Patch, PatchParams};
 use kube::core::{ApiResource, PartialObjectMeta};
-use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::runtime::watcher::{self, Event};
 use kube::{Client, Resource, ResourceExt as _};
 use millrace_client::uuid;
 use sha2::{Digest as _, Sha256};
@@ -44,6 +46,8 @@ pub enum Error {
 pub struct SecretStore {
     api: Api<Secret>,
     owner: Owner,
+    /// The user's labels and annotations for all of the owner's Secrets.
+    metadata: Metadata,
 }
 
 /// A Secret as it was read. If it does not exist yet, it is empty.
@@ -52,6 +56,8 @@ pub struct StoredSecret {
     name: String,
     pub data: SecretData,
     pub metadata: ObjectMeta,
+    /// Whether the Secret is written without an owner reference.
+    is_retained: bool,
 }
 
 impl SecretStore {
@@ -67,7 +73,18 @@ impl SecretStore {
         SecretStore {
             api: Api::namespaced(client.clone(), &owner.namespace),
             owner,
+            metadata: Metadata::default(),
         }
+    }
+
+    pub fn of_cluster(client: &Client, cluster: &KafkaCluster) -> SecretStore {
+        SecretStore::new(client, cluster, names::labels(&cluster.name_any()))
+            .with_metadata(&cluster.spec.object_metadata)
+    }
+
+    pub fn with_metadata(self, metadata: &ObjectMetadata) -> SecretStore {
+        let metadata = metadata.for_kind("Secret");
+        SecretStore { metadata, ..self }
     }
 
     /// Returns whether the Secret belongs to something else. An orphaned Secret does not, even if
@@ -106,6 +123,27 @@ impl SecretStore {
         }
     }
 
+    /// Like `read_owned`, for a Secret that outlives its owner. Only its labels tie it to the owner.
+    pub async fn read_retained(&self, name: &str) -> Result<StoredSecret, Error> {
+        let mut secret = match self.get(name).await? {
+            Some(secret) if self.owner.is_orphan(&secret.metadata) => secret,
+            _ => self.read_owned(name).await?,
+        };
+        secret.is_retained = true;
+
+        // Server-side apply would not remove a reference that an adoption has added.
+        if self.owner.ownership(&secret.metadata) == Ownership::Owned {
+            let patch = Patch::Merge(serde_json::json!({ "metadata": {
+                "resourceVersion": secret.metadata.resource_version,
+                "labels": self.owner.labels,
+                "ownerReferences": null,
+            }}));
+            let released = self.api.patch(name, &merge_parameters(), &patch).await;
+            secret.metadata = released.map_err(|source| api_error(name, source))?.metadata;
+        }
+        Ok(secret)
+    }
+
     /// Writes the Secret unless it is up to date, and returns its resource version. Fails with a
     /// conflict if it has changed since `read_owned` returned it.
     pub async fn write(
@@ -118,7 +156,7 @@ impl SecretStore {
         let Metadata {
             labels,
             mut annotations,
-        } = extra;
+        } = self.metadata.clone().merge(extra);
         let fields = format!("{:?}", (data.keys(), labels.keys(), annotations.keys()));
         annotations.insert(FIELDS_ANNOTATION.to_owned(), short_hash(&fields));
 
@@ -142,7 +180,8 @@ impl SecretStore {
                 name: Some(name.clone()),
                 labels: Some(labels),
                 annotations: Some(annotations),
-                owner_references: Some(vec![self.owner.reference.clone()]),
+                owner_references: (!current.is_retained)
+                    .then(|| vec![self.owner.reference.clone()]),
                 resource_version,
                 ..ObjectMeta::default()
             },
@@ -163,6 +202,16 @@ impl SecretStore {
             "applied"
         );
         Ok(written.resource_version().unwrap_or_default())
+    }
+
+    /// Applies the user's labels and annotations to a Secret whose keys have other field managers.
+    pub async fn write_metadata(&self, current: &StoredSecret) -> Result<(), Error> {
+        let was_applied = applied_fields(&current.metadata, names::MANAGER).is_some();
+        if was_applied || !self.metadata.is_empty() {
+            self.write(current, &SecretData::new(), Metadata::default())
+                .await?;
+        }
+        Ok(())
     }
 
     /// Reads a Secret of any owner, with its metadata.
@@ -191,6 +240,7 @@ async fn get(api: &Api<Secret>, name: &str) -> Result<Option<StoredSecret>, Erro
                 name: name.to_owned(),
                 data: data.map(|(key, value)| (key, value.0)).collect(),
                 metadata: secret.metadata,
+                is_retained: false,
             }
         }))
 }
@@ -198,21 +248,18 @@ async fn get(api: &Api<Secret>, name: &str) -> Result<Option<StoredSecret>, Erro
 /// Spawns a task that adds the owner of a changed or deleted Secret to `triggers`. `component`
 /// selects the Secrets by their label.
 pub fn watch(runtime: &ControllerRuntime, component: &str, triggers: TriggerQueue) {
-    let api: Api<PartialObjectMeta<Secret>> = runtime.scope.api();
-    let watched = api.resource_url().to_owned();
+    let apis = runtime.scope.apis::<PartialObjectMeta<Secret>>();
     let selector = format!(
         "{}={},{}={component}",
         names::MANAGED_BY_LABEL,
         names::MANAGER,
         names::COMPONENT_LABEL
     );
-    let events = watcher(api, watcher::Config::default().labels(&selector))
-        .default_backoff()
-        .touched_objects()
+    let events = merged_watch(apis, watcher::Config::default().labels(&selector))
         .take_until(runtime.stop.clone().cancelled_owned());
     runtime.tasks.spawn(events.for_each(move |event| {
         match event {
-            Ok(secret) => {
+            Event::InitApply(secret) | Event::Apply(secret) | Event::Delete(secret) => {
                 if let Some(owner) = controller(&secret.metadata) {
                     triggers.add(ObjectKey {
                         namespace: secret.namespace().unwrap_or_default(),
@@ -220,7 +267,7 @@ pub fn watch(runtime: &ControllerRuntime, component: &str, triggers: TriggerQueu
                     });
                 }
             }
-            Err(error) => watch_errors::log_watch_error(&watched, &error),
+            Event::Init | Event::InitDone => {}
         }
         std::future::ready(())
     }));

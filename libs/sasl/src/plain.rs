@@ -1,38 +1,67 @@
 //! PLAIN (RFC 4616). The only message is `authorization id NUL user NUL password`.
 
 use crate::jaas::LoginModule;
-use crate::server::{AUTHORIZATION_ID_MISMATCH, SaslFailure, SaslStep};
+use crate::scram;
+use crate::server::{AUTHORIZATION_ID_MISMATCH, CredentialSource, SaslFailure, SaslStep};
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use std::collections::BTreeMap;
 use std::fmt;
 use subtle::ConstantTimeEq as _;
 
 const INVALID_LOGIN: &str = "Authentication failed: Invalid username or password";
+/// The JAAS option that lets the users of SCRAM-SHA-512 log in with PLAIN. Kafka does not have it.
+const SCRAM_USERS_OPTION: &str = "scramUsers";
+
+/// The result of comparing a password with a user's credential.
+pub(crate) enum PasswordCheck {
+    Correct,
+    Wrong,
+    UnknownUser,
+}
 
 /// Comparing digests takes the same time for passwords of any length.
 type PasswordDigest = [u8; SHA256_OUTPUT_LEN];
 
 /// The users of one listener.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct PlainUsers(BTreeMap<String, PasswordDigest>);
+pub struct PlainUsers {
+    listed: BTreeMap<String, PasswordDigest>,
+    includes_scram_users: bool,
+}
 
 impl PlainUsers {
-    /// Reads the options of the form `user_<name>="<password>"`.
+    /// Reads the options of the form `user_<name>="<password>"`, and `SCRAM_USERS_OPTION`.
     pub fn from_jaas(module: &LoginModule) -> PlainUsers {
         let users = module.options.iter().filter_map(|(option, password)| {
             Some((option.strip_prefix("user_")?.to_owned(), hash(password)))
         });
-        PlainUsers(users.collect())
+        let scram_users = module.options.get(SCRAM_USERS_OPTION);
+        PlainUsers {
+            listed: users.collect(),
+            includes_scram_users: scram_users.is_some_and(|value| value == "true"),
+        }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.listed.is_empty() && !self.includes_scram_users
+    }
+
+    fn check_listed(&self, user: &str, password: &str) -> PasswordCheck {
+        let expected = self.listed.get(user);
+        let matches = hash(password).ct_eq(expected.unwrap_or(&PasswordDigest::default()));
+        match (expected, bool::from(matches)) {
+            (None, _) => PasswordCheck::UnknownUser,
+            (Some(_), false) => PasswordCheck::Wrong,
+            (Some(_), true) => PasswordCheck::Correct,
+        }
     }
 }
 
 impl fmt::Debug for PlainUsers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("PlainUsers").field(&self.0.keys()).finish()
+        f.debug_tuple("PlainUsers")
+            .field(&self.listed.keys())
+            .finish()
     }
 }
 
@@ -46,7 +75,30 @@ pub(crate) fn client_message(user: &str, password: &str) -> Vec<u8> {
     format!("\0{user}\0{password}").into_bytes()
 }
 
-pub(crate) fn authenticate(message: &[u8], users: &PlainUsers) -> Result<SaslStep, SaslFailure> {
+/// A listed user takes precedence over a SCRAM user. Both are always checked, so that the time of a
+/// login does not reveal which users are listed.
+async fn check_password(
+    user: &str,
+    password: &str,
+    credentials: &dyn CredentialSource,
+) -> PasswordCheck {
+    let users = credentials.plain_users();
+    let listed = users.check_listed(user, password);
+    if !users.includes_scram_users {
+        return listed;
+    }
+
+    let stored = scram::server::check_password(user, password, credentials).await;
+    match listed {
+        PasswordCheck::UnknownUser => stored,
+        listed => listed,
+    }
+}
+
+pub(crate) async fn authenticate(
+    message: &[u8],
+    credentials: &dyn CredentialSource,
+) -> Result<SaslStep, SaslFailure> {
     let text = str::from_utf8(message).unwrap_or_default();
     let fields: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization_id, user, password] = fields[..] else {
@@ -64,12 +116,11 @@ pub(crate) fn authenticate(message: &[u8], users: &PlainUsers) -> Result<SaslSte
             "Authentication failed: password not specified",
         );
     }
-    let expected = users.0.get(user);
-    let matches = hash(password).ct_eq(expected.unwrap_or(&PasswordDigest::default()));
-    match (expected, bool::from(matches)) {
-        (None, _) => return fail("unknown user", INVALID_LOGIN),
-        (Some(_), false) => return fail("wrong password", INVALID_LOGIN),
-        (Some(_), true) => {}
+
+    match check_password(user, password, credentials).await {
+        PasswordCheck::UnknownUser => return fail("unknown user", INVALID_LOGIN),
+        PasswordCheck::Wrong => return fail("wrong password", INVALID_LOGIN),
+        PasswordCheck::Correct => {}
     }
     if !authorization_id.is_empty() && authorization_id != user {
         return fail(
@@ -87,11 +138,28 @@ pub(crate) fn authenticate(message: &[u8], users: &PlainUsers) -> Result<SaslSte
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scram::{ScramCredential, ScramMechanism};
+    use crate::test_util::FixedCredentials;
 
     fn login(message: &str) -> Result<String, SaslFailure> {
         let text = "M required username=admin password=x user_tim=tanstaaftanstaaf user_nil='';";
-        let users = PlainUsers::from_jaas(&crate::jaas::parse(text).expect("valid"));
-        match authenticate(message.as_bytes(), &users)? {
+        login_with(text, message)
+    }
+
+    /// The users ann and tim have the SCRAM password "stored".
+    fn login_with(jaas: &str, message: &str) -> Result<String, SaslFailure> {
+        let mechanism = ScramMechanism::Sha512;
+        let stored = ScramCredential::from_password(mechanism, "stored", 2);
+        let scram = ["ann", "tim"].map(|user| ((mechanism, user.to_owned()), stored.clone()));
+        let credentials = FixedCredentials {
+            plain: PlainUsers::from_jaas(&crate::jaas::parse(jaas).expect("valid")),
+            scram: scram.into(),
+            validator: None,
+        };
+
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        let step = authenticate(message.as_bytes(), &credentials);
+        match runtime.expect("a runtime").block_on(step)? {
             SaslStep::Complete { user, .. } => Ok(user),
             SaslStep::Challenge(_) => panic!("PLAIN has no challenge"),
         }
@@ -100,6 +168,19 @@ mod tests {
     #[test]
     fn rfc_4616_example_is_accepted() {
         assert_eq!(login("\0tim\0tanstaaftanstaaf"), Ok("tim".to_owned()));
+    }
+
+    #[test]
+    fn scram_users_are_accepted_only_with_the_option() {
+        assert!(login("\0ann\0stored").is_err());
+
+        let login = |message| login_with("M required scramUsers=true user_tim=listed;", message);
+        let reason = |message| login(message).expect_err("rejected").reason;
+        assert_eq!(login("\0ann\0stored"), Ok("ann".to_owned()));
+        assert_eq!(login("\0tim\0listed"), Ok("tim".to_owned()));
+        assert_eq!(reason("\0ann\0listed"), "wrong password");
+        assert_eq!(reason("\0tim\0stored"), "wrong password");
+        assert_eq!(reason("\0bob\0stored"), "unknown user");
     }
 
     #[test]

@@ -103,8 +103,8 @@ impl SaslServer {
         }
     }
 
-    /// Handles the client's next message. Only OAUTHBEARER waits, for a refresh of the signing keys
-    /// and for a few seconds at most.
+    /// Handles the client's next message. OAUTHBEARER may wait a few seconds for a refresh of the
+    /// signing keys, and PLAIN for the hashing of a SCRAM user's password.
     pub async fn step(
         &mut self,
         message: &[u8],
@@ -135,7 +135,7 @@ impl SaslServer {
             return Ok(step);
         }
         if self.mechanism == Mechanism::Plain {
-            return plain::authenticate(message, credentials.plain_users());
+            return plain::authenticate(message, credentials).await;
         }
         match oauth::exchange::authenticate(message, credentials.token_validator()).await? {
             oauth::exchange::TokenOutcome::Accepted(step) => Ok(step),

@@ -2,6 +2,7 @@
 
 use super::conditions::Condition;
 use super::listener::{AuthenticationType, CERTIFICATE_NAME_PATTERN, Listener, ListenerType};
+use super::route::HttpRoute;
 use super::setting::{Settings, settings_schema};
 use super::template::strip_nested_descriptions;
 use super::user::ValueSource;
@@ -22,8 +23,8 @@ pub struct Gateway {
     #[schemars(range(min = 1, max = 100))]
     pub replicas: i32,
     /// Name of the listener that the gateway uses with each caller's credentials. It cannot have
-    /// `tls` authentication. The default prefers `scram-sha-512`, then `oauth`, then no
-    /// authentication, and among those an internal listener.
+    /// `tls` authentication. The default prefers `scram-sha-512`, then `plain`, `scram-sha-256`,
+    /// `oauth` and no authentication, and among those an internal listener.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 15))]
     pub listener: Option<String>,
@@ -38,6 +39,10 @@ pub struct Gateway {
         inner(length(max = 253), pattern(CERTIFICATE_NAME_PATTERN))
     )]
     pub alternative_names: Vec<String>,
+    /// If set, the operator publishes the console and the REST API with an HTTPRoute of the
+    /// Kubernetes Gateway API. If the pods serve HTTPS, it also creates a BackendTLSPolicy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http_route: Option<HttpRoute>,
     /// If true, the gateway rejects every change, including produced records and new schemas.
     #[serde(default)]
     pub read_only: bool,
@@ -121,6 +126,8 @@ impl KafkaClusterSpec {
             Some(_) => &[Some(AuthenticationType::OAuth)],
             None => &[
                 Some(AuthenticationType::ScramSha512),
+                Some(AuthenticationType::Plain),
+                Some(AuthenticationType::ScramSha256),
                 Some(AuthenticationType::OAuth),
                 None,
             ],
@@ -135,11 +142,16 @@ impl KafkaClusterSpec {
             return None;
         }
         match caller.authentication_type() {
-            Some(AuthenticationType::ScramSha512) => Some(caller),
+            Some(method) if method.uses_password() => Some(caller),
             None if self.authorization.is_none() => Some(caller),
             // The operator can issue passwords and certificates, but no tokens.
             _ => {
-                let methods = [AuthenticationType::ScramSha512, AuthenticationType::Tls];
+                let methods = [
+                    AuthenticationType::ScramSha512,
+                    AuthenticationType::Tls,
+                    AuthenticationType::ScramSha256,
+                    AuthenticationType::Plain,
+                ];
                 self.preferred_listener(&methods.map(Some), None)
                     .or_else(|| self.preferred_listener(&[None], None))
             }
@@ -180,7 +192,7 @@ impl KafkaCluster {
         let mut settings = vec![("url", url)];
         match (listener.authentication_type(), login) {
             (None, _) => {}
-            (Some(AuthenticationType::ScramSha512), Some((user, password))) => settings.extend([
+            (Some(method), Some((user, password))) if method.uses_password() => settings.extend([
                 ("basic.auth.credentials.source", "USER_INFO".to_owned()),
                 ("basic.auth.user.info", format!("{user}:{password}")),
             ]),

@@ -1,12 +1,18 @@
 //! The listeners of a KafkaCluster: how they are exposed, encrypted and authenticated.
 
+use super::route::ParentRef;
 use super::rules;
+use super::security::IssuerRef;
 use super::template::Metadata;
+use millrace_client::security::ScramMechanism;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
-/// Replaced by the broker's ID in `advertisedHostTemplate`.
+/// Replaced by the broker's ID in the templates for hosts, labels and annotations.
 const NODE_ID_PLACEHOLDER: &str = "{nodeId}";
+/// Replaced by the name of the broker's pod in the templates for labels and annotations.
+const POD_NAME_PLACEHOLDER: &str = "{nodePodName}";
 
 /// A listener that clients connect to.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +27,8 @@ pub struct Listener {
     pub port: i32,
     /// How the listener is exposed. `internal`, the default, is for clients in the Kubernetes
     /// cluster. `nodePort`, `loadBalancer` and `clusterIP` create a Service of that type for each
-    /// broker, and one for bootstrapping. Strimzi's spellings are accepted too.
+    /// broker, and one for bootstrapping. `tlsRoute` also creates a Gateway API TLSRoute for each
+    /// Service. Strimzi's spellings are accepted too.
     #[serde(default, rename = "type")]
     #[schemars(schema_with = "listener_type")]
     pub kind: ListenerType,
@@ -52,6 +59,8 @@ pub enum ListenerType {
     LoadBalancer,
     #[serde(rename = "clusterIP", alias = "cluster-ip")]
     ClusterIp,
+    #[serde(alias = "tlsroute")]
+    TlsRoute,
 }
 
 /// How the clients of a listener authenticate.
@@ -59,7 +68,8 @@ pub enum ListenerType {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::listener::authentication()))]
 pub struct ListenerAuthentication {
-    /// `tls` for client certificates, `scram-sha-512` for passwords, or `oauth` for signed tokens.
+    /// `tls` for client certificates, `oauth` for signed tokens, or `scram-sha-512`,
+    /// `scram-sha-256` or `plain` for passwords. `tls` and `plain` need an encrypted listener.
     #[serde(rename = "type")]
     pub kind: AuthenticationType,
     /// For `oauth`: the URL of the provider's signing keys.
@@ -85,7 +95,7 @@ pub struct ListenerAuthentication {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 5))]
     pub tls_trusted_certificates: Vec<TrustedCertificates>,
-    /// For `scram-sha-512` and `oauth`: the longest time before a client must authenticate again.
+    /// For passwords and `oauth`: the longest time before a client must authenticate again.
     /// By default, a session lasts until its token expires or its connection is closed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
@@ -100,6 +110,9 @@ pub enum AuthenticationType {
     #[default]
     #[serde(rename = "scram-sha-512")]
     ScramSha512,
+    #[serde(rename = "scram-sha-256")]
+    ScramSha256,
+    Plain,
     OAuth,
 }
 
@@ -132,6 +145,7 @@ pub struct ListenerConfiguration {
     #[schemars(length(max = 200), extend("x-kubernetes-validations" = rules::listener::host_template()))]
     pub advertised_host_template: Option<String>,
     /// The port that each broker advertises, such as 443 behind a proxy that routes by host name.
+    /// For `tlsRoute`, it is the port of the Gateway, and defaults to 443.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub advertised_port: Option<i32>,
@@ -151,13 +165,29 @@ pub struct ListenerConfiguration {
     /// For `loadBalancer`: the CIDR ranges from which clients may connect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub load_balancer_source_ranges: Vec<String>,
-    /// Labels and annotations for all Services of the listener.
+    /// For `tlsRoute`: the Gateways that the routes attach to. They must pass TLS through.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 32))]
+    pub parent_refs: Vec<ParentRef>,
+    /// Labels and annotations for all Services and routes of the listener.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_metadata: Option<Metadata>,
+    /// Labels for each broker's Service and route. In a value, `{nodeId}` stands for the broker's
+    /// ID, and `{nodePodName}` for the name of its pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub per_broker_labels_template: BTreeMap<String, String>,
+    /// Annotations for each broker's Service and route, with the same placeholders as
+    /// `perBrokerLabelsTemplate`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub per_broker_annotations_template: BTreeMap<String, String>,
     /// Your own certificate for this listener, in place of one from the cluster CA. Brokers load a
     /// renewed certificate without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker_cert_chain_and_key: Option<CertificateSource>,
+    /// A cert-manager issuer that signs this listener's certificate, in place of the cluster CA.
+    /// The operator maintains a Certificate with the listener's addresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer_ref: Option<IssuerRef>,
     /// The maximum number of connections to each broker on this listener.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
@@ -292,8 +322,23 @@ impl AuthenticationType {
         match self {
             AuthenticationType::Tls => None,
             AuthenticationType::ScramSha512 => Some("SCRAM-SHA-512"),
+            AuthenticationType::ScramSha256 => Some("SCRAM-SHA-256"),
+            AuthenticationType::Plain => Some("PLAIN"),
             AuthenticationType::OAuth => Some("OAUTHBEARER"),
         }
+    }
+
+    /// Returns the SCRAM credential that brokers check a password against, if the method has one.
+    pub fn stored_credential(self) -> Option<ScramMechanism> {
+        match self {
+            Self::ScramSha512 | Self::Plain => Some(ScramMechanism::Sha512),
+            Self::ScramSha256 => Some(ScramMechanism::Sha256),
+            Self::Tls | Self::OAuth => None,
+        }
+    }
+
+    pub fn uses_password(self) -> bool {
+        self.stored_credential().is_some()
     }
 }
 
@@ -318,7 +363,9 @@ impl Listener {
 
     /// Returns whether the cluster CA signs this listener's certificate.
     pub fn uses_cluster_ca(&self) -> bool {
-        self.tls && self.configuration.broker_cert_chain_and_key.is_none()
+        self.tls
+            && self.configuration.broker_cert_chain_and_key.is_none()
+            && self.configuration.issuer_ref.is_none()
     }
 
     pub fn broker(&self, id: i32) -> Option<&BrokerConfiguration> {
@@ -326,6 +373,39 @@ impl Listener {
             .brokers
             .iter()
             .find(|broker| broker.broker == id)
+    }
+
+    /// Returns the user's labels and annotations for the bootstrap Service and its route.
+    pub fn bootstrap_metadata(&self) -> Metadata {
+        let common = self
+            .configuration
+            .service_metadata
+            .clone()
+            .unwrap_or_default();
+        let bootstrap = self.configuration.bootstrap.clone().unwrap_or_default();
+        common.merge(bootstrap.service.metadata)
+    }
+
+    /// Returns the user's labels and annotations for a broker's Service and its route.
+    pub fn broker_metadata(&self, id: i32, pod: &str) -> Metadata {
+        let configuration = &self.configuration;
+        let mut templated = Metadata {
+            labels: configuration.per_broker_labels_template.clone(),
+            annotations: configuration.per_broker_annotations_template.clone(),
+        };
+        for value in templated
+            .labels
+            .values_mut()
+            .chain(templated.annotations.values_mut())
+        {
+            *value = value
+                .replace(NODE_ID_PLACEHOLDER, &id.to_string())
+                .replace(POD_NAME_PLACEHOLDER, pod);
+        }
+
+        let common = configuration.service_metadata.clone().unwrap_or_default();
+        let own = self.broker(id).cloned().unwrap_or_default();
+        common.merge(templated).merge(own.service.metadata)
     }
 
     /// Returns the host that the spec tells a broker to advertise.
@@ -356,8 +436,8 @@ fn listener_type(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "string",
         "enum": [
-            "internal", "nodePort", "loadBalancer", "clusterIP",
-            "nodeport", "loadbalancer", "cluster-ip",
+            "internal", "nodePort", "loadBalancer", "clusterIP", "tlsRoute",
+            "nodeport", "loadbalancer", "cluster-ip", "tlsroute",
         ],
     })
 }

@@ -50,7 +50,8 @@ pub struct CertificateAuthority {
     pub validity_days: Option<i32>,
     /// How many days before its expiry a generated CA is replaced, and how long it remains trusted
     /// after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
-    /// `validityDays`.
+    /// `validityDays`. With `secretName`, how long a signing CA remains trusted after you have
+    /// replaced it in the Secret, which defaults to 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub renewal_days: Option<i32>,
@@ -62,6 +63,27 @@ pub struct CertificateAuthority {
     /// a key was stolen, which locks out the clients that have not loaded the new certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_previous: Option<bool>,
+    /// Whether the Secrets of a generated CA are deleted with the cluster. Defaults to true. If
+    /// false, they remain, and a new cluster of the same name uses them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generate_secret_owner_reference: Option<bool>,
+}
+
+/// An issuer of cert-manager.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct IssuerRef {
+    /// Name of the issuer.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Kind of the issuer, such as `ClusterIssuer`. Defaults to `Issuer`, which must be in the
+    /// cluster's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub kind: Option<String>,
+    /// API group of an external issuer. Defaults to `cert-manager.io`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub group: Option<String>,
 }
 
 /// Traffic between the brokers.
@@ -95,6 +117,10 @@ pub struct AuthorityStatus {
     /// Until when the most recently replaced CA remains trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_trusted_until: Option<Time>,
+    /// For your own cluster CA: when the brokers stop presenting certificates from the replaced CA,
+    /// at the latest. Clients must load the new `ca.crt` before then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_served_until: Option<Time>,
 }
 
 /// The purpose of a CA.
@@ -142,6 +168,11 @@ impl KafkaCluster {
     pub fn authority_secret(&self, role: AuthorityRole) -> String {
         let own = self.spec.authority(role).secret_name;
         own.unwrap_or_else(|| names::authority_secret(&self.name_any(), role.name()))
+    }
+
+    /// Returns the name of the Secret that publishes a CA's certificates, without a key.
+    pub fn trust_secret(&self, role: AuthorityRole) -> String {
+        names::authority_secret(&self.name_any(), role.name()) + "-cert"
     }
 
     pub fn authority_status(&self, role: AuthorityRole) -> Option<&AuthorityStatus> {

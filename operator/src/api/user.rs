@@ -83,11 +83,12 @@ pub struct KafkaUserSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = rules::user::authentication()))]
 pub struct UserAuthentication {
-    /// `scram-sha-512`, the default, creates a password, and `tls` a certificate for `CN=<name>`.
-    /// With `tls-external` and `oauth`, another system issues the credentials.
+    /// `scram-sha-512`, the default, `scram-sha-256` and `plain` create a password, and `tls` a
+    /// certificate for `CN=<name>`. With `tls-external` and `oauth`, another system issues the
+    /// credentials.
     #[serde(default, rename = "type")]
     pub kind: UserAuthenticationType,
-    /// For `scram-sha-512`: your own password, in place of a generated one.
+    /// Your own password, in place of a generated one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<PasswordSource>,
     /// Increase this number to replace the generated password or certificate. The old password
@@ -104,6 +105,9 @@ pub enum UserAuthenticationType {
     #[default]
     #[serde(rename = "scram-sha-512")]
     ScramSha512,
+    #[serde(rename = "scram-sha-256")]
+    ScramSha256,
+    Plain,
     Tls,
     TlsExternal,
     #[serde(rename = "oauth")]
@@ -301,7 +305,7 @@ impl KafkaUser {
         let [name, subject] = self.principals();
         match self.spec.authentication.kind.listener_type() {
             AuthenticationType::Tls => subject,
-            AuthenticationType::ScramSha512 | AuthenticationType::OAuth => name,
+            _ => name,
         }
     }
 
@@ -326,6 +330,8 @@ impl UserAuthenticationType {
     pub fn listener_type(self) -> AuthenticationType {
         match self {
             Self::ScramSha512 => AuthenticationType::ScramSha512,
+            Self::ScramSha256 => AuthenticationType::ScramSha256,
+            Self::Plain => AuthenticationType::Plain,
             Self::Tls | Self::TlsExternal => AuthenticationType::Tls,
             Self::OAuth => AuthenticationType::OAuth,
         }

@@ -6,9 +6,9 @@ use super::bucket_credentials::BucketCredentials;
 use super::context::ClusterReconciler;
 use super::credentials::{self, Credentials};
 use super::roll::{PodStates, RollAction};
-use super::{Error, features, pod_annotations, racks, volumes};
-use crate::apply::{DesiredObjects, Owner, Pruning};
-use crate::objects::{ClusterPlan, Kind, PlannedNodePool, names};
+use super::{Error, claim_metadata, pod_annotations, volumes};
+use crate::apply::{DesiredObjects, Owner, Pruning, check_creation};
+use crate::objects::{ClusterPlan, Kind, Manifest, names, tls_routes};
 use crate::observed::ClusterSnapshot;
 
 /// The desired and the observed state of a cluster.
@@ -77,14 +77,12 @@ impl ClusterReconciler {
         let namespace = &plan.namespace();
         let mut progress = Progress::default();
 
-        // Annotate racks first, because the brokers are already starting.
-        if let Some(rack) = &plan.cluster.spec.rack {
-            let annotated = racks::annotate_pods(client, namespace, &rack.topology_key, snapshot);
-            progress.absorb(annotated.await, rejections)?;
-        }
+        // A Certificate is checked before its Secret is read, so that Ready covers what is copied.
+        let requested = self.request_certificates(state).await;
+        let pending_certificate = progress.absorb(requested, rejections)?.flatten();
 
         // A broker's certificate must name its address before that address lets it start.
-        let is_rolled_out = features::is_rolled_out(pod_states);
+        let is_rolled_out = pod_states.is_rolled_out();
         let synced = credentials::sync(client, plan, snapshot, addresses, is_rolled_out).await;
         let credentials = progress.absorb(synced, rejections)?;
         let version = credentials.as_ref().map(|it| it.version.as_str());
@@ -95,12 +93,20 @@ impl ClusterReconciler {
                 .flat_map(|it| it.keystores.problems.clone()),
         );
 
+        let pending_secret = credentials
+            .as_ref()
+            .and_then(|credentials| credentials.keystores.waiting_for.clone());
+        if let Some(cause) = pending_certificate.or(pending_secret) {
+            progress.waiting_for = Some(cause);
+        }
+
         let copied = bucket_credentials.write_copy(client, plan.cluster, is_rolled_out);
         let is_copied = progress.absorb(copied.await, rejections)?.is_some();
         rejections.extend(bucket_credentials.problem.clone());
 
         let can_start_pods = addresses.pending_service.is_none()
             && is_copied
+            && !plan.is_image_pending()
             && !bucket_credentials.are_missing()
             && credentials
                 .as_ref()
@@ -109,6 +115,9 @@ impl ClusterReconciler {
         if let Some(service) = &addresses.pending_service {
             progress.waiting_for = Some(format!("waiting for Service {service} to get an address"));
         }
+
+        let labeled = claim_metadata::update(client, plan, snapshot).await;
+        progress.absorb(labeled, rejections)?;
 
         let applied = self
             .apply_objects(plan, snapshot, can_start_pods, rejections)
@@ -148,36 +157,40 @@ impl ClusterReconciler {
             }
         }
 
-        let is_updated = |pool: &PlannedNodePool| can_start_pods && !pool.is_removed();
+        // An expansion starts no pod, so it waits for no other change.
         let can_expand = plan.decided_id().is_some();
         for pool in plan
             .pools
             .iter_mut()
-            .filter(|pool| can_expand && is_updated(pool))
+            .filter(|pool| can_expand && !pool.is_removed())
         {
             match volumes::expand(&self.client, namespace, pool, snapshot).await {
                 Ok(true) => return Ok(true),
                 // Continue with the current volume size.
                 Err(error) if error.needs_user_action() => {
-                    rejections.push(format!(
-                        "{error}; restore the previous storage.size, or add a pool with larger volumes"
-                    ));
+                    rejections.push(format!("{error}; {}", volumes::expansion_remedy(pool)));
                     volumes::keep_current_size(pool, snapshot);
                 }
                 result => _ = result?,
             }
         }
 
-        for pool in plan.pools.iter().filter(|pool| is_updated(pool)) {
-            if volumes::replace_outdated(&self.client, &plan, pool, snapshot).await? {
-                return Ok(true);
-            }
-        }
+        // A StatefulSet that must be recreated stays as it is if its successor is invalid.
+        let outdated = volumes::outdated_sets(&plan, snapshot);
+        let (successors, mut manifests): (Vec<_>, Vec<_>) =
+            plan.manifests().into_iter().partition(|manifest| {
+                can_start_pods
+                    && manifest.kind == Kind::StatefulSet
+                    && outdated.contains(&&manifest.name)
+            });
+        let dry_run = self.check_creations(namespace, &successors).await;
+        let can_start_pods = can_start_pods && dry_run.is_ok();
 
-        let mut manifests = plan.manifests();
         if !can_start_pods {
             manifests.retain(|it| !matches!(it.kind, Kind::ConfigMap | Kind::StatefulSet));
         }
+        manifests.extend(tls_routes(&plan, snapshot));
+
         // A node pool's ConfigMap is needed for as long as its StatefulSet exists.
         let kept = Vec::from_iter(
             snapshot
@@ -186,15 +199,31 @@ impl ClusterReconciler {
                 .map(|name| (Kind::ConfigMap, name.clone())),
         );
         let desired = DesiredObjects {
-            kinds: self.observed.kinds(),
+            kinds: &[self.observed.kinds(), &[Kind::TlsRoute]].concat(),
             manifests: &manifests,
             pruning: if can_start_pods {
                 Pruning::AllExcept(&kept)
             } else {
-                Pruning::Disabled
+                Pruning::OnlyDisruptionBudgets
             },
             watched: Some(&snapshot.objects),
         };
-        self.applier.sync(&owner, &desired).await
+        let has_applied = self.applier.sync(&owner, &desired).await?;
+        dry_run?;
+
+        // Deletions come last, because an error in another object would also stop the recreation.
+        if can_start_pods {
+            for pool in plan.pools.iter().filter(|pool| !pool.is_removed()) {
+                volumes::delete_outdated(&self.client, &plan, pool, snapshot).await?;
+            }
+        }
+        Ok(has_applied || !successors.is_empty())
+    }
+
+    async fn check_creations(&self, namespace: &str, manifests: &[Manifest]) -> Result<(), Error> {
+        for manifest in manifests {
+            check_creation(&self.client, namespace, manifest).await?;
+        }
+        Ok(())
     }
 }

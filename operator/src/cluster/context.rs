@@ -3,6 +3,7 @@
 use super::state_cache::StateCache;
 use crate::apply::Applier;
 use crate::clients::KafkaClients;
+use crate::metrics::Metrics;
 use crate::observed::{ObjectCache, TriggerQueue};
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
@@ -15,9 +16,13 @@ pub struct ClusterReconciler {
     pub client: Client,
     pub observed: Arc<ObjectCache>,
     pub applier: Applier,
+    /// An applier caches one set of objects for each resource, so the check's Job has its own.
+    pub image_check_applier: Applier,
+    pub certificate_applier: Applier,
     pub state: StateCache,
     pub validation: ValidationCache,
     pub clients: Arc<KafkaClients>,
+    pub metrics: Arc<Metrics>,
     pub reporter: StatusReporter,
     pub settings: ClusterSettings,
     pub dependents: DependentTriggers,
@@ -40,11 +45,14 @@ impl ClusterReconciler {
         let client = runtime.scope.client.clone();
         ClusterReconciler {
             applier: Applier::new(client.clone()),
+            image_check_applier: Applier::new(client.clone()),
+            certificate_applier: Applier::new(client.clone()),
             client,
             observed,
             state: StateCache::default(),
             validation: ValidationCache::default(),
             clients: runtime.clients.clone(),
+            metrics: runtime.metrics.clone(),
             reporter: runtime.reporter.clone(),
             settings,
             dependents,

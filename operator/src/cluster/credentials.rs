@@ -8,9 +8,10 @@ use crate::api::security::{AuthorityRole, AuthorityStatus};
 use crate::objects::{ClusterPlan, names};
 use crate::observed::ClusterSnapshot;
 use crate::pki::{
-    Authority, CERTIFICATE_KEY, Certificate, GeneratedAuthority, RotationPolicy, client_files,
+    Authority, CERTIFICATE_KEY, Certificate, GeneratedAuthority, OwnAuthority, RotationPolicy,
+    client_files,
 };
-use crate::secrets::{SecretData, SecretStore, random_password, short_hash};
+use crate::secrets::{SecretData, SecretStore, StoredSecret, random_password, short_hash};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Client;
@@ -21,7 +22,7 @@ pub struct Credentials {
     pub keystores: Keystores,
     /// Changes whenever a mounted Secret does.
     pub version: String,
-    /// Whether the cluster uses a Secret that the user created. The operator watches only its own.
+    /// Whether the cluster uses a Secret that it does not own, whose changes trigger no reconcile.
     pub needs_polling: bool,
 }
 
@@ -44,7 +45,7 @@ pub async fn sync(
     is_rolled_out: bool,
 ) -> Result<Credentials, Error> {
     let mut sync = CredentialSync {
-        store: SecretStore::new(client, plan.cluster, names::labels(&plan.name())),
+        store: SecretStore::of_cluster(client, plan.cluster),
         plan,
         now: Timestamp::now(),
         authorities: Vec::new(),
@@ -60,7 +61,7 @@ pub async fn sync(
     let store = &sync.store;
     let mut referenced = BTreeMap::new();
     for name in keystores::referenced_secrets(plan) {
-        referenced.extend(store.read(name).await?.map(|data| (name.to_owned(), data)));
+        referenced.extend(store.read(&name).await?.map(|data| (name, data)));
     }
     let current = store
         .read_owned(&names::certificates_secret(&plan.name()))
@@ -133,45 +134,84 @@ impl CredentialSync<'_> {
 
     /// Loads or generates a CA, records its status, and publishes its certificates.
     async fn authority(&mut self, role: AuthorityRole) -> Result<Source, Error> {
-        let name = self.plan.cluster.authority_secret(role);
-        let (source, status) = match self.plan.cluster.spec.authority(role).secret_name {
-            Some(_) => {
-                let source = Source::new(&name, self.store.read(&name).await?);
-                let status = source
-                    .data
-                    .as_ref()
-                    .ok()
-                    .and_then(|data| own_status(role, data));
+        let cluster = self.plan.cluster;
+        let name = cluster.authority_secret(role);
+        let (source, status) = match cluster.spec.authority(role).secret_name {
+            Some(_) => self.own_authority(role, name).await?,
+            None => {
+                let (source, status) = self.generated_authority(role, name).await?;
+                if role != AuthorityRole::Internal {
+                    let published = self.read_for(role, &cluster.trust_secret(role)).await?;
+                    self.publish(&source, &published, SecretData::new()).await?;
+                }
                 (source, status)
             }
-            None => self.generated_authority(role, name).await?,
         };
-        let before = self.plan.cluster.authority_status(role);
+
+        let before = cluster.authority_status(role);
         self.authorities.extend(status.or_else(|| before.cloned()));
-        if role == AuthorityRole::Internal {
-            return Ok(source);
-        }
-        let name = format!(
-            "{}-cert",
-            names::authority_secret(&self.plan.name(), role.name())
-        );
-        let current = self.store.read_owned(&name).await?;
-        match source
-            .parse(|data| client_files::trust_entries(&Authority::trusted(data)?, &current.data))
-        {
-            Ok(data) => {
-                _ = self
-                    .store
-                    .write(&current, &data, Default::default())
-                    .await?
-            }
-            Err(problem) => self.problems.push(problem),
-        }
         Ok(source)
     }
 
+    /// Reads one of a CA's Secrets in order to write it.
+    async fn read_for(&mut self, role: AuthorityRole, name: &str) -> Result<StoredSecret, Error> {
+        let spec = self.plan.cluster.spec.authority(role);
+        if spec.generate_secret_owner_reference == Some(false) {
+            self.needs_polling = true;
+            return Ok(self.store.read_retained(name).await?);
+        }
+        Ok(self.store.read_owned(name).await?)
+    }
+
+    /// Writes the CA's trusted certificates and the `extra` entries to the Secret `published`.
+    async fn publish(
+        &mut self,
+        source: &Source,
+        published: &StoredSecret,
+        extra: SecretData,
+    ) -> Result<(), Error> {
+        let entries = source
+            .parse(|data| client_files::trust_entries(&Authority::trusted(data)?, &published.data));
+        match entries {
+            Ok(mut data) => {
+                data.extend(extra);
+                self.store
+                    .write(published, &data, Default::default())
+                    .await?;
+            }
+            Err(problem) => self.problems.push(problem),
+        }
+        Ok(())
+    }
+
+    async fn own_authority(
+        &mut self,
+        role: AuthorityRole,
+        name: String,
+    ) -> Result<(Source, Option<AuthorityStatus>), Error> {
+        let cluster = self.plan.cluster;
+        let spec = cluster.spec.authority(role);
+        let source = Source::new(&name, self.store.read(&name).await?);
+        let published = self.store.read_owned(&cluster.trust_secret(role)).await?;
+
+        let advanced = source
+            .parse(|data| OwnAuthority::advance(role, &spec, data, &published.data, self.now));
+        let authority = match advanced {
+            Ok(authority) => authority,
+            Err(problem) => {
+                self.problems.push(problem);
+                return Ok((source, None));
+            }
+        };
+
+        let source = Source::new(&name, Some(authority.data.clone()));
+        self.publish(&source, &published, authority.history_entry())
+            .await?;
+        Ok((source, own_status(role, &authority)))
+    }
+
     async fn generated_authority(
-        &self,
+        &mut self,
         role: AuthorityRole,
         name: String,
     ) -> Result<(Source, Option<AuthorityStatus>), Error> {
@@ -179,7 +219,7 @@ impl CredentialSync<'_> {
         let subject = format!("{} {} CA", self.plan.name(), role.name());
         let policy = RotationPolicy::new(subject, &cluster.spec.authority(role));
 
-        let current = self.store.read_owned(&name).await?;
+        let current = self.read_for(role, &name).await?;
         let existing = GeneratedAuthority::from_secret(&current.data).ok();
 
         let lost_rotation = cluster
@@ -220,10 +260,15 @@ impl CredentialSync<'_> {
 }
 
 /// Returns the status of a user's CA. A clients CA may consist of `ca.crt` alone.
-fn own_status(role: AuthorityRole, data: &SecretData) -> Option<AuthorityStatus> {
+fn own_status(role: AuthorityRole, authority: &OwnAuthority) -> Option<AuthorityStatus> {
+    let data = &authority.data;
     let own = Certificate::from_secret(data, CERTIFICATE_KEY);
     let certificates = own.or_else(|_| Authority::trusted(data)).ok()?;
-    Some(status(role, certificates.first()?))
+    Some(AuthorityStatus {
+        previous_trusted_until: authority.previous_trusted_until.map(Time),
+        previous_served_until: authority.previous_served_until.map(Time),
+        ..status(role, certificates.first()?)
+    })
 }
 
 fn status(role: AuthorityRole, certificate: &Certificate) -> AuthorityStatus {
@@ -233,5 +278,6 @@ fn status(role: AuthorityRole, certificate: &Certificate) -> AuthorityStatus {
         not_after: Time(certificate.not_after()),
         rotation: None,
         previous_trusted_until: None,
+        previous_served_until: None,
     }
 }

@@ -60,23 +60,36 @@ pub struct Keystores {
     /// The CAs that each listener's clients must trust. A listener with a problem is absent.
     pub trusted: BTreeMap<String, Vec<Certificate>>,
     pub problems: BTreeSet<String>,
+    /// Describes a Secret that cert-manager has yet to create.
+    pub waiting_for: Option<String>,
     /// Whether a file is missing without which a broker would not start.
     pub is_incomplete: bool,
 }
 
 /// Returns the names of the user's Secrets that the listeners refer to.
-pub fn referenced_secrets<'a>(plan: &ClusterPlan<'a>) -> BTreeSet<&'a str> {
+pub fn referenced_secrets(plan: &ClusterPlan<'_>) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for listener in &plan.cluster.spec.listeners {
-        let own = &listener.configuration.broker_cert_chain_and_key;
-        all.extend(own.iter().map(|it| it.secret_name.as_str()));
+        all.extend(certificate_source(plan, listener).map(|source| source.secret_name));
         let trusted = listener
             .authentication
             .iter()
             .flat_map(|it| &it.tls_trusted_certificates);
-        all.extend(trusted.map(|it| it.secret_name.as_str()));
+        all.extend(trusted.map(|it| it.secret_name.clone()));
     }
     all
+}
+
+/// Returns the Secret with the listener's certificate, unless the cluster CA signs that.
+fn certificate_source(plan: &ClusterPlan<'_>, listener: &Listener) -> Option<CertificateSource> {
+    if listener.configuration.issuer_ref.is_none() {
+        return listener.configuration.broker_cert_chain_and_key.clone();
+    }
+    Some(CertificateSource {
+        secret_name: names::issued_certificate(&plan.name(), &listener.name),
+        certificate: None,
+        key: None,
+    })
 }
 
 impl KeystoreInputs<'_> {
@@ -94,7 +107,14 @@ impl KeystoreInputs<'_> {
         ];
 
         for listener in &self.plan.cluster.spec.listeners {
-            if listener.tls {
+            let issued = names::issued_certificate(&self.plan.name(), &listener.name);
+            if listener.configuration.issuer_ref.is_some() && !self.referenced.contains_key(&issued)
+            {
+                keystores.waiting_for = Some(format!(
+                    "waiting for cert-manager to create Secret {issued}"
+                ));
+                self.keep_current(names::listener_keystore(&listener.name), &mut keystores);
+            } else if listener.tls {
                 let keystore = self.listener_keystore(listener).map(|(keystore, trusted)| {
                     keystores.trusted.insert(listener.name.clone(), trusted);
                     keystore
@@ -114,15 +134,22 @@ impl KeystoreInputs<'_> {
 
         // A file that cannot be built keeps its current content.
         for (name, content) in files {
-            let content = content
-                .map(String::into_bytes)
-                .map_err(|it| keystores.problems.insert(it));
-            match content.ok().or_else(|| self.current.get(&name).cloned()) {
-                Some(content) => _ = keystores.files.insert(name, content),
-                None => keystores.is_incomplete = true,
+            match content {
+                Ok(content) => _ = keystores.files.insert(name, content.into_bytes()),
+                Err(problem) => {
+                    keystores.problems.insert(problem);
+                    self.keep_current(name, &mut keystores);
+                }
             }
         }
         keystores
+    }
+
+    fn keep_current(&self, file: String, keystores: &mut Keystores) {
+        match self.current.get(&file) {
+            Some(content) => _ = keystores.files.insert(file, content.clone()),
+            None => keystores.is_incomplete = true,
+        }
     }
 
     fn internal_keystore(&self) -> Result<String, String> {
@@ -139,7 +166,7 @@ impl KeystoreInputs<'_> {
 
     /// Returns the listener's keystore, and the CAs that its clients must trust.
     fn listener_keystore(&self, listener: &Listener) -> Result<(String, Vec<Certificate>), String> {
-        if let Some(own) = &listener.configuration.broker_cert_chain_and_key {
+        if let Some(own) = &certificate_source(self.plan, listener) {
             return self
                 .source(&own.secret_name)
                 .parse(|data| own_keystore(own, data));

@@ -5,32 +5,41 @@
 //! `crate::objects`) do no I/O.
 
 mod addresses;
+mod assessment;
 mod broker_admin;
 mod bucket_credentials;
+mod canary;
+mod cert_manager;
 mod changes;
+mod claim_metadata;
 mod claims;
 mod context;
 mod credentials;
 mod dynamic_config;
 mod error;
 mod evictions;
-mod features;
+mod fault_tolerance;
 mod health;
 mod identity;
 mod kafka_sync;
 mod keystores;
 mod node_pools;
 mod observe;
+mod planning;
 mod pod_annotations;
 mod racks;
 mod readiness;
 mod reconcile;
 mod restart;
 mod roll;
+mod roll_conditions;
 mod scale_down;
+mod spread;
 mod state_cache;
 mod status;
 mod tiered_status;
+mod volume_growth;
+mod upgrade;
 mod volumes;
 
 pub use context::DependentTriggers;
@@ -59,8 +68,12 @@ const DISCOVERY_ATTEMPTS: u32 = 10;
 /// Returns whether the PodMonitor kind exists. This is checked only at startup, so a Prometheus
 /// Operator installed later is detected after the next restart.
 pub async fn has_pod_monitors(runtime: &ControllerRuntime) -> bool {
-    let monitors: Api<PartialObjectMeta<DynamicObject>> =
-        runtime.scope.api_with(&Kind::PodMonitor.resource());
+    let apis: Vec<Api<PartialObjectMeta<DynamicObject>>> =
+        runtime.scope.apis_with(&Kind::PodMonitor.resource());
+    let Some(monitors) = apis.first() else {
+        return false;
+    };
+
     for _ in 0..DISCOVERY_ATTEMPTS {
         match monitors.list(&ListParams::default().limit(1)).await {
             Ok(_) => return true,

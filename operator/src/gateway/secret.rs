@@ -8,7 +8,9 @@ use crate::api::security::AuthorityRole;
 use crate::dependent::Outcome;
 use crate::objects::names;
 use crate::pki::client_files::{USER_CERTIFICATE_KEY, USER_PRIVATE_KEY_KEY};
-use crate::pki::{self, Authority, Certificate, CertificateRequest, Identity, ORGANIZATION, Usage};
+use crate::pki::{
+    self, Authority, Certificate, CertificateRequest, Identity, ORGANIZATION, OwnAuthority, Usage,
+};
 use crate::secrets::{SecretData, random_password, short_hash};
 use crate::user::JAAS_KEY;
 use jiff::Timestamp;
@@ -55,7 +57,10 @@ pub fn source_names(plan: &GatewayPlan<'_>) -> Vec<String> {
     let mut all = Vec::from_iter(client_secret.map(|it| it.secret_key_ref.name.clone()));
     all.extend(provider_certificates(plan).map(|(name, _)| name.to_owned()));
     all.extend(plan.registry_authentication().map(|_| plan.workload.name()));
-    all.extend((plan.uses_tls()).then(|| plan.cluster.authority_secret(AuthorityRole::Cluster)));
+    if plan.uses_tls() {
+        all.push(plan.cluster.authority_secret(AuthorityRole::Cluster));
+        all.push(plan.cluster.trust_secret(AuthorityRole::Cluster));
+    }
     all
 }
 
@@ -132,7 +137,11 @@ impl SecretInputs<'_> {
             (self.value(&user, key)).map_err(|_| Outcome::waiting("NoUser", message))
         };
         Ok(match self.plan.registry_authentication() {
-            Some(AuthenticationType::ScramSha512) => Some((REGISTRY_LOGIN, value(JAAS_KEY)?)),
+            Some(
+                AuthenticationType::ScramSha512
+                | AuthenticationType::ScramSha256
+                | AuthenticationType::Plain,
+            ) => Some((REGISTRY_LOGIN, value(JAAS_KEY)?)),
             Some(AuthenticationType::Tls) => {
                 let parts = [value(USER_PRIVATE_KEY_KEY)?, value(USER_CERTIFICATE_KEY)?];
                 Some((REGISTRY_KEYSTORE, parts.concat()))
@@ -166,10 +175,23 @@ impl SecretInputs<'_> {
             .get(KEYSTORE)
             .and_then(|pem| Identity::from_pem(pem, pem));
         let issue = || -> Result<_, pki::Error> {
+            let authority = &self.with_replaced_cas(authority)?;
             let identity = Authority::from_secret(authority)?.renew(current, &request, self.now)?;
             Ok((identity, Authority::trusted(authority)?))
         };
         issue().map_err(|error| unusable(&name, error))
+    }
+
+    /// Gives the gateway the same transition as the brokers after a renewal of the user's own CA.
+    fn with_replaced_cas(&self, authority: &SecretData) -> Result<SecretData, pki::Error> {
+        let role = AuthorityRole::Cluster;
+        let spec = &self.plan.cluster.spec.cluster_ca;
+        match self.sources.get(&self.plan.cluster.trust_secret(role)) {
+            Some(published) if spec.secret_name.is_some() => {
+                Ok(OwnAuthority::advance(role, spec, authority, published, self.now)?.data)
+            }
+            _ => Ok(authority.clone()),
+        }
     }
 
     fn value(&self, name: &str, key: &str) -> Result<Vec<u8>, Outcome> {

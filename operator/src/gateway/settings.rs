@@ -94,7 +94,11 @@ fn registry(listener: &AddressedListener<'_>) -> Settings {
     let mut settings = connection(listener, secret::REGISTRY_TRUSTSTORE);
     settings.push(("bootstrap.servers", listener.bootstrap_servers.to_owned()));
     match listener.spec.authentication_type() {
-        Some(AuthenticationType::ScramSha512) => {
+        Some(
+            AuthenticationType::ScramSha512
+            | AuthenticationType::ScramSha256
+            | AuthenticationType::Plain,
+        ) => {
             settings.push(("sasl.jaas.config", content(secret::REGISTRY_LOGIN)));
         }
         Some(AuthenticationType::Tls) => settings.extend([

@@ -1,6 +1,7 @@
 //! The kinds of Kubernetes objects that the operator creates.
 
 use crate::api::KafkaUser;
+use crate::api::route::GATEWAY_API_GROUP;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
@@ -26,6 +27,10 @@ pub enum Kind {
     Deployment,
     Job,
     KafkaUser,
+    TlsRoute,
+    HttpRoute,
+    BackendTlsPolicy,
+    Certificate,
 }
 
 impl Kind {
@@ -38,6 +43,18 @@ impl Kind {
         Kind::PodDisruptionBudget,
         Kind::StatefulSet,
     ];
+
+    /// Returns the add-on that defines a kind which only some specs need. Such a kind is not
+    /// watched, so the add-on can be installed while the operator runs.
+    pub fn add_on(self) -> Option<&'static str> {
+        match self {
+            Kind::TlsRoute | Kind::HttpRoute | Kind::BackendTlsPolicy => {
+                Some("the CRDs of Gateway API 1.5 or later")
+            }
+            Kind::Certificate => Some("cert-manager"),
+            _ => None,
+        }
+    }
 
     pub fn resource(self) -> ApiResource {
         match self {
@@ -52,6 +69,12 @@ impl Kind {
             Kind::Deployment => ApiResource::erase::<Deployment>(&()),
             Kind::Job => ApiResource::erase::<Job>(&()),
             Kind::KafkaUser => ApiResource::erase::<KafkaUser>(&()),
+            Kind::TlsRoute | Kind::HttpRoute | Kind::BackendTlsPolicy => {
+                ApiResource::from_gvk(&GroupVersionKind::gvk(GATEWAY_API_GROUP, "v1", self.name()))
+            }
+            Kind::Certificate => {
+                ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", self.name()))
+            }
             Kind::PodMonitor => ApiResource::from_gvk(&GroupVersionKind::gvk(
                 "monitoring.coreos.com",
                 "v1",
@@ -73,7 +96,11 @@ impl Kind {
             Kind::RoleBinding => "RoleBinding",
             Kind::Deployment => "Deployment",
             Kind::Job => "Job",
+            Kind::Certificate => "Certificate",
             Kind::KafkaUser => "KafkaUser",
+            Kind::TlsRoute => "TLSRoute",
+            Kind::HttpRoute => "HTTPRoute",
+            Kind::BackendTlsPolicy => "BackendTLSPolicy",
         }
     }
 
@@ -87,6 +114,10 @@ impl Kind {
             | Kind::PodMonitor
             | Kind::Deployment
             | Kind::Job
+            | Kind::Certificate
+            | Kind::TlsRoute
+            | Kind::HttpRoute
+            | Kind::BackendTlsPolicy
             | Kind::KafkaUser => true,
             Kind::ServiceAccount
             | Kind::ConfigMap

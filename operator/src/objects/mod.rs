@@ -6,8 +6,10 @@
 
 mod config_map;
 mod disruption_budget;
+pub mod image_check;
 mod initial_controllers;
 mod inter_broker;
+pub mod issued_certificate;
 mod kind;
 mod merge;
 pub mod names;
@@ -15,6 +17,7 @@ mod network_policy;
 mod pod;
 mod pod_monitor;
 mod privileges;
+mod rack_spread;
 mod revision;
 mod security;
 mod service_account;
@@ -26,23 +29,27 @@ pub mod test_util;
 #[cfg(test)]
 mod tests;
 mod tiered_storage;
+mod tls_routes;
 
 pub use inter_broker::{TLS_MODE_ANNOTATION, TlsMode};
 pub use kind::Kind;
 pub use merge::merge_json;
 pub use pod::{
     ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, FORMAT_CONTAINER, INSPECT_CONTAINER,
-    INSPECTION_ID, RACK_ANNOTATION, SECRETS_ANNOTATION, SETTINGS_ANNOTATION, env_from_field,
+    INSPECTION_ID, RACK_ANNOTATION, SECRETS_ANNOTATION, SETTINGS_ANNOTATION, TOPOLOGY_KEY_ANNOTATION, env_from_field,
     pod_security_context, restricted_security_context,
 };
 pub use privileges::find as find_privileges;
+pub use rack_spread::REQUIRED_SPREAD_ANNOTATION;
 pub use settings::{is_dynamic, render as render_properties};
-pub use stateful_set::{CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS_ANNOTATION};
+pub use stateful_set::{ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS_ANNOTATION};
 pub use tiered_storage::CredentialVariables;
+pub use tls_routes::build as tls_routes;
 
 use crate::api::KafkaCluster;
 use crate::api::cluster::{NodePool, VolumeDeletionPolicy};
 use crate::api::listener::Listener;
+use crate::api::template::Metadata;
 use crate::settings::UserIds;
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
@@ -62,6 +69,8 @@ pub struct ClusterPlan<'a> {
     /// Whether the PodMonitor CRD is installed.
     pub has_pod_monitors: bool,
     pub pools: Vec<PlannedNodePool>,
+    /// The node pools whose next pods must be spread across racks.
+    pub spreading_pools: BTreeSet<String>,
     pub inter_broker_tls: TlsMode,
     pub bucket_credentials: CredentialVariables,
     /// Why no broker may be evicted at the moment.
@@ -107,7 +116,7 @@ impl ClusterPlan<'_> {
         );
         all.extend(services::build(self));
         all.extend(network_policy::build(self));
-        all.push(disruption_budget::build(self));
+        all.extend(disruption_budget::build(self));
         all.extend(pod_monitor::build(self));
         all.extend(
             self.specified_pools()
@@ -151,6 +160,11 @@ impl ClusterPlan<'_> {
         pool.spec.storage.deletion_policy == VolumeDeletionPolicy::Delete
             && self.decided_id().is_some()
             && !self.has_foreign_volumes
+    }
+
+    /// Returns the user's labels and annotations for the volume claims.
+    pub fn claim_metadata(&self) -> Metadata {
+        self.cluster.spec.object_metadata.for_kind("PersistentVolumeClaim")
     }
 
     /// Returns the user's settings that need a restart, with the defaults for the cluster's size.
@@ -201,7 +215,18 @@ impl ClusterPlan<'_> {
         self.cluster.namespace().unwrap_or_default()
     }
 
+    /// Returns whether the requested image is still being checked, or was refused.
+    pub fn is_image_pending(&self) -> bool {
+        self.image() != self.requested_image()
+    }
+
+    /// Returns the image for the pods, which is the last one that was accepted.
     fn image(&self) -> &str {
+        let status = self.cluster.upgrade_status();
+        status.map_or(self.requested_image(), |status| &status.image)
+    }
+
+    pub fn requested_image(&self) -> &str {
         let configured = self.cluster.spec.image.as_deref();
         configured.unwrap_or(self.default_image)
     }
@@ -220,10 +245,8 @@ impl ClusterPlan<'_> {
                 "ownerReferences": owner.into_iter().collect::<Vec<_>>(),
             },
         });
-        Manifest {
-            kind,
-            name,
-            body: merge::merge_json(base, fields),
-        }
+        let custom = json!({ "metadata": self.cluster.spec.object_metadata.for_kind(kind.name()) });
+        let body = [base, fields].into_iter().fold(custom, merge_json);
+        Manifest { kind, name, body }
     }
 }

@@ -90,6 +90,11 @@ pub fn certificates_secret(cluster: &str) -> String {
     format!("{cluster}-broker-certs")
 }
 
+/// Returns the name of a listener's cert-manager Certificate, and of the Secret that it fills.
+pub fn issued_certificate(cluster: &str, listener: &str) -> String {
+    format!("{cluster}-{listener}-issued")
+}
+
 /// The files in that Secret.
 pub const INTERNAL_KEYSTORE: &str = "internal.pem";
 pub const INTERNAL_TRUSTSTORE: &str = "internal-ca.crt";

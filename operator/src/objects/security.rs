@@ -11,6 +11,9 @@ pub const CERTIFICATES_DIR: &str = "/etc/millrace/certs";
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const OAUTH_LOGIN_MODULE: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+/// Checks passwords against the SCRAM credentials, so that a new user needs no restart.
+const PLAIN_LOGIN: &str =
+    "org.apache.kafka.common.security.plain.PlainLoginModule required scramUsers=true;";
 
 type Settings = Vec<(&'static str, String)>;
 
@@ -165,6 +168,9 @@ fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
         ),
     ];
 
+    if method.kind == AuthenticationType::Plain {
+        settings.push(("plain.sasl.jaas.config", Some(PLAIN_LOGIN.to_owned())));
+    }
     if method.kind == AuthenticationType::OAuth {
         let trusted = path(&names::oauth_truststore(listener));
         let login = format!("{OAUTH_LOGIN_MODULE} required ssl.truststore.location=\"{trusted}\";");

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 /// The key of a generated CA's cross-certificates, from newest to oldest.
 pub(super) const CROSS_KEY: &str = "cross.crt";
+/// The key under which `OwnAuthority` passes on `Authority::still_served`.
+pub(super) const STILL_SERVED_KEY: &str = "still-served.crt";
 /// Certificates are valid from this long before their creation, because clocks differ.
 pub(super) const BACKDATE: SignedDuration = SignedDuration::from_hours(1);
 /// Trusted certificates are copied into the status and into the Secret of each user.
@@ -28,6 +30,8 @@ pub struct Authority {
     pub certificate: Certificate,
     /// The certificates that a peer needs to link an issued certificate to a trusted CA.
     intermediates: Vec<Certificate>,
+    /// Replaced CAs whose certificates are kept, because clients may not trust this CA yet.
+    still_served: Vec<Certificate>,
     pub(super) signer: Signer,
 }
 
@@ -122,6 +126,7 @@ impl Authority {
             signer: Signer::load(key, &certificate)?,
             certificate,
             intermediates,
+            still_served: Certificate::from_secret(data, STILL_SERVED_KEY).unwrap_or_default(),
         })
     }
 
@@ -150,11 +155,12 @@ impl Authority {
         request: &CertificateRequest<'_>,
         now: Timestamp,
     ) -> Result<Identity, Error> {
-        match current.filter(|current| self.is_usable(&current.chain[0], request, now)) {
-            Some(Identity { key_pem, mut chain }) => {
+        match current.filter(|current| request.is_fulfilled_by(&current.chain[0], now)) {
+            Some(Identity { key_pem, mut chain }) if self.is_up_to_date(&chain[0], now) => {
                 Ok(self.identity(key_pem, chain.swap_remove(0)))
             }
-            None => self.issue(request, now, now + CERTIFICATE_LIFETIME),
+            Some(current) if self.is_still_served(&current.chain[0]) => Ok(current),
+            _ => self.issue(request, now, now + CERTIFICATE_LIFETIME),
         }
     }
 
@@ -189,29 +195,35 @@ impl Authority {
         Identity { key_pem, chain }
     }
 
-    /// Surplus host names are tolerated, so that a certificate is not replaced twice whenever a pod
-    /// is recreated on the same node.
-    fn is_usable(
-        &self,
-        certificate: &Certificate,
-        request: &CertificateRequest<'_>,
-        now: Timestamp,
-    ) -> bool {
-        let hosts = certificate.hosts();
-        let is_named = |host: &String| match host.parse::<IpAddr>() {
-            Ok(address) => hosts.contains(&address.to_string()),
-            Err(_) => hosts.contains(host),
-        };
+    /// Returns whether this CA has issued the certificate, and its renewal is not due.
+    fn is_up_to_date(&self, certificate: &Certificate, now: Timestamp) -> bool {
         let expiry = certificate.not_after();
         let lifetime = expiry.duration_since(certificate.not_before());
         let is_due = expiry.duration_since(now) < lifetime / 3;
         // A certificate that expires with its CA cannot be extended.
         let can_extend = expiry < self.certificate.not_after();
-        certificate.names_issuer(&self.certificate)
-            && certificate.common_name().as_deref() == Some(request.common_name)
-            && request.hosts.iter().all(is_named)
-            && now < expiry
-            && !(is_due && can_extend)
+        certificate.names_issuer(&self.certificate) && !(is_due && can_extend)
+    }
+
+    fn is_still_served(&self, certificate: &Certificate) -> bool {
+        self.still_served
+            .iter()
+            .any(|replaced| certificate.names_issuer(replaced))
+    }
+}
+
+impl CertificateRequest<'_> {
+    /// Surplus host names are tolerated, so that a certificate is not replaced twice whenever a pod
+    /// is recreated on the same node.
+    fn is_fulfilled_by(&self, certificate: &Certificate, now: Timestamp) -> bool {
+        let hosts = certificate.hosts();
+        let is_named = |host: &String| match host.parse::<IpAddr>() {
+            Ok(address) => hosts.contains(&address.to_string()),
+            Err(_) => hosts.contains(host),
+        };
+        certificate.common_name().as_deref() == Some(self.common_name)
+            && self.hosts.iter().all(is_named)
+            && now < certificate.not_after()
     }
 }
 

@@ -7,6 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -118,6 +119,14 @@ impl Certificate {
             && key_id == Some(&issuer.key_id())
     }
 
+    /// Returns whether both certificates have the same subject and key, and so verify the same
+    /// issued certificates.
+    pub(super) fn is_same_authority(&self, other: &Certificate) -> bool {
+        let [own, other] = [self, other].map(Certificate::x509);
+        own.subject().as_raw() == other.subject().as_raw()
+            && own.public_key().raw == other.public_key().raw
+    }
+
     pub(super) fn is_self_issued(&self) -> bool {
         let x509 = self.x509();
         x509.issuer().as_raw() == x509.subject().as_raw()
@@ -127,6 +136,21 @@ impl Certificate {
 impl From<rcgen::Certificate> for Certificate {
     fn from(certificate: rcgen::Certificate) -> Certificate {
         Certificate(certificate.into())
+    }
+}
+
+impl Serialize for Certificate {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Certificate::to_pem(std::slice::from_ref(self)).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Certificate {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Certificate, D::Error> {
+        let pem = String::deserialize(deserializer)?;
+        Certificate::from_pem(pem.as_bytes())
+            .and_then(|mut certificates| certificates.pop())
+            .ok_or_else(|| de::Error::custom("expected a PEM certificate"))
     }
 }
 

@@ -4,6 +4,7 @@
 mod authority;
 mod certificate;
 pub mod client_files;
+mod renewal;
 mod rotation;
 mod signer;
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod tests;
 
 pub use authority::{Authority, CertificateRequest, Identity, Usage};
 pub use certificate::Certificate;
+pub use renewal::OwnAuthority;
 pub use rotation::{GeneratedAuthority, RotationPolicy};
 
 /// The keys of a Secret with a certificate, as cert-manager names them.

@@ -17,7 +17,7 @@ use rcgen::{BasicConstraints, IsCa, KeyPair, KeyUsagePurpose};
 /// The key of the `rotation` for which the CA was generated.
 const ROTATION_KEY: &str = "rotation";
 /// Each replaced CA lengthens the chains, and validators limit their length.
-const MAX_PREVIOUS: usize = 3;
+pub(super) const MAX_PREVIOUS: usize = 3;
 
 #[derive(Clone, Debug)]
 pub struct RotationPolicy {

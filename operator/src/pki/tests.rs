@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const HOST: &str = "events-broker-0.events-brokers.kafka.svc";
 
-fn days(count: i64) -> SignedDuration {
+pub fn days(count: i64) -> SignedDuration {
     SignedDuration::from_hours(count * 24)
 }
 
@@ -35,7 +35,12 @@ fn request(hosts: &[&str]) -> CertificateRequest<'static> {
     }
 }
 
-fn renew(ca: &SecretData, current: Option<&Identity>, hosts: &[&str], now: Timestamp) -> Identity {
+pub fn renew(
+    ca: &SecretData,
+    current: Option<&Identity>,
+    hosts: &[&str],
+    now: Timestamp,
+) -> Identity {
     // The current certificate is always read back from a Secret.
     let pem = current.map(Identity::to_pem);
     let current = pem.map(|pem| Identity::from_pem(pem.as_bytes(), pem.as_bytes()).expect("valid"));
@@ -46,7 +51,7 @@ fn renew(ca: &SecretData, current: Option<&Identity>, hosts: &[&str], now: Times
 }
 
 /// Runs a mutual TLS handshake between two parties, each with the files from one state of a CA.
-fn connects(client_ca: &SecretData, server_ca: &SecretData) -> bool {
+pub fn connects(client_ca: &SecretData, server_ca: &SecretData) -> bool {
     let settings = |ca| {
         let identity = renew(ca, None, &["*.events-brokers.kafka.svc"], Timestamp::now());
         identity.client_settings(&Authority::trusted(ca).expect("trusted certificates"))

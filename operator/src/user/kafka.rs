@@ -30,24 +30,30 @@ impl UserState {
 
     /// Returns the changes that leave `password` as the user's only credential. `is_applied` says
     /// whether the operator has set this password before.
-    pub fn credential_changes(&self, password: Option<&str>, is_applied: bool) -> Vec<ScramChange> {
-        let mechanism = ScramMechanism::Sha512;
+    pub fn credential_changes(
+        &self,
+        password: Option<(ScramMechanism, &str)>,
+        is_applied: bool,
+    ) -> Vec<ScramChange> {
+        let mut changes: Vec<_> = self
+            .credentials
+            .keys()
+            .filter(|stored| password.is_none_or(|(mechanism, _)| mechanism != **stored))
+            .map(|stored| ScramChange::Delete(*stored))
+            .collect();
+        let Some((mechanism, password)) = password else {
+            return changes;
+        };
+
         let is_intact = self.credentials.get(&mechanism) == Some(&SCRAM_ITERATIONS.cast_signed());
-        let set = password
-            .filter(|_| !(is_applied && is_intact))
-            .map(|password| ScramChange::Set {
+        if !(is_applied && is_intact) {
+            changes.push(ScramChange::Set {
                 mechanism,
                 iterations: SCRAM_ITERATIONS,
                 password: Password(password.to_owned()),
             });
-        let others = self
-            .credentials
-            .keys()
-            .filter(|it| password.is_none() || **it != mechanism);
-        others
-            .map(|it| ScramChange::Delete(*it))
-            .chain(set)
-            .collect()
+        }
+        changes
     }
 }
 

@@ -18,6 +18,7 @@ const OWN_PASSWORD: &str = "own-password";
 pub const PASSWORD_KEY: &str = "password";
 pub const JAAS_KEY: &str = "sasl.jaas.config";
 const SCRAM_LOGIN_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+const PLAIN_LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
 /// The inputs for the credentials that come from other Secrets.
 pub enum CredentialSource {
@@ -110,11 +111,11 @@ pub fn build(
     match source {
         CredentialSource::GeneratedPassword => {
             let password = kept(PASSWORD_KEY).map_or_else(random_password, str::to_owned);
-            data.extend(scram_entries(user, password));
+            data.extend(password_entries(user, password));
         }
         CredentialSource::OwnPassword(password) => {
             rotation = OWN_PASSWORD.to_owned();
-            data.extend(scram_entries(user, password.clone()));
+            data.extend(password_entries(user, password.clone()));
         }
         CredentialSource::Certificate(authority) => {
             let files = kept(USER_PRIVATE_KEY_KEY).zip(kept(USER_CERTIFICATE_KEY));
@@ -142,12 +143,16 @@ pub fn build(
     Ok(UserSecret { data, rotation })
 }
 
-fn scram_entries(user: &KafkaUser, password: String) -> [(String, Vec<u8>); 2] {
+fn password_entries(user: &KafkaUser, password: String) -> [(String, Vec<u8>); 2] {
     let escaped = (password.replace('\\', "\\\\").replace('"', "\\\""))
         .replace('\n', "\\n")
         .replace('\r', "\\r");
     let name = user.user_name();
-    let jaas = format!(r#"{SCRAM_LOGIN_MODULE} required username="{name}" password="{escaped}";"#);
+    let module = match user.spec.authentication.kind {
+        UserAuthenticationType::Plain => PLAIN_LOGIN_MODULE,
+        _ => SCRAM_LOGIN_MODULE,
+    };
+    let jaas = format!(r#"{module} required username="{name}" password="{escaped}";"#);
     [(PASSWORD_KEY, password), (JAAS_KEY, jaas)].map(|(key, value)| (key.to_owned(), value.into()))
 }
 
@@ -197,7 +202,13 @@ fn client_settings(
         ("ssl.key.pem", key),
     ]);
 
-    let login = text(data, "username").zip(password);
+    // The registry accepts the password only if its listener checks the same SCRAM credential.
+    let caller_listener = target.cluster.spec.caller_listener();
+    let checked =
+        caller_listener.and_then(|listener| listener.authentication_type()?.stored_credential());
+    let login = text(data, "username")
+        .zip(password)
+        .filter(|_| checked == kind.listener_type().stored_credential());
     let registry = target.cluster.registry_settings(login);
     java.extend(common.clone());
     java.extend(registry.clone());

@@ -139,12 +139,12 @@ fn changing_the_authentication_type_moves_all_rights() {
 
 #[test]
 fn password_is_set_only_if_it_is_new_or_was_changed_by_hand() {
-    let changes = |credentials: &[_], password, is_applied| {
+    let changes = |credentials: &[_], password: Option<&str>, is_applied| {
         let state = UserState {
             credentials: credentials.iter().copied().collect(),
             ..UserState::default()
         };
-        state.credential_changes(password, is_applied)
+        state.credential_changes(Some(Sha512).zip(password), is_applied)
     };
     let is_set = |changes: Vec<_>| matches!(changes[..], [ScramChange::Set { .. }]);
     assert_eq!(changes(&[(Sha512, 4100)], Some("a"), true), []);

@@ -1,5 +1,5 @@
 # Valid manifests. `becomes` is a subset of the `spec` after defaulting, where `null` means absent. See ../refused.rs.
-# becomes: {"replicas": null, "paused": false, "listeners": [{"name": "plain", "port": 9092, "type": "internal", "tls": false, "configuration": {}}], "authorization": null, "interBroker": {"tls": true}, "monitoring": {"podMonitor": true}, "networkPolicy": {"enabled": true}}
+# becomes: {"replicas": 3, "paused": false, "listeners": [{"name": "plain", "port": 9092, "type": "internal", "tls": false, "configuration": {}}], "authorization": null, "interBroker": {"tls": true}, "monitoring": {"podMonitor": true}, "networkPolicy": {"enabled": true}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
 ---
 # becomes: {"paused": false}
@@ -80,6 +80,8 @@
 ---
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, authentication: {type: oauth, validIssuerUri: "https://login.example.com", audiences: [kafka], jwksEndpointUri: "https://login.example.com/keys", userNameClaim: email, tlsTrustedCertificates: [{secretName: company-ca}]}}]}}
 ---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {clusterCa: {generateSecretOwnerReference: false}, clientsCa: {secretName: company-ca, renewalDays: 7, trustPrevious: false}, listeners: [{name: clients, port: 9094, tls: true, authentication: {type: plain}, configuration: {issuerRef: {name: company, kind: ClusterIssuer}}}]}}
+---
 # becomes: {"authorization": {"type": "simple"}, "interBroker": {"tls": false}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {authorization: {superUsers: [admin, "CN=admin,O=Example"]}, clusterCa: {secretName: company-ca}, clientsCa: {validityDays: 30, renewalDays: 15, rotation: 2, trustPrevious: false}, interBroker: {tls: false}}}
 ---
@@ -153,3 +155,5 @@
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}, credentialsRef: {name: s3}}}}
 ---
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "az://archive", endpoint: "http://azurite:10000/account", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg.0123abcd, takeOver: true}}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: tlsroute, tls: true, configuration: {parentRefs: [{name: edge}], advertisedHostTemplate: "kafka-{nodeId}.test", bootstrap: {advertisedHost: kafka.test}}}], objectMetadata: [{kinds: [TLSRoute], labels: {app.kubernetes.io/part-of: shop}}]}}

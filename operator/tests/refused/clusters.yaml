@@ -19,7 +19,7 @@
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: a-cluster-whose-name-leaves-no-room-for-its-pods}, spec: {}}
 ---
 # says: spec.replicas: Forbidden: cannot be set together with spec.pools; set spec.pools[].replicas instead
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3, pools: [{name: large, replicas: 3}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 5, pools: [{name: large, replicas: 3}]}}
 ---
 # says: spec.storage: Forbidden: cannot be set together with spec.pools; set spec.pools[].storage instead
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 10Gi}, pools: [{name: large, replicas: 3}]}}
@@ -44,6 +44,12 @@
 ---
 # says: must be a size of at least 100Mi, such as 100Gi
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: "100"}}}
+---
+# says: must be a size that is not below storage.size
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 20Gi, maxSize: 10Gi}}}
+---
+# says: only the volumes of brokers grow by themselves
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: a, replicas: 3, roles: [broker]}, {name: b, replicas: 3, roles: [controller], storage: {size: 10Gi, maxSize: 1Ti}}]}}
 ---
 # says: spec.storage.deletionPolicy: Unsupported value: "Keep": supported values: "Retain", "Delete"
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {deletionPolicy: Keep}}}
@@ -255,7 +261,7 @@
 # says: jwksEndpointUri, validIssuerUri, audiences, userNameClaim and tlsTrustedCertificates need type: oauth
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: scram-sha-512, userNameClaim: email}}]}}
 ---
-# says: maxSecondsWithoutReauthentication: Forbidden: needs type: scram-sha-512 or oauth
+# says: maxSecondsWithoutReauthentication: Forbidden: needs type: scram-sha-512, scram-sha-256, plain or oauth
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, authentication: {type: tls, maxSecondsWithoutReauthentication: 3600}}]}}
 ---
 # says: networkPolicyPeers has no effect without a NetworkPolicy
@@ -270,7 +276,16 @@
 # says: spec.authorization.type: Unsupported value: "opa": supported values: "simple"
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {authorization: {type: opa}}}
 ---
-# says: spec.clusterCa.secretName: Forbidden: the other fields apply only to a generated CA
+# says: plain sends the password itself
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: plain}}]}}
+---
+# says: issuerRef needs tls: true
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {issuerRef: {name: company}}}]}}
+---
+# says: cannot be combined with brokerCertChainAndKey
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, configuration: {issuerRef: {name: company}, brokerCertChainAndKey: {secretName: public}}}]}}
+---
+# says: spec.clusterCa.secretName: Forbidden: validityDays, rotation and generateSecretOwnerReference apply only to a generated CA
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {clusterCa: {secretName: company-ca, rotation: 1}}}
 ---
 # says: must be at most half of validityDays, which defaults to 1825
@@ -352,3 +367,18 @@
 # says: can be set only when the cluster is created
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg}}}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "s3://archive/kafka", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg, takeOver: true}}}}
+---
+# says: a Gateway routes by the server name
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: tlsRoute, configuration: {parentRefs: [{name: edge}], advertisedHostTemplate: "kafka-{nodeId}.test", bootstrap: {advertisedHost: kafka.test}}}]}}
+---
+# says: type tlsRoute needs parentRefs
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: tlsRoute, tls: true, configuration: {parentRefs: [{name: edge}]}}]}}
+---
+# says: parentRefs needs type: tlsRoute
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: clusterIP, configuration: {parentRefs: [{name: edge}], advertisedHostTemplate: "kafka-{nodeId}.test", bootstrap: {advertisedHost: kafka.test}}}]}}
+---
+# says: the prefix millrace.dev/ is reserved
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{annotations: {millrace.dev/cluster-id: other}}]}}
+---
+# says: the operator sets app.kubernetes.io/name
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{labels: {app.kubernetes.io/component: broker}}]}}

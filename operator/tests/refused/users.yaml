@@ -24,8 +24,8 @@
 # before: {apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}}, status: {username: billing}}
 {apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: other}}}
 ---
-# says: spec.authentication.type: Unsupported value: "plain"
-{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, authentication: {type: plain}}}
+# says: spec.authentication.type: Unsupported value: "gssapi"
+{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, authentication: {type: gssapi}}}
 ---
 # says: spec.authentication.password: Forbidden: needs type: scram-sha-512
 {apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, authentication: {type: tls, password: {valueFrom: {secretKeyRef: {name: passwords, key: billing}}}}}}

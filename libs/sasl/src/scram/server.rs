@@ -1,10 +1,12 @@
 //! The server's side of SCRAM.
 
 use super::messages::{ClientFinal, ClientFirst, encode};
-use super::{MIN_ITERATIONS, ScramCredential, ScramMechanism, base36, xor};
+use super::{MIN_ITERATIONS, ScramCredential, ScramMechanism, base36, salted_password, xor};
 use crate::gs2;
+use crate::plain::PasswordCheck;
 use crate::server::{AUTHORIZATION_ID_MISMATCH, CredentialSource, SaslFailure, SaslStep};
 use subtle::ConstantTimeEq as _;
+use tokio::sync::Semaphore;
 
 /// The state between the client's two messages.
 pub(crate) struct ScramChallenge {
@@ -112,6 +114,39 @@ impl ScramChallenge {
             user: self.user,
             expires_at: None,
         })
+    }
+}
+
+/// Compares a password from a PLAIN login with the user's SCRAM-SHA-512 credential.
+pub(crate) async fn check_password(
+    user: &str,
+    password: &str,
+    credentials: &dyn CredentialSource,
+) -> PasswordCheck {
+    // Hashing takes milliseconds, so unauthenticated clients get at most one core for it. The
+    // connection limits and the login's deadline bound the queue.
+    static HASHING: Semaphore = Semaphore::const_new(1);
+    let permit = HASHING.acquire().await;
+
+    let mechanism = ScramMechanism::Sha512;
+    let (credential, exists) = credential_or_decoy(mechanism, user, credentials);
+    let password = password.to_owned();
+    let matches = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        let salted = salted_password(
+            mechanism,
+            &password,
+            &credential.salt,
+            credential.iterations,
+        );
+        let stored_key = mechanism.hash(&mechanism.client_key(&salted));
+        bool::from(stored_key.ct_eq(&credential.stored_key))
+    });
+
+    match (exists, matches.await) {
+        (false, _) => PasswordCheck::UnknownUser,
+        (true, Ok(true)) => PasswordCheck::Correct,
+        (true, _) => PasswordCheck::Wrong,
     }
 }
 

@@ -157,8 +157,12 @@ pub fn spec() -> Value {
     let in_sync = "self.config['min.insync.replicas']";
 
     let rules = [
+        // The API server fills in the default before it evaluates the rules.
         Rule::forbidden(
-            "!has(self.pools) || !has(self.replicas)",
+            format!(
+                "!has(self.pools) || {} == {DEFAULT_REPLICAS}",
+                brokers("self")
+            ),
             "cannot be set together with spec.pools; set spec.pools[].replicas instead",
         )
         .at(".replicas"),
@@ -234,11 +238,18 @@ pub fn spec() -> Value {
 }
 
 pub fn pool() -> Value {
-    rule_set([Rule::forbidden(
-        "self.roles == oldSelf.roles",
-        "cannot be changed; add a pool with the new roles, and remove this one",
-    )
-    .at(".roles")])
+    rule_set([
+        Rule::forbidden(
+            "self.roles == oldSelf.roles",
+            "cannot be changed; add a pool with the new roles, and remove this one",
+        )
+        .at(".roles"),
+        Rule::forbidden(
+            "!has(self.storage) || !has(self.storage.maxSize) || 'broker' in self.roles",
+            "only the volumes of brokers grow by themselves; remove maxSize from this pool",
+        )
+        .at(".storage"),
+    ])
 }
 
 pub fn pool_name() -> Value {
@@ -249,11 +260,19 @@ pub fn pool_name() -> Value {
 }
 
 pub fn storage() -> Value {
-    rule_set([Rule::invalid(
-        "isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi')) >= 0",
-        "must be a size of at least 100Mi, such as 100Gi",
-    )
-    .at(".size")])
+    rule_set([
+        Rule::invalid(
+            "isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi')) >= 0",
+            "must be a size of at least 100Mi, such as 100Gi",
+        )
+        .at(".size"),
+        Rule::invalid(
+            "!has(self.maxSize) || !isQuantity(self.size) || (isQuantity(self.maxSize) && \
+             quantity(self.maxSize).compareTo(quantity(self.size)) >= 0)",
+            "must be a size that is not below storage.size, such as 1Ti",
+        )
+        .at(".maxSize"),
+    ])
 }
 
 pub fn super_users() -> Value {
@@ -266,10 +285,10 @@ pub fn super_users() -> Value {
 pub fn authority() -> Value {
     rule_set([
         Rule::forbidden(
-            "!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays) || \
-             has(self.rotation) || has(self.trustPrevious))",
-            "the other fields apply only to a generated CA; remove them, and rotate your own CA by \
-             updating its Secret",
+            "!has(self.secretName) || !(has(self.validityDays) || has(self.rotation) || \
+             has(self.generateSecretOwnerReference))",
+            "validityDays, rotation and generateSecretOwnerReference apply only to a generated CA; \
+             remove them, and rotate your own CA by updating its Secret",
         )
         .at(".secretName"),
         Rule::invalid(

@@ -6,6 +6,15 @@ use serde_json::Value;
 /// Ports reserved for inter-broker traffic, metrics, the control API and the operator.
 const RESERVED_PORTS: &str = "[9093, 9644, 9645, 9646]";
 
+/// The fields of `configuration` that a `tlsRoute` listener needs. The template ensures that a new
+/// broker has a host.
+const TLS_ROUTE_FIELDS: [&str; 4] = [
+    "parentRefs",
+    "advertisedHostTemplate",
+    "bootstrap",
+    "bootstrap.advertisedHost",
+];
+
 /// Returns the rules for the list of listeners.
 pub fn all() -> Value {
     rule_set([
@@ -36,6 +45,7 @@ pub fn listener() -> Value {
     let uses_tls = "(has(self.tls) && self.tls)";
     let is_node_port = "(has(self.type) && self.type in ['nodePort', 'nodeport'])";
     let is_load_balancer = "(has(self.type) && self.type in ['loadBalancer', 'loadbalancer'])";
+    let is_tls_route = "(has(self.type) && self.type in ['tlsRoute', 'tlsroute'])";
     let has_services = "(has(self.type) && self.type != 'internal')";
 
     let sets = |field: &str| format!("has(self.configuration.{field})");
@@ -58,10 +68,22 @@ pub fn listener() -> Value {
             "client certificates need an encrypted listener; set tls: true",
         )
         .at(".authentication"),
+        Rule::invalid(
+            format!(
+                "!has(self.authentication) || self.authentication.type != 'plain' || {uses_tls}"
+            ),
+            "plain sends the password itself, and needs an encrypted listener; set tls: true",
+        )
+        .at(".authentication"),
         requires(
             uses_tls,
             &[sets("brokerCertChainAndKey")],
             "brokerCertChainAndKey needs an encrypted listener; set tls: true",
+        ),
+        requires(
+            &format!("({uses_tls} && !{})", sets("brokerCertChainAndKey")),
+            &[sets("issuerRef")],
+            "issuerRef needs tls: true, and cannot be combined with brokerCertChainAndKey",
         ),
         requires(
             is_node_port,
@@ -82,10 +104,30 @@ pub fn listener() -> Value {
             &[sets("externalTrafficPolicy"), service_sets("nodePort")],
             "externalTrafficPolicy and nodePort need type: nodePort or loadBalancer",
         ),
+        Rule::invalid(
+            format!("!{is_tls_route} || {uses_tls}"),
+            "a Gateway routes by the server name in the TLS handshake; set tls: true",
+        )
+        .at(".tls"),
+        Rule::invalid(
+            format!(
+                "!{is_tls_route} || (has(self.configuration) && {})",
+                TLS_ROUTE_FIELDS.map(sets).join(" && ")
+            ),
+            "type tlsRoute needs parentRefs, advertisedHostTemplate and bootstrap.advertisedHost",
+        )
+        .at(".configuration"),
+        requires(
+            is_tls_route,
+            &[sets("parentRefs")],
+            "parentRefs needs type: tlsRoute",
+        ),
         requires(
             has_services,
             &[
                 sets("serviceMetadata"),
+                sets("perBrokerLabelsTemplate"),
+                sets("perBrokerAnnotationsTemplate"),
                 service_sets("annotations"),
                 service_sets("labels"),
             ],
@@ -116,7 +158,7 @@ pub fn authentication() -> Value {
         ),
         Rule::forbidden(
             "self.type != 'tls' || !has(self.maxSecondsWithoutReauthentication)",
-            "needs type: scram-sha-512 or oauth",
+            "needs type: scram-sha-512, scram-sha-256, plain or oauth",
         )
         .at(".maxSecondsWithoutReauthentication"),
     ])

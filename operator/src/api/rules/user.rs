@@ -79,13 +79,14 @@ pub fn name() -> Value {
 pub fn authentication() -> Value {
     rule_set([
         Rule::forbidden(
-            "!has(self.password) || !has(self.type) || self.type == 'scram-sha-512'",
-            "needs type: scram-sha-512",
+            "!has(self.password) || !has(self.type) || self.type in ['scram-sha-512', \
+             'scram-sha-256', 'plain']",
+            "needs type: scram-sha-512, scram-sha-256 or plain",
         )
         .at(".password"),
         Rule::forbidden(
             "!has(self.rotation) || (!has(self.password) && (!has(self.type) || self.type in \
-             ['scram-sha-512', 'tls']))",
+             ['scram-sha-512', 'scram-sha-256', 'plain', 'tls']))",
             "applies only to credentials that the operator generates; replace them at their source",
         )
         .at(".rotation"),
