@@ -1,5 +1,7 @@
 //! The Prometheus metrics that the operator serves at `/metrics`.
 
+use crate::api::conditions::{Condition, SURVIVES_NODE_LOSS, SURVIVES_ZONE_LOSS};
+use crate::object_key::ObjectKey;
 use millrace_limits::Pool;
 use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -44,15 +46,34 @@ struct HolderLabels {
     principal: String,
 }
 
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct ClusterLabels {
+    /// The KafkaCluster, as `namespace/name`. Prometheus installations commonly use the labels
+    /// `namespace` and `cluster` for the operator's own location.
+    kafka_cluster: String,
+}
+
+impl ClusterLabels {
+    fn new(cluster: &ObjectKey) -> ClusterLabels {
+        let kafka_cluster = cluster.to_string();
+        ClusterLabels { kafka_cluster }
+    }
+}
+
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
     leader: Gauge,
+    ignored_namespaces: Gauge,
     resident: Gauge,
     reconciles: Family<ReconcileLabels, Counter>,
     durations: Family<KindLabels, Histogram>,
     writes: Family<MethodLabels, Counter>,
     held: Family<HolderLabels, Gauge>,
+    stalled: Family<ClusterLabels, Gauge>,
+    evictions_blocked: Family<ClusterLabels, Gauge>,
+    node_loss_unsafe: Family<ClusterLabels, Gauge>,
+    zone_loss_unsafe: Family<ClusterLabels, Gauge>,
     pools: Mutex<Vec<(String, Pool)>>,
 }
 
@@ -65,6 +86,13 @@ impl Default for Metrics {
             "leader",
             "1 while this operator holds the leader lease, 0 otherwise",
             leader.clone(),
+        );
+
+        let ignored_namespaces = Gauge::default();
+        registry.register(
+            "ignored_namespaces",
+            "Listed namespaces that are not watched, because the operator has no rights in them",
+            ignored_namespaces.clone(),
         );
 
         let reconciles = Family::default();
@@ -96,6 +124,34 @@ impl Default for Metrics {
             held.clone(),
         );
 
+        let stalled = Family::default();
+        registry.register(
+            "cluster_stalled",
+            "1 while a KafkaCluster needs user action or a change to it cannot proceed",
+            stalled.clone(),
+        );
+
+        let evictions_blocked = Family::default();
+        registry.register(
+            "cluster_evictions_blocked",
+            "1 while the disruption budget of a KafkaCluster allows no eviction",
+            evictions_blocked.clone(),
+        );
+
+        let node_loss_unsafe = Family::default();
+        registry.register(
+            "cluster_node_loss_unsafe",
+            "1 if a partition of a KafkaCluster depends on one Kubernetes node; absent if unknown",
+            node_loss_unsafe.clone(),
+        );
+
+        let zone_loss_unsafe = Family::default();
+        registry.register(
+            "cluster_zone_loss_unsafe",
+            "1 if a partition of a KafkaCluster depends on one zone; absent if unknown",
+            zone_loss_unsafe.clone(),
+        );
+
         let resident = Gauge::default();
         registry.register_with_unit(
             "resident_memory",
@@ -107,11 +163,16 @@ impl Default for Metrics {
         Metrics {
             registry,
             leader,
+            ignored_namespaces,
             resident,
             reconciles,
             durations,
             writes,
             held,
+            stalled,
+            evictions_blocked,
+            node_loss_unsafe,
+            zone_loss_unsafe,
             pools: Mutex::default(),
         }
     }
@@ -124,6 +185,11 @@ fn duration_histogram() -> Histogram {
 impl Metrics {
     pub fn set_leader(&self, is_leader: bool) {
         self.leader.set(i64::from(is_leader));
+    }
+
+    pub fn set_ignored_namespaces(&self, count: usize) {
+        self.ignored_namespaces
+            .set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
     pub fn record_reconcile(&self, kind: &str, outcome: ReconcileOutcome, elapsed: Duration) {
@@ -140,6 +206,43 @@ impl Metrics {
             .durations
             .get_or_create(&KindLabels { kind: labels.kind });
         durations.observe(elapsed.as_secs_f64());
+    }
+
+    pub fn set_stalled(&self, cluster: &ObjectKey, is_stalled: bool) {
+        let gauge = self.stalled.get_or_create(&ClusterLabels::new(cluster));
+        gauge.set(i64::from(is_stalled));
+    }
+
+    pub fn set_evictions_blocked(&self, cluster: &ObjectKey, is_blocked: bool) {
+        let labels = ClusterLabels::new(cluster);
+        let gauge = self.evictions_blocked.get_or_create(&labels);
+        gauge.set(i64::from(is_blocked));
+    }
+
+    /// Exports a cluster's conditions on the loss of a node or a zone, unless they are unknown.
+    pub fn set_fault_tolerance(&self, cluster: &ObjectKey, conditions: &[Condition]) {
+        let labels = ClusterLabels::new(cluster);
+        for (kind, family) in [
+            (SURVIVES_NODE_LOSS, &self.node_loss_unsafe),
+            (SURVIVES_ZONE_LOSS, &self.zone_loss_unsafe),
+        ] {
+            let condition = conditions.iter().find(|condition| condition.type_ == kind);
+            if let Some(known) = condition.filter(|condition| condition.status != "Unknown") {
+                let is_unsafe = known.status == "False";
+                family.get_or_create(&labels).set(i64::from(is_unsafe));
+            } else {
+                family.remove(&labels);
+            }
+        }
+    }
+
+    /// Removes the series of a deleted cluster, which ends its alerts.
+    pub fn forget_cluster(&self, cluster: &ObjectKey) {
+        let labels = ClusterLabels::new(cluster);
+        self.stalled.remove(&labels);
+        self.evictions_blocked.remove(&labels);
+        self.node_loss_unsafe.remove(&labels);
+        self.zone_loss_unsafe.remove(&labels);
     }
 
     /// Reports the largest holders of a pool of memory or slots from now on.

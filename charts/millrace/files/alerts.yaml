@@ -511,6 +511,16 @@ groups:
             changes to KafkaClusters and KafkaTopics are not applied.
           runbook: docs/operations/runbooks.md#millraceoperatordown
 
+      - alert: MillraceNamespaceIgnored
+        expr: max by (namespace, job) (millrace_operator_ignored_namespaces) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The operator has no rights in a namespace that it should watch.
+          description: >-
+            {{ $labels.job }} ignores the resources in {{ $value }} of its namespaces.
+          runbook: docs/operations/runbooks.md#millracenamespaceignored
+
       - alert: MillraceOperatorReconcileErrors
         expr: |
           sum by (namespace, job, kind) (
@@ -523,3 +533,51 @@ groups:
           description: >-
             {{ $labels.job }} has failed to reconcile {{ $labels.kind }} objects for 15 minutes.
           runbook: docs/operations/runbooks.md#millraceoperatorreconcileerrors
+
+      - alert: MillraceClusterStalled
+        expr: max by (namespace, job, kafka_cluster) (millrace_operator_cluster_stalled) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A KafkaCluster cannot reach its spec.
+          description: >-
+            KafkaCluster {{ $labels.kafka_cluster }} has been stalled for 30 minutes. Its Ready
+            condition names the cause.
+          runbook: docs/operations/runbooks.md#millraceclusterstalled
+
+      # Managed Kubernetes services may stop waiting for a drain after an hour.
+      - alert: MillraceEvictionsBlocked
+        expr: |
+          max by (namespace, job, kafka_cluster) (millrace_operator_cluster_evictions_blocked) == 1
+        for: 45m
+        labels: { severity: warning }
+        annotations:
+          summary: Nodes with brokers cannot be drained.
+          description: >-
+            The disruption budget of KafkaCluster {{ $labels.kafka_cluster }} has allowed no
+            eviction for 45 minutes.
+          runbook: docs/operations/runbooks.md#millraceevictionsblocked
+
+      - alert: MillraceNodeLossUnsafe
+        expr: |
+          max by (namespace, job, kafka_cluster) (millrace_operator_cluster_node_loss_unsafe) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A cluster would not survive the loss of one Kubernetes node.
+          description: >-
+            KafkaCluster {{ $labels.kafka_cluster }} depends on a single node. Its
+            SurvivesNodeLoss condition names the cause.
+          runbook: docs/operations/runbooks.md#millracenodelossunsafe
+
+      - alert: MillraceZoneLossUnsafe
+        expr: |
+          max by (namespace, job, kafka_cluster) (millrace_operator_cluster_zone_loss_unsafe) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A cluster would not survive the loss of one zone.
+          description: >-
+            KafkaCluster {{ $labels.kafka_cluster }} depends on a single zone. Its
+            SurvivesZoneLoss condition names the cause.
+          runbook: docs/operations/runbooks.md#millracezonelossunsafe

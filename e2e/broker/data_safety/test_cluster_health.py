@@ -196,5 +196,10 @@ def test_health_is_reported_by_a_controller_and_without_one(start_cluster):
     wait_for_problems(controller)
     health = get(controller, "/cluster-health")
     assert (health["broker"], health["serving"], health["partitions"]) == (101, [1, 101], 1)
+    assert (health["withoutRack"], health["zoneLoss"]) == ([1, 101], None)
+    wait_until(
+        "the topic and the metadata quorum depend on one zone each",
+        lambda: get(controller, "/cluster-health?zones=1;101")["zoneLoss"]["atRiskCount"] == 2,
+    )
     controller.kill()
     wait_for_problems(cluster.nodes[1], offline=["__cluster_metadata"])

@@ -221,11 +221,16 @@ CASES = {
         pool("connections", a=30, b=30),
         pool("connections", ANONYMOUS=50),
     ],
+    "ClusterStalled": single("operator_cluster_stalled", 1, 0, briefly(1, 20)),
+    "EvictionsBlocked": single("operator_cluster_evictions_blocked", 1, 0, briefly(1, 40)),
+    "NodeLossUnsafe": single("operator_cluster_node_loss_unsafe", 1, 0, briefly(1, 20)),
+    "ZoneLossUnsafe": single("operator_cluster_zone_loss_unsafe", 1, 0, briefly(1, 20)),
     "OperatorDown": [
         {OPERATORS[0]: ENDS},
         {OPERATORS[0]: ENDS, OPERATORS[1]: "0x7 1x50"},
         {UP: 1},
     ],
+    "NamespaceIgnored": single("operator_ignored_namespaces", 1, 0, briefly(1, 2)),
     "OperatorReconcileErrors": [
         *single("operator_reconciles_total", rising(1), "0x5 3x50", outcome="failed"),
         *single("operator_reconciles_total", rising(1), outcome="done"),

@@ -4,11 +4,14 @@ use super::conditions::Condition;
 use super::gateway::{Gateway, GatewayStatus};
 use super::grant::Grant;
 use super::listener::{Listener, ListenerStatus};
+use super::object_metadata::ObjectMetadata;
+use super::rollout::Rollout;
 use super::rules;
 use super::security::{AuthorityStatus, Authorization, CertificateAuthority, InterBroker};
 use super::setting::{Settings, settings_schema};
 use super::template::Template;
 use super::tiered_storage::TieredStorage;
+use super::upgrade::{Upgrade, UpgradeStatus};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::CustomResource;
@@ -78,12 +81,13 @@ pub const DEFAULT_SIZE: &str = "10Gi";
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::spec()))]
 pub struct KafkaClusterSpec {
-    /// Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
-    /// the last brokers, and then deletes their pods and volumes. Cannot be set together with
-    /// `pools`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Number of brokers. Can be changed with `kubectl scale` or an autoscaler. Lowering it drains
+    /// the last brokers, and then deletes their pods and volumes. With `pools`, it is unused and
+    /// must keep its default of 3.
+    // The default must be in the schema, because `/scale` cannot be read without this field.
+    #[serde(default = "default_replicas")]
     #[schemars(range(min = 1, max = 1000))]
-    pub replicas: Option<i32>,
+    pub replicas: i32,
     /// Persistent storage for each broker. Defaults to a 10Gi volume. Cannot be set together with
     /// `pools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,6 +135,10 @@ pub struct KafkaClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::cluster::image()))]
     pub image: Option<String>,
+    /// When to finalize an upgrade. By default, the feature level is held after a change of the
+    /// image, so that a rollback stays possible.
+    #[serde(default)]
+    pub upgrade: Upgrade,
     /// Other namespaces whose KafkaTopics may create topics with any name. `*` allows all
     /// namespaces. The cluster's own namespace is always allowed. Use `grants` for finer control.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -151,9 +159,19 @@ pub struct KafkaClusterSpec {
     /// NetworkPolicy options.
     #[serde(default)]
     pub network_policy: NetworkPolicy,
+    /// PodDisruptionBudget options.
+    #[serde(default)]
+    pub pod_disruption_budget: PodDisruptionBudget,
+    /// Labels and annotations for the objects of the cluster and its gateway, including volume
+    /// claims. Later entries take precedence. A change that applies to pods restarts them.
+    #[serde(default, skip_serializing_if = "ObjectMetadata::is_empty")]
+    pub object_metadata: ObjectMetadata,
     /// Pod template for brokers. A pool's own `template` takes precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
+    /// Pace at which a new image, pod template or static setting reaches the nodes.
+    #[serde(default)]
+    pub rollout: Rollout,
     /// If true, the operator makes no changes to this cluster. The brokers keep running.
     #[serde(default)]
     pub paused: bool,
@@ -231,6 +249,12 @@ pub struct Storage {
     #[serde(default = "default_size")]
     #[schemars(schema_with = "size")]
     pub size: Quantity,
+    /// Size up to which the volumes grow by themselves, such as `1Ti`. All volumes of the node pool
+    /// grow by half when one is 80% full. The StorageClass must allow expansion. If unset, the
+    /// volumes grow only with `size`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "size")]
+    pub max_size: Option<Quantity>,
     /// Name of the StorageClass for the volumes. Defaults to the default StorageClass. Cannot be
     /// changed once a volume exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -271,6 +295,19 @@ pub struct Rack {
     /// Node label whose value identifies the node's rack, such as `topology.kubernetes.io/zone`.
     #[schemars(length(max = 317), extend("x-kubernetes-validations" = rules::cluster::topology_key()))]
     pub topology_key: String,
+    /// With `Required`, the default, a new broker or controller waits until it can be placed so
+    /// that its pool is spread evenly across at least three racks. With `Preferred`, it starts in
+    /// any rack that has room. Neither keeps a broker from returning to its volume.
+    #[serde(default)]
+    pub spread: RackSpread,
+}
+
+/// How strictly new nodes are spread across racks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum RackSpread {
+    #[default]
+    Required,
+    Preferred,
 }
 
 /// Monitoring options.
@@ -294,13 +331,23 @@ pub struct NetworkPolicy {
     pub enabled: bool,
 }
 
+/// PodDisruptionBudget options.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PodDisruptionBudget {
+    /// Whether to create budgets for the brokers and the gateway. Without them, node drains can
+    /// evict several brokers at once and take partitions offline. Defaults to true.
+    #[serde(default = "super::default_true")]
+    pub enabled: bool,
+}
+
 /// Most recently observed status of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KafkaClusterStatus {
     /// Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
     /// while true. `TieredStorageReady` is present with `spec.tieredStorage`, and `Restored` with
-    /// its `restoreFrom`.
+    /// its `restoreFrom`. `SurvivesNodeLoss` and `SurvivesZoneLoss` say whether all partitions stay
+    /// writable if one Kubernetes node or one zone fails.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The `metadata.generation` that this status describes.
@@ -329,6 +376,14 @@ pub struct KafkaClusterStatus {
     /// Progress of the current rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<RollStatus>,
+    /// Revisions of the pods when all nodes were last up to date and ready. Nodes return to these
+    /// revisions without a soak.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stable_revisions: Vec<String>,
+    /// The image, the feature level, and whether a rollback is possible. Unset until the brokers
+    /// have reported their level.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<UpgradeStatus>,
     /// Progress of the removal of brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_down: Option<ScaleDownStatus>,
@@ -424,6 +479,10 @@ pub enum ScaleDownPhase {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RollStatus {
+    /// Identifies this rolling restart. Setting the annotation `millrace.dev/force-restart` to this
+    /// value restarts blocked brokers one at a time, even if partitions become unavailable.
+    #[serde(default)]
+    pub id: String,
     /// Current phase of the rolling restart.
     pub phase: RollPhase,
     /// Why the brokers are being restarted.
@@ -449,6 +508,12 @@ pub enum RollPhase {
     Restarting,
     /// No further broker can be restarted safely at the moment.
     Blocked,
+    /// The first updated node has yet to stay healthy for the soak time.
+    Soaking,
+    /// The remaining nodes wait until `spec.rollout.pauseAfterFirst` is false.
+    Paused,
+    /// An updated node has crashed, so the remaining nodes are not updated.
+    Failed,
 }
 
 /// A partition that restarting a broker would put at risk.
@@ -466,6 +531,10 @@ pub struct RollBlocker {
     pub reason: String,
 }
 
+fn default_replicas() -> i32 {
+    DEFAULT_REPLICAS
+}
+
 impl KafkaClusterSpec {
     /// Returns the configured node pools, or the implicit default one if there are none.
     pub fn effective_node_pools(&self) -> Vec<NodePool> {
@@ -474,7 +543,7 @@ impl KafkaClusterSpec {
         }
         vec![NodePool {
             storage: self.storage.clone().unwrap_or_default(),
-            ..NodePool::new(DEFAULT_NODE_POOL, self.replicas.unwrap_or(DEFAULT_REPLICAS))
+            ..NodePool::new(DEFAULT_NODE_POOL, self.replicas)
         }]
     }
 
@@ -518,6 +587,7 @@ impl Default for Storage {
     fn default() -> Storage {
         Storage {
             size: default_size(),
+            max_size: None,
             storage_class: None,
             deletion_policy: VolumeDeletionPolicy::default(),
         }
@@ -530,6 +600,12 @@ impl Default for Monitoring {
             pod_monitor: true,
             labels: BTreeMap::new(),
         }
+    }
+}
+
+impl Default for PodDisruptionBudget {
+    fn default() -> PodDisruptionBudget {
+        PodDisruptionBudget { enabled: true }
     }
 }
 

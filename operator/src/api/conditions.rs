@@ -13,6 +13,10 @@ pub const RECONCILING: &str = "Reconciling";
 /// The operator cannot make progress without user action, which the message describes. Present only
 /// while true.
 pub const STALLED: &str = "Stalled";
+/// All partitions of a cluster stay writable if any one Kubernetes node fails.
+pub const SURVIVES_NODE_LOSS: &str = "SurvivesNodeLoss";
+/// All partitions of a cluster stay writable if any one zone fails.
+pub const SURVIVES_ZONE_LOSS: &str = "SurvivesZoneLoss";
 
 /// A message can quote a pod or a spec, so it is cut to this length.
 const MAX_MESSAGE_BYTES: usize = 8 << 10;

@@ -43,7 +43,8 @@ pub struct PodTemplate {
     #[schemars(transform = strip_nested_descriptions)]
     pub tolerations: Vec<Toleration>,
     /// How the pods are spread across nodes and zones. By default, they are spread evenly across
-    /// racks.
+    /// racks. `spec.rack.spread` applies in addition, unless a `DoNotSchedule` constraint here has
+    /// the same key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = strip_nested_descriptions)]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
@@ -67,6 +68,19 @@ pub struct Metadata {
     /// Annotations to add.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
+}
+
+impl Metadata {
+    pub fn is_empty(&self) -> bool {
+        self.labels.is_empty() && self.annotations.is_empty()
+    }
+
+    /// Adds the labels and annotations of `other`, which take precedence.
+    pub fn merge(mut self, other: Metadata) -> Metadata {
+        self.labels.extend(other.labels);
+        self.annotations.extend(other.annotations);
+        self
+    }
 }
 
 /// Strips the descriptions of nested fields. `kubectl explain pod.spec` already documents them, and

@@ -1,6 +1,7 @@
 //! Requests to the brokers' admin port.
 
 use super::context::ClusterReconciler;
+use super::fault_tolerance;
 use crate::api::cluster::RollBlocker;
 pub use crate::http::Error;
 use crate::observed::{ClusterSnapshot, ObservedPod};
@@ -30,6 +31,35 @@ pub struct ClusterHealth {
     pub under_replicated: Vec<PartitionProblem>,
     pub under_replicated_count: usize,
     pub remote_storage: Option<RemoteStorageHealth>,
+    #[serde(flatten)]
+    pub placement: PlacementReport,
+}
+
+/// The brokers' assessment of where the replicas and the voters are.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PlacementReport {
+    pub without_rack: BTreeSet<i32>,
+    /// `None` if the request did not list the hosts, or if there is no active controller.
+    pub host_loss: Option<DomainLoss>,
+    pub zone_loss: Option<DomainLoss>,
+}
+
+/// The effect of losing any one host, or any one zone.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct DomainLoss {
+    /// `None` if every partition survives.
+    pub example: Option<PartitionAtRisk>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct PartitionAtRisk {
+    pub topic: String,
+    pub partition: i32,
+    /// The brokers whose replicas would be lost together.
+    pub lost: Vec<i32>,
+    pub replicas: usize,
+    pub required: usize,
 }
 
 /// The state of tiered storage. A broker without tiered storage is in neither list.
@@ -105,8 +135,8 @@ impl ClusterReconciler {
     }
 
     pub async fn fetch_health(&self, snapshot: &ClusterSnapshot) -> Result<ClusterHealth, Error> {
-        const PATH: &str = "/cluster-health";
-        let first: ClusterHealth = self.ask_any(snapshot, &[], PATH).await?;
+        let path = format!("/cluster-health?{}", fault_tolerance::query(snapshot));
+        let first: ClusterHealth = self.ask_any(snapshot, &[], &path).await?;
         let has_other_view = snapshot
             .pods
             .values()
@@ -117,7 +147,7 @@ impl ClusterReconciler {
         // The broker may be cut off from a majority that works.
         let minority = Vec::from_iter(first.serving.iter().copied());
         Ok(self
-            .ask_any(snapshot, &minority, PATH)
+            .ask_any(snapshot, &minority, &path)
             .await
             .unwrap_or(first))
     }

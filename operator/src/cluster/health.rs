@@ -8,7 +8,7 @@
 //! changes. It stays Ready through a problem that is shorter than that problem's grace period, such
 //! as an election or a lagging follower. A lost replica has no grace period.
 
-use super::broker_admin::{ClusterHealth, PartitionProblem, RemoteStorageHealth};
+use super::broker_admin::{ClusterHealth, PartitionProblem, PlacementReport, RemoteStorageHealth};
 use super::readiness::ConditionDetail;
 use crate::untrusted::{MAX_NAME_BYTES, cut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,8 +30,12 @@ pub type HealthResult = Result<ClusterHealth, String>;
 pub struct HealthHistory {
     /// Whether the latest answer names an active controller.
     pub has_controller: bool,
+    /// The nodes that serve. Empty if the latest request has failed.
+    pub serving: BTreeSet<i32>,
     /// The latest answer's report on tiered storage. `None` if the latest request has failed.
     pub remote_storage: Option<RemoteStorageHealth>,
+    /// The latest answer's report on the placement. Empty if the latest request has failed.
+    pub placement: PlacementReport,
     /// The most severe problem comes first.
     problems: Vec<HealthProblem>,
     /// By the problem's reason and the affected partition. A broker lists at most 100 of each kind.
@@ -52,6 +56,14 @@ impl HealthHistory {
                 .as_ref()
                 .is_ok_and(|health| health.metadata_leader.is_some()),
             remote_storage: (result.as_ref().ok()).and_then(|health| health.remote_storage.clone()),
+            serving: result
+                .as_ref()
+                .map(|health| health.serving.clone())
+                .unwrap_or_default(),
+            placement: result
+                .as_ref()
+                .map(|health| health.placement.clone())
+                .unwrap_or_default(),
             ..HealthHistory::default()
         };
 
@@ -77,7 +89,7 @@ impl HealthHistory {
                     PARTITIONS_OFFLINE,
                     OFFLINE_GRACE,
                     partitions,
-                    offline_message(health),
+                    describe("offline", &health.offline, health.offline_count),
                 );
             }
 
@@ -134,21 +146,6 @@ fn unknown_cause(result: &HealthResult, ready: &BTreeSet<i32>) -> Option<String>
             .map(|id| format!("broker {id} does not report to broker {}", health.broker)),
         Err(error) => Some(error.clone()),
     }
-}
-
-fn offline_message(health: &ClusterHealth) -> String {
-    let remedy = match health.metadata_leader {
-        Some(_) => {
-            "continue from the remaining replicas with `kafka-leader-election.sh --election-type \
-             unclean`, which can lose records, or delete the topics"
-        }
-        None => "run `millrace recover` on the remaining volumes",
-    };
-    format!(
-        "{}. Bring back the brokers with their volumes. If the volumes are lost, {remedy} (see \
-         docs/operations/recover.md)",
-        describe("offline", &health.offline, health.offline_count)
-    )
 }
 
 fn rebuilding_message(health: &ClusterHealth) -> String {

@@ -1,6 +1,7 @@
 //! Asks the brokers and Kubernetes for the state that no watch reports: the health of the
 //! partitions, and the reason why a broker does not come up.
 
+use super::canary::SoakTimer;
 use super::context::ClusterReconciler;
 use super::health::HealthHistory;
 use super::roll::PodStates;
@@ -28,6 +29,7 @@ const SLOW_START: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
     pub health: HealthHistory,
+    pub soak: SoakTimer,
     /// Whether the last reconcile found that any broker could be evicted.
     pub are_evictions_allowed: bool,
     /// The unavailable broker whose cause was looked up, and that cause.
@@ -39,7 +41,7 @@ pub struct Observations {
 }
 
 impl ClusterReconciler {
-    /// Triggers a reconcile when a healthy cluster has a problem, or a new report on its bucket.
+    /// Triggers a reconcile when a healthy cluster has a problem, or when its report changes.
     /// Unlike a periodic reconcile, this sends no request to the API server. It never returns.
     pub async fn poll_health(&self, triggers: &TriggerQueue) {
         let slots = Pool::new(MAX_CONCURRENT_POLLS, AllowanceRule::DEFAULT);
@@ -75,8 +77,8 @@ impl ClusterReconciler {
         let history = HealthHistory::default();
         let check = millrace_process::contain_panic(self.check_health(&history, &snapshot));
         let health = self.clients.new_account(&key.namespace).scope(check).await;
-        let known = self.state.remote_storage(&key);
-        if health.is_none_or(|health| health.problem().is_some() || health.remote_storage != known)
+        if health
+            .is_none_or(|health| health.problem().is_some() || !self.state.has_seen(&key, &health))
         {
             triggers.add(key.clone());
         }
@@ -119,6 +121,7 @@ impl ClusterReconciler {
         let mut next = Observations {
             health,
             are_evictions_allowed: before.are_evictions_allowed,
+            soak: before.soak.clone(),
             ..Observations::default()
         };
         next.unavailable_since = pod_states.unavailable.first().map(|id| {

@@ -4,22 +4,22 @@
 //! formatted first. If no operator was running at that time, the broker starts without a rack and
 //! is restarted once, as if its settings had changed.
 
-use super::{Error, pod_annotations};
+use super::{Error, pod_annotations, spread};
+use crate::apply::delete;
 use crate::clients::{ClusterEndpoint, KafkaClients, brokers};
 use crate::objects::RACK_ANNOTATION;
 use crate::observed::{ClusterSnapshot, ObservedPod};
-use k8s_openapi::api::core::v1::Node;
-use kube::api::Api;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::api::{Api, ApiResource, Preconditions, PropagationPolicy};
 use kube::core::PartialObjectMeta;
 use kube::{Client, ResourceExt as _};
 use std::collections::BTreeSet;
 
 /// Adds the rack annotation to scheduled pods that lack it. The annotation is empty if the node has
-/// no `topology_key` label.
+/// no topology label.
 pub async fn annotate_pods(
     client: &Client,
     namespace: &str,
-    topology_key: &str,
     snapshot: &ClusterSnapshot,
 ) -> Result<(), Error> {
     let nodes: Api<PartialObjectMeta<Node>> = Api::all(client.clone());
@@ -28,7 +28,7 @@ pub async fn annotate_pods(
         .iter()
         .filter(|(_, pod)| pod.rack.is_none() && !pod.is_terminating);
     for (name, pod) in unannotated {
-        let Some(node) = &pod.node else {
+        let (Some(node), Some(topology_key)) = (&pod.node, &pod.topology_key) else {
             continue;
         };
         let found = nodes
@@ -47,6 +47,36 @@ pub async fn annotate_pods(
         }
         let annotations = [(RACK_ANNOTATION.to_owned(), rack.unwrap_or_default())];
         pod_annotations::annotate(client, namespace, name, pod, annotations.into()).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the `stranded` pods, so that they are recreated without the hard constraint on racks.
+/// They have never run, so this needs no approval from the brokers.
+pub async fn replace_stranded_pods(
+    client: &Client,
+    namespace: &str,
+    stranded: &BTreeSet<String>,
+    snapshot: &ClusterSnapshot,
+) -> Result<(), Error> {
+    let pods = ApiResource::erase::<Pod>(&());
+    for (name, pod) in &snapshot.pods {
+        if !stranded.contains(name) || !spread::is_replaceable(pod, snapshot) {
+            continue;
+        }
+
+        let same_pod = Preconditions {
+            uid: Some(pod.uid.clone()),
+            resource_version: None,
+        };
+        let propagation = PropagationPolicy::Background;
+        if delete(client, &pods, namespace, name, same_pod, propagation).await? {
+            tracing::info!(
+                namespace,
+                pod = name,
+                "recreating an unschedulable pod without the hard constraint on racks"
+            );
+        }
     }
     Ok(())
 }

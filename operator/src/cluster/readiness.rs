@@ -3,9 +3,10 @@
 //! edit cannot hide an outage.
 
 use super::health::PARTITIONS_OFFLINE;
+use super::spread;
 use super::status::{self, StatusInputs};
 use super::volumes;
-use crate::api::cluster::{KafkaClusterStatus, RollBlocker, RollPhase, RollStatus, ScaleDownPhase};
+use crate::api::cluster::{KafkaClusterStatus, RollStatus, ScaleDownPhase};
 use crate::api::conditions::{self, READY, RECONCILING, STALLED};
 use crate::objects::names;
 use jiff::Timestamp;
@@ -42,18 +43,24 @@ impl StatusInputs<'_> {
 
         // Offline partitions need the user, unless a broker that may have them is still starting.
         let are_pods_ready = self.pod_states.unavailable.is_empty();
+        let offline = lasting(true).map(|mut detail| {
+            detail.message += &self.offline_remedy(status.roll.as_ref());
+            detail
+        });
         let stalled = ConditionDetail::join([
             self.id_conflict
                 .map(|conflict| ConditionDetail::new("ClusterIdMismatch", conflict)),
-            lasting(true).filter(|_| are_pods_ready),
+            offline.clone().filter(|_| are_pods_ready),
+            self.rollout_failure_detail(),
             (self.rejections.first())
                 .map(|_| ConditionDetail::new("Rejected", self.rejections.join("; "))),
+            self.upgrade.details.stalled.clone(),
             self.scale_down_detail(true),
             self.restore_detail(true),
         ]);
 
         let reconciling = ConditionDetail::join([
-            lasting(true).filter(|_| !are_pods_ready),
+            offline.filter(|_| !are_pods_ready),
             self.waiting_for
                 .map(|cause| ConditionDetail::new("Waiting", cause)),
             self.deleted_claim_detail(),
@@ -62,6 +69,7 @@ impl StatusInputs<'_> {
             lasting(false),
             self.scale_down_detail(false),
             self.config_detail(),
+            self.upgrade.details.reconciling.clone(),
         ]);
         let reconciling =
             reconciling.or_else(|| self.unsettled_detail().filter(|_| stalled.is_none()));
@@ -86,6 +94,28 @@ impl StatusInputs<'_> {
         }
     }
 
+    /// Returns the advice that follows the list of offline partitions. A restart keeps the volumes,
+    /// so it never calls for a remedy that can lose records.
+    fn offline_remedy(&self, roll: Option<&RollStatus>) -> String {
+        let is_restarting = roll.is_some() && !self.pod_states.unavailable.is_empty();
+        if is_restarting || self.rollout_failure_detail().is_some() {
+            return ". Brokers are restarting with their volumes. If they do not come back, revert \
+                    the change (see docs/kubernetes/rollouts.md)"
+                .to_owned();
+        }
+
+        let remedy = if self.observations.health.has_controller {
+            "continue from the remaining replicas with `kafka-leader-election.sh --election-type \
+             unclean`, which can lose records, or delete the topics"
+        } else {
+            "run `millrace recover` on the remaining volumes"
+        };
+        format!(
+            ". Bring back the brokers with their volumes. If the volumes are lost, {remedy} (see \
+             docs/operations/recover.md)"
+        )
+    }
+
     fn ready_detail(&self) -> ConditionDetail {
         let mut parts = vec![match (self.count(true), self.count(false)) {
             (1, 0) => "the broker is ready".to_owned(),
@@ -102,6 +132,8 @@ impl StatusInputs<'_> {
                 .iter()
                 .filter_map(|pool| volumes::difference(pool, self.snapshot)),
         );
+        parts.extend(self.pools.iter().filter_map(volumes::limit_note));
+        parts.extend_from_slice(&self.upgrade.details.notes);
         ConditionDetail::new("Ready", parts.join("; "))
     }
 
@@ -145,7 +177,7 @@ impl StatusInputs<'_> {
                 "InspectingVolumes",
                 "reading the cluster ID from the volumes",
             ),
-            Some(roll) => roll_detail(roll),
+            Some(roll) => self.roll_detail(roll)?,
             None if unavailable.is_empty() => return None,
             None => {
                 let message = format!("{} not ready yet", format_subject(&unavailable));
@@ -167,6 +199,7 @@ impl StatusInputs<'_> {
         for (id, cause) in problem.iter().chain(&self.observations.start_delay) {
             detail.message += &format!("; broker {id}: {cause}");
         }
+        detail.message.extend(spread::hint(self.snapshot));
         Some(detail)
     }
 
@@ -186,32 +219,6 @@ impl StatusInputs<'_> {
                 status.message
             ),
         })
-    }
-}
-
-fn roll_detail(roll: &RollStatus) -> ConditionDetail {
-    let batch = format_brokers(&roll.batch);
-    let pending = format_brokers(&roll.pending);
-    let message = match roll.phase {
-        RollPhase::Blocked => {
-            let cause = roll
-                .blocked_by
-                .first()
-                .map_or_else(String::new, blocker_suffix);
-            let message = format!("{pending} cannot restart yet{cause}");
-            return ConditionDetail::new("RestartBlocked", message);
-        }
-        _ if roll.pending.is_empty() => format!("restarting {batch}"),
-        _ if roll.batch.is_empty() => format!("about to restart {pending}"),
-        _ => format!("restarting {batch}, then {pending}"),
-    };
-    ConditionDetail::new("Restarting", message)
-}
-
-fn blocker_suffix(blocker: &RollBlocker) -> String {
-    match (&blocker.topic, blocker.partition) {
-        (Some(topic), Some(partition)) => format!(": {topic}-{partition}: {}", blocker.reason),
-        _ => format!(": {}", blocker.reason),
     }
 }
 

@@ -1,13 +1,16 @@
 //! In-memory state kept about each cluster between reconciles. Losing it is safe, and only causes
 //! some requests to be repeated.
 
-use super::broker_admin::RemoteStorageHealth;
 use super::dynamic_config::DynamicConfig;
+use super::health::HealthHistory;
 use super::observe::Observations;
+use super::spread::StrandedPods;
+use super::volume_growth::DiskReport;
 use crate::api::grant::Grant;
 use crate::api::listener::ListenerStatus;
 use crate::api::security::AuthorityStatus;
 use crate::object_key::ObjectKey;
+use crate::objects::ClusterPlan;
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -31,13 +34,13 @@ struct ClusterState {
     /// UIDs of pods that the operator has deleted. The watch may still show them as running.
     deleted_pods: HashSet<String>,
     observations: Observations,
+    disk_report: Option<DiskReport>,
     applied_config: Option<AppliedConfig>,
     /// The pod UIDs at the last rack check, and the brokers found to be running without their rack.
     rack_check: Option<(BTreeSet<String>, BTreeSet<i32>)>,
     /// Brokers already restarted to pick up their rack. Each is restarted for this at most once.
     restarted_for_rack: BTreeSet<i32>,
-    /// The pod UIDs at the last attempt to finalize the feature level, and its error.
-    finalization: Option<(BTreeSet<String>, Option<String>)>,
+    stranded_pods: StrandedPods,
     topic_inputs: Option<TopicInputs>,
     user_inputs: Option<UserInputs>,
 }
@@ -129,11 +132,23 @@ impl StateCache {
         healthy.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Returns the report on tiered storage that the last reconcile has seen.
-    pub fn remote_storage(&self, cluster: &ObjectKey) -> Option<RemoteStorageHealth> {
-        let clusters = self.clusters.lock();
-        let health = &clusters.get(cluster)?.observations.health;
-        health.remote_storage.clone()
+    /// Returns whether the last reconcile saw the same reports on the bucket and the placement.
+    pub fn has_seen(&self, cluster: &ObjectKey, health: &HealthHistory) -> bool {
+        self.clusters.lock().get(cluster).is_some_and(|state| {
+            let seen = &state.observations.health;
+            seen.remote_storage == health.remote_storage && seen.placement == health.placement
+        })
+    }
+
+    /// See [`StrandedPods::update`].
+    pub fn update_stranded_pods(
+        &self,
+        plan: &ClusterPlan<'_>,
+        snapshot: &ClusterSnapshot,
+    ) -> BTreeSet<String> {
+        let mut clusters = self.clusters.lock();
+        let state = clusters.entry(ObjectKey::of(plan.cluster)).or_default();
+        state.stranded_pods.update(plan, snapshot, Instant::now())
     }
 
     pub fn observations(&self, cluster: &ObjectKey) -> Observations {
@@ -151,6 +166,15 @@ impl StateCache {
             .entry(cluster.clone())
             .or_default()
             .observations = observations;
+    }
+
+    pub fn disk_report(&self, cluster: &ObjectKey) -> Option<DiskReport> {
+        self.clusters.lock().get(cluster)?.disk_report.clone()
+    }
+
+    pub fn record_disk_report(&self, cluster: &ObjectKey, report: DiskReport) {
+        let mut clusters = self.clusters.lock();
+        clusters.entry(cluster.clone()).or_default().disk_report = Some(report);
     }
 
     /// Returns the brokers' response, if these settings were recently sent to these pods.
@@ -221,25 +245,6 @@ impl StateCache {
         state.rack_check = Some((uids(snapshot), missing_rack));
     }
 
-    /// Returns true if the feature level was finalized and the pods have not changed since.
-    pub fn is_level_finalized(&self, cluster: &ObjectKey, snapshot: &ClusterSnapshot) -> bool {
-        let clusters = self.clusters.lock();
-        let state = clusters.get(cluster);
-        state.is_some_and(|state| state.finalization == Some((uids(snapshot), None)))
-    }
-
-    /// Records an attempt to finalize the feature level. Returns true if its outcome is new.
-    pub fn record_finalization(
-        &self,
-        cluster: &ObjectKey,
-        snapshot: &ClusterSnapshot,
-        error: Option<String>,
-    ) -> bool {
-        let mut clusters = self.clusters.lock();
-        let state = clusters.entry(cluster.clone()).or_default();
-        state.finalization.replace((uids(snapshot), error)) != state.finalization
-    }
-
     pub fn forget(&self, cluster: &ObjectKey) {
         self.clusters.lock().remove(cluster);
     }
@@ -291,23 +296,6 @@ mod tests {
             memory.brokers_missing_rack(&cluster, &snapshot),
             Some([1].into())
         );
-    }
-
-    #[test]
-    fn level_is_checked_again_only_after_a_failure_or_a_restart() {
-        let cluster = cluster_key();
-        let memory = StateCache::default();
-        let mut snapshot = ClusterSnapshot::default();
-        let rejected = || Some("rejected".to_owned());
-        assert!(memory.record_finalization(&cluster, &snapshot, rejected()));
-        assert!(!memory.record_finalization(&cluster, &snapshot, rejected()));
-        assert!(!memory.is_level_finalized(&cluster, &snapshot));
-        memory.record_finalization(&cluster, &snapshot, None);
-        assert!(memory.is_level_finalized(&cluster, &snapshot));
-        snapshot
-            .pods
-            .insert("events-broker-0".to_owned(), ObservedPod::default());
-        assert!(!memory.is_level_finalized(&cluster, &snapshot));
     }
 
     #[test]

@@ -1,14 +1,16 @@
 //! Builds a KafkaCluster's status: the current state, what the operator is waiting for, and what
 //! needs user action.
 
+use super::canary::{self, RolloutStage};
 use super::observe::Observations;
 use super::roll::{PodStates, RollAction};
-use super::{tiered_status, volumes};
+use super::upgrade::UpgradeProgress;
+use super::{fault_tolerance, tiered_status, volumes};
 use crate::api::KafkaCluster;
 use crate::api::cluster::{
     BrokerStatus, KafkaClusterStatus, NodePoolStatus, RollPhase, RollStatus, ScaleDownStatus,
 };
-use crate::api::conditions::{self, Condition, READY};
+use crate::api::conditions::{self, Condition, READY, STALLED};
 use crate::api::listener::ListenerStatus;
 use crate::api::security::AuthorityStatus;
 use crate::dependent::Outcome;
@@ -17,7 +19,6 @@ use crate::objects::{PlannedNodePool, names};
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use crate::report::HasConditions;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
@@ -42,6 +43,7 @@ pub struct StatusInputs<'a> {
     pub snapshot: &'a ClusterSnapshot,
     pub pod_states: &'a PodStates,
     pub roll_action: &'a RollAction,
+    pub upgrade: &'a UpgradeProgress,
     pub scale_down: Option<&'a ScaleDownStatus>,
 }
 
@@ -70,6 +72,14 @@ pub fn is_settled(cluster: &KafkaCluster, snapshot: &ClusterSnapshot) -> bool {
     })
 }
 
+/// Returns whether the cluster needs user action, or waits for something that may never happen.
+pub fn is_stuck(status: &KafkaClusterStatus) -> bool {
+    let is_waiting = |condition: &Condition| {
+        ["Waiting", "RestartBlocked", "BrokerDoesNotStart"].contains(&condition.reason.as_str())
+    };
+    conditions::is_true(&status.conditions, STALLED) || status.conditions.iter().any(is_waiting)
+}
+
 /// Returns the status for a cluster whose reconcile keeps failing. Apart from the conditions and
 /// the generation, the previous status is kept.
 pub fn failing(
@@ -82,6 +92,7 @@ pub fn failing(
     status.observed_generation = generation;
     Outcome::failing(error).set_conditions(&mut status.conditions, "", generation, at);
     tiered_status::set_unknown(&mut status.conditions, generation, at);
+    fault_tolerance::set_unknown(&mut status.conditions, generation, at);
     status
 }
 
@@ -104,6 +115,8 @@ impl StatusInputs<'_> {
             brokers: brokers(self.snapshot),
             super_users: self.super_users(),
             roll: self.roll(before.roll.as_ref(), at),
+            upgrade: self.upgrade.status.clone(),
+            stable_revisions: self.pod_states.gate.stable_revisions.clone(),
             scale_down: self.scale_down.cloned(),
             gateway: None,
             replicas: self.count(true),
@@ -111,6 +124,7 @@ impl StatusInputs<'_> {
         };
         self.set_conditions(&mut status, at);
         self.set_tiered_conditions(&mut status.conditions, at);
+        self.set_fault_tolerance_conditions(&mut status.conditions, at);
         status
     }
 
@@ -144,6 +158,7 @@ impl StatusInputs<'_> {
             outdated,
             outdated_stopped,
             unavailable,
+            gate,
             ..
         } = self.pod_states;
         let restarts = match self.roll_action {
@@ -166,22 +181,28 @@ impl StatusInputs<'_> {
             .copied()
             .filter(|id| !pending.contains(id))
             .collect();
-        let (phase, blocked_by) = match self.roll_action {
-            RollAction::Blocked(blockers) if batch.is_empty() => {
-                (RollPhase::Blocked, blockers.clone())
-            }
-            RollAction::Blocked(blockers) => (RollPhase::Restarting, blockers.clone()),
-            _ => (RollPhase::Restarting, Vec::new()),
+        let blocked_by = match self.roll_action {
+            RollAction::Blocked(blockers) => blockers.clone(),
+            _ => Vec::new(),
         };
-        let started_at = before.map(|before| before.started_at.clone());
-        let now = Timestamp::from_second(at.as_second()).unwrap_or(at);
+        let phase = match (&gate.stage, self.roll_action) {
+            (RolloutStage::Failed { .. }, _) => RollPhase::Failed,
+            (RolloutStage::Soaking { .. }, _) => RollPhase::Soaking,
+            (RolloutStage::Paused, _) => RollPhase::Paused,
+            (_, RollAction::Blocked(_)) if batch.is_empty() => RollPhase::Blocked,
+            _ => RollPhase::Restarting,
+        };
+
+        let now = conditions::whole_seconds(at);
+        let started_at = before.map_or(now, |before| before.started_at.clone());
         Some(RollStatus {
+            id: canary::roll_id(&started_at, &gate.revisions),
             phase,
             reason: Some("the brokers' configuration has changed".to_owned()),
             batch,
             pending,
             blocked_by: blocked_by.into_iter().take(MAX_BLOCKERS).collect(),
-            started_at: started_at.unwrap_or(Time(now)),
+            started_at,
         })
     }
 
@@ -284,12 +305,14 @@ mod tests {
                 ..PodStates::default()
             },
             roll_action: &roll_action,
+            upgrade: &UpgradeProgress::default(),
             scale_down: None,
         };
         let status = inputs.status(Timestamp::UNIX_EPOCH);
         let mut lines: Vec<String> = status
             .conditions
             .iter()
+            .filter(|condition| !condition.type_.starts_with("Survives"))
             .map(|condition| {
                 format!(
                     "{}={} {}: {}",

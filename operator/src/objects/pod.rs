@@ -3,8 +3,8 @@
 
 use super::config_map::{INITIAL_CONTROLLERS_KEY, SETTINGS_FILE, format_file_name};
 use super::{
-    ClusterPlan, PlannedNodePool, TLS_MODE_ANNOTATION, merge, names, security, services, settings,
-    tiered_storage,
+    ClusterPlan, PlannedNodePool, TLS_MODE_ANNOTATION, merge, names, rack_spread, security,
+    services, settings, tiered_storage,
 };
 use crate::api::listener::Listener;
 use crate::api::template::{PodTemplate, Template};
@@ -31,6 +31,9 @@ const SETTINGS_DIR: &str = "/etc/millrace/settings";
 
 /// The pod annotation that holds the broker's rack, set once the pod is scheduled.
 pub const RACK_ANNOTATION: &str = "millrace.dev/rack";
+/// The pod annotation that names the node label with the rack. The spec may name another one, in an
+/// edit that is paused or rejected.
+pub const TOPOLOGY_KEY_ANNOTATION: &str = "millrace.dev/topology-key";
 
 /// Followed by a listener's name, the pod annotation that holds the address to advertise for it.
 pub const ADDRESS_ANNOTATION_PREFIX: &str = "millrace.dev/address-";
@@ -62,6 +65,9 @@ fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, custom: Option<&PodT
     let custom = custom
         .and_then(|custom| custom.metadata.clone())
         .unwrap_or_default();
+    let common = plan.cluster.spec.object_metadata.for_kind("Pod");
+    let custom = common.merge(custom);
+
     let mut labels = custom.labels;
     labels.extend(names::labels(&plan.name()));
     labels.insert(names::NODE_POOL_LABEL.to_owned(), pool.spec.name.clone());
@@ -75,6 +81,12 @@ fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, custom: Option<&PodT
     annotations.insert(TLS_MODE_ANNOTATION.to_owned(), tls_mode);
     annotations.insert(SETTINGS_ANNOTATION.to_owned(), settings::file(plan, pool));
     annotations.extend(tiered_storage::pod_annotation(plan));
+    if let Some(rack) = &plan.cluster.spec.rack {
+        annotations.insert(
+            TOPOLOGY_KEY_ANNOTATION.to_owned(),
+            rack.topology_key.clone(),
+        );
+    }
     json!({ "labels": labels, "annotations": annotations })
 }
 
@@ -158,7 +170,7 @@ fn placement(
         None => {
             if let Some(rack) = &plan.cluster.spec.rack {
                 placement["topologySpreadConstraints"] =
-                    json!([default_rack_spread(plan, pool, &rack.topology_key)]);
+                    json!([rack_spread::preferred(plan, pool, &rack.topology_key)]);
             }
         }
     }
@@ -189,28 +201,6 @@ fn default_anti_affinity(plan: &ClusterPlan<'_>) -> Value {
             "labelSelector": { "matchLabels": names::selector(&plan.name()) },
         },
     }]}})
-}
-
-/// Returns the default spread across racks. It is a soft constraint, because a broker must be
-/// scheduled where its volume is, even if racks have been added since.
-fn default_rack_spread(
-    plan: &ClusterPlan<'_>,
-    pool: &PlannedNodePool,
-    topology_key: &str,
-) -> Value {
-    // Brokers and dedicated controllers must each be in every rack.
-    let peers = if pool.spec.is_broker() && pool.spec.is_controller() {
-        names::selector(&plan.name())
-    } else {
-        names::node_pool_selector(&plan.name(), &pool.spec.name)
-    };
-    json!({
-        "maxSkew": 1,
-        "topologyKey": topology_key,
-        "whenUnsatisfiable": "ScheduleAnyway",
-        "nodeTaintsPolicy": "Honor",
-        "labelSelector": { "matchLabels": peers },
-    })
 }
 
 fn init_containers(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<Value> {

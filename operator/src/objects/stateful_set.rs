@@ -2,7 +2,7 @@
 //! updates (`OnDelete`).
 
 use super::pod::{self, DATA_VOLUME};
-use super::{ClusterPlan, Kind, Manifest, PlannedNodePool, merge, names, revision};
+use super::{ClusterPlan, Kind, Manifest, PlannedNodePool, merge, names, rack_spread, revision};
 use crate::observed::CLUSTER_LABEL;
 use serde_json::{Value, json};
 
@@ -13,6 +13,8 @@ pub const REVISION_ANNOTATION: &str = "millrace.dev/revision";
 pub const CLUSTER_ID_ANNOTATION: &str = "millrace.dev/cluster-id";
 /// The claim annotation that repeats `storage.storageClass`, if the spec sets it.
 pub const STORAGE_CLASS_ANNOTATION: &str = "millrace.dev/storage-class";
+/// The claim annotation that repeats the labels and annotations from `objectMetadata`, as JSON.
+pub const ADDED_METADATA_ANNOTATION: &str = "millrace.dev/added-metadata";
 
 pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
     let name = names::node_pool(&plan.name(), &pool.spec.name);
@@ -20,6 +22,10 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
     let revision = revision::compute(plan, pool, &template);
     let revision_patch =
         json!({ "metadata": { "annotations": { (REVISION_ANNOTATION): revision } } });
+
+    // The constraint comes and goes without a restart, so the revision does not cover it.
+    let template = rack_spread::add_required(plan, pool, template);
+
     let when_deleted = if plan.deletes_volumes(pool) {
         "Delete"
     } else {
@@ -60,6 +66,13 @@ fn claim(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
         spec["storageClassName"] = json!(class);
         metadata["annotations"][STORAGE_CLASS_ANNOTATION] = json!(class);
     }
+
+    let added = plan.claim_metadata();
+    if !added.is_empty() {
+        metadata = merge::merge_json(json!(added), metadata);
+        metadata["annotations"][ADDED_METADATA_ANNOTATION] = json!(added).to_string().into();
+    }
+
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",

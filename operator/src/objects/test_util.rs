@@ -39,6 +39,7 @@ pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
         });
     ClusterPlan {
         pools: pools.collect(),
+        spreading_pools: Default::default(),
         cluster,
         cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".to_owned(),
         has_foreign_volumes: false,

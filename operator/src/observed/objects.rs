@@ -1,8 +1,12 @@
 //! Summaries of the objects that the operator creates, with just enough detail to detect changes.
 
 use super::CLUSTER_LABEL;
+use crate::api::template::Metadata;
 use crate::objects::names::NODE_POOL_LABEL;
-use crate::objects::{CLUSTER_ID_ANNOTATION, Kind, SETTINGS_ANNOTATION, STORAGE_CLASS_ANNOTATION};
+use crate::objects::{
+    ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, Kind, REQUIRED_SPREAD_ANNOTATION,
+    REVISION_ANNOTATION, SETTINGS_ANNOTATION, STORAGE_CLASS_ANNOTATION,
+};
 use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -152,6 +156,10 @@ pub struct ObservedStatefulSet {
     pub deletes_claims: bool,
     /// The settings file of new pods.
     pub settings: String,
+    /// Whether new pods get the operator's hard constraint on racks.
+    pub requires_spread: bool,
+    /// The revision of new pods.
+    pub revision: String,
     /// Whether the StatefulSet controller has observed the latest spec, so that new pods use it.
     pub is_generation_observed: bool,
 }
@@ -177,6 +185,11 @@ impl From<StatefulSet> for ObservedStatefulSet {
             settings: annotations
                 .and_then(|all| all.get(SETTINGS_ANNOTATION).cloned())
                 .unwrap_or_default(),
+            revision: annotations
+                .and_then(|all| all.get(REVISION_ANNOTATION).cloned())
+                .unwrap_or_default(),
+            requires_spread: annotations
+                .is_some_and(|all| all.contains_key(REQUIRED_SPREAD_ANNOTATION)),
             claim_template: template.map(ObservedClaim::from).unwrap_or_default(),
             is_generation_observed: set.status.observed_generation >= set.metadata.generation,
         }
@@ -204,6 +217,8 @@ pub struct ObservedClaim {
     pub has_source: bool,
     /// Whether the claim has the labels of a node pool.
     pub is_labeled: bool,
+    /// The labels and annotations from `objectMetadata` that the claim still has.
+    pub added_metadata: Metadata,
     pub created_at: Option<Time>,
     pub resource_version: Option<String>,
     pub is_terminating: bool,
@@ -241,11 +256,24 @@ impl From<Claim> for ObservedClaim {
             is_labeled: [CLUSTER_LABEL, NODE_POOL_LABEL]
                 .iter()
                 .all(|name| claim.labels().contains_key(*name)),
+            added_metadata: added_metadata(&claim).unwrap_or_default(),
             created_at: claim.creation_timestamp(),
             resource_version: claim.resource_version(),
             is_terminating: claim.metadata.deletion_timestamp.is_some(),
         }
     }
+}
+
+fn added_metadata(claim: &Claim) -> Option<Metadata> {
+    let record = claim.annotations().get(ADDED_METADATA_ANNOTATION)?;
+    let mut added: Metadata = serde_json::from_str(record).ok()?;
+    added
+        .labels
+        .retain(|name, value| claim.labels().get(name) == Some(value));
+    added
+        .annotations
+        .retain(|name, value| claim.annotations().get(name) == Some(value));
+    Some(added)
 }
 
 pub fn label(object: &impl ResourceExt, name: &str) -> String {

@@ -3,8 +3,8 @@
 use super::objects::label;
 use crate::objects::{
     ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, FORMAT_CONTAINER, INSPECT_CONTAINER,
-    RACK_ANNOTATION, REVISION_ANNOTATION, SECRETS_ANNOTATION, SETTINGS_ANNOTATION,
-    TLS_MODE_ANNOTATION, TlsMode, names,
+    RACK_ANNOTATION, REQUIRED_SPREAD_ANNOTATION, REVISION_ANNOTATION, SECRETS_ANNOTATION,
+    SETTINGS_ANNOTATION, TLS_MODE_ANNOTATION, TOPOLOGY_KEY_ANNOTATION, TlsMode, names,
 };
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PodCondition};
 use kube::ResourceExt as _;
@@ -76,6 +76,11 @@ pub struct ObservedPod {
     pub node: Option<String>,
     /// The rack annotation. Empty if the node has no topology label.
     pub rack: Option<String>,
+    /// The node label that has the rack. `None` if the pod was created without `spec.rack`.
+    pub topology_key: Option<String>,
+    /// Whether the pod has the operator's hard constraint on racks.
+    pub requires_spread: bool,
+    pub is_unschedulable: bool,
     /// The assigned `host:port` for each listener name.
     pub addresses: BTreeMap<String, String>,
     pub secrets_version: Option<String>,
@@ -89,6 +94,8 @@ pub struct ObservedPod {
     pub is_terminating: bool,
     /// Why the pod does not start, as reported by Kubernetes and the broker.
     pub startup_problem: Option<String>,
+    /// How a container of this pod has last exited, even if it is running again.
+    pub last_crash: Option<String>,
 }
 
 impl ObservedPod {
@@ -136,6 +143,9 @@ impl From<Pod> for ObservedPod {
                 .cloned()
                 .unwrap_or_default(),
             rack: pod.annotations().get(RACK_ANNOTATION).cloned(),
+            topology_key: pod.annotations().get(TOPOLOGY_KEY_ANNOTATION).cloned(),
+            requires_spread: pod.annotations().contains_key(REQUIRED_SPREAD_ANNOTATION),
+            is_unschedulable: scheduling_failure(&pod.status).is_some(),
             is_ready: has_condition("Ready") && !is_terminating,
             is_running: broker.is_some_and(is_running),
             // The kubelet last reported the container as ready, but the node controller has since
@@ -145,6 +155,7 @@ impl From<Pod> for ObservedPod {
                 && !is_terminating,
             is_terminating,
             startup_problem: startup_problem(&pod.status).filter(|_| !is_terminating),
+            last_crash: pod.status.container_statuses.iter().find_map(last_crash),
             uid: pod.metadata.uid.unwrap_or_default(),
             node: pod.spec.node_name,
             ip: pod.status.pod_ip,
@@ -204,11 +215,14 @@ fn is_running(broker: &ContainerStatus) -> bool {
     state.is_some_and(|state| state.running.is_some())
 }
 
-fn startup_problem(status: &PodStatus) -> Option<String> {
-    let unscheduled = status.conditions.iter().find(|condition| {
+fn scheduling_failure(status: &PodStatus) -> Option<&PodCondition> {
+    status.conditions.iter().find(|condition| {
         condition.type_ == "PodScheduled" && condition.reason.as_deref() == Some("Unschedulable")
-    });
-    if let Some(condition) = unscheduled {
+    })
+}
+
+fn startup_problem(status: &PodStatus) -> Option<String> {
+    if let Some(condition) = scheduling_failure(status) {
         return Some(format!(
             "cannot be scheduled: {}",
             condition.message.as_deref().unwrap_or("no reason given")
@@ -245,6 +259,23 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
     Some(match last_line(message) {
         line if line.is_empty() => format!("{}: {reason}", container.name),
         line => format!("{}: {reason}: {line}", container.name),
+    })
+}
+
+fn last_crash(container: &ContainerStatus) -> Option<String> {
+    let name = &container.name;
+    let Some(exit) = last_exit(container) else {
+        // The kubelet forgets an exit when it removes the dead container.
+        return (container.restart_count > 0).then(|| format!("container {name} has restarted"));
+    };
+    if exit.reason.as_deref() == Some("OOMKilled") {
+        return Some(format!("container {name} exceeded its memory limit"));
+    }
+
+    let summary = format!("container {name} exited with code {}", exit.exit_code);
+    Some(match &exit.message {
+        Some(message) => format!("{summary}: {}", last_line(message)),
+        None => summary,
     })
 }
 

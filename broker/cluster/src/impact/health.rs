@@ -4,6 +4,7 @@
 //! **Invariant:** once a broker that has lost replicas serves, each of their partitions is listed
 //! until the replacement is a caught-up voter. See `docs/design/restart-impact.md`.
 
+use super::domains::DomainLoss;
 use super::report::GroupReport;
 use super::verdict::{ClusterReport, MAX_LISTED_PARTITIONS, METADATA_TOPIC};
 use millrace_common::ports::{PeerId, RaftGroupId};
@@ -40,6 +41,12 @@ pub struct ClusterHealth {
     pub under_replicated: BTreeSet<UnhealthyPartition>,
     pub under_replicated_count: usize,
     pub remote_storage: RemoteStorageHealth,
+    /// The nodes that are registered without a rack.
+    pub without_rack: Vec<BrokerId>,
+    /// The effect of losing one host, if the request lists the hosts.
+    pub host_loss: Option<DomainLoss>,
+    /// The effect of losing one zone, if the request lists the zones.
+    pub zone_loss: Option<DomainLoss>,
 }
 
 /// The state of tiered storage. A broker that neither has nor needs a bucket, or that did not
@@ -100,12 +107,17 @@ impl ClusterReport {
     /// Computes the health. The reports must cover all brokers, and `image` must be at
     /// [`ClusterReport::version`] or newer.
     pub fn health(&self, me: BrokerId, image: &MetadataImage) -> ClusterHealth {
+        let without_rack = image
+            .brokers
+            .iter()
+            .filter(|(_, node)| node.rack.as_deref().is_none_or(str::is_empty));
         let mut health = ClusterHealth {
             broker: me,
             metadata_leader: self.metadata_leader(),
             serving: self.serving.iter().copied().collect(),
             with_strays: self.with_strays.clone(),
             remote_storage: self.remote_storage_health(image),
+            without_rack: without_rack.map(|(id, _)| *id).collect(),
             ..ClusterHealth::default()
         };
         health.add(METADATA_TOPIC, 0, self.metadata_problems());

@@ -6,6 +6,7 @@
 //! [`health`] are pure functions of the reports, and treat anything unknown as unsafe.
 
 mod collect;
+mod domains;
 mod health;
 mod links;
 mod local;
@@ -17,6 +18,7 @@ mod health_tests;
 #[cfg(test)]
 mod tests;
 
+pub use domains::{DomainLoss, ReplicaPlacement};
 pub use health::{ClusterHealth, UnhealthyPartition};
 pub use report::BrokerReport;
 pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, RestartImpact};

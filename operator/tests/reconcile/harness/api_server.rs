@@ -1,6 +1,7 @@
 //! A fake Kubernetes API server: a `tower` service that serves a [`Store`], records writes and
 //! injects faults.
 
+use super::image_checks::ImageChecks;
 use super::store::{ApiResult, Key, NAMESPACE, Store};
 use axum::body::Body;
 use axum::http::{Method, Request, Response, StatusCode, header};
@@ -33,6 +34,7 @@ pub struct FakeApiServer(Arc<Mutex<ServerState>>);
 #[derive(Default)]
 pub struct ServerState {
     pub store: Store,
+    pub image_checks: ImageChecks,
     /// Every attempted write except those of the lease, such as `DELETE pods/events-broker-0`.
     writes: Vec<String>,
     choose_fault: Option<Box<dyn FnMut(&ApiRequest) -> Option<Fault> + Send>>,
@@ -119,8 +121,14 @@ impl ServerState {
                 })));
             }
             None if request.query.contains_key("watch") => return self.watch(request),
+            None if request.is_dry_run() && self.store.get(&request.key).is_ok() => {
+                return failure(StatusCode::CONFLICT, "AlreadyExists", &request.key);
+            }
             None => self.execute(&request),
         };
+        if request.key.resource == "jobs" {
+            self.image_checks.sync_pod(&mut self.store, &request.key);
+        }
         match result {
             Ok(object) => Response::new(object.to_string().into()),
             Err(status) => error_response(status, &request.key),
@@ -143,6 +151,7 @@ impl ServerState {
                 Ok(json!({ "metadata": { "resourceVersion": version }, "items": items }))
             }
             Method::GET => store.get(key),
+            Method::POST if request.is_dry_run() => Ok(body),
             Method::POST => store.create(key, body),
             Method::PUT => store.replace(key, body),
             Method::PATCH if request.is_apply => {
@@ -210,7 +219,7 @@ impl ApiRequest {
         let key = match Vec::from_iter(path.split('/'))[..] {
             ["namespaces", namespace, resource, name, ..] => Key::new(namespace, resource, name),
             ["namespaces", namespace, resource] => Key::new(namespace, resource, new_name),
-            ["namespaces", name] => Key::new("", "namespaces", name),
+            [resource, name] => Key::new("", resource, name),
             [resource] => Key::new("", resource, ""),
             _ => panic!("the fake API server does not support {path}"),
         };
@@ -224,6 +233,10 @@ impl ApiRequest {
             query: form_urlencoded::parse(query).into_owned().collect(),
             body,
         }
+    }
+
+    fn is_dry_run(&self) -> bool {
+        self.method == Method::POST && self.query.contains_key("dryRun")
     }
 
     pub fn is_for_lease(&self) -> bool {
@@ -258,11 +271,17 @@ impl ApiRequest {
 
 fn error_response(status: StatusCode, key: &Key) -> Response<Body> {
     let message = status.canonical_reason().unwrap_or_default();
+    let reason = if status == 422 { "Invalid" } else { message };
+    failure(status, &reason.replace(' ', ""), key)
+}
+
+fn failure(status: StatusCode, reason: &str, key: &Key) -> Response<Body> {
+    let message = status.canonical_reason().unwrap_or_default();
     let body = json!({
         "kind": "Status",
         "status": "Failure",
         "code": status.as_u16(),
-        "reason": if status == 422 { "Invalid".to_owned() } else { message.replace(' ', "") },
+        "reason": reason,
         "message": message,
         "details": { "name": key.name },
     });
