@@ -1,7 +1,7 @@
 """A mistake in a KafkaCluster shows its cause, and correcting the spec undoes it."""
 
 import pytest
-from harness.faults import BROKER_DECOMMISSIONED, BROKER_DOWN
+from harness.faults import BROKER_DECOMMISSIONED, BROKER_DOWN, MOVE_INTERRUPTED
 
 from .support.commands import CommandError
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster
@@ -38,6 +38,42 @@ def test_size_that_the_class_cannot_provide_is_taken_back(kafka):
         kafka.wait_until_ready()
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
+def test_load_balancer_without_an_address_blocks_no_drain(kafka, operator):
+    listeners = kafka.spec()["listeners"]
+
+    def change_class(name):
+        options = {"class": name, "bootstrap": {"nodePort": 30_077}}
+        public = {"name": "public", "port": 9094, "type": "loadBalancer", "configuration": options}
+        kafka.change(listeners=[*listeners, public])
+
+    def classes():
+        services = kafka.namespace.list("services").values()
+        return {service["spec"].get("loadBalancerClass") for service in services} - {None}
+
+    # The dry run for the second class must accept the node port that the old Service still holds.
+    for name in ("example.com/first", "example.com/second"):
+        change_class(name)
+        wait_for_value("the load balancers' classes", classes, {name})
+    kafka.wait_until_not_ready("Waiting", mentions="to get an address")
+    wait_for_value("the stalled clusters", lambda: operator.metric("cluster_stalled"), 1)
+
+    with kafka.restarting_only(1), kafka.evicted(1):
+        kafka.change(listeners=listeners)
+
+
+def test_stateful_set_is_kept_if_its_successor_has_a_misspelled_field(kafka):
+    before = kafka.namespace.uids("statefulsets")
+    typo = {"podOverrides": {"spec": {"nodeSelecter": {"disk": "fast"}}}}
+    with kafka.no_restarts():
+        # Volumes cannot grow here, but omitting their class also changes the claim template.
+        kafka.change(storage={"storageClass": None}, template=typo)
+        kafka.wait_until_not_ready("Rejected", mentions="nodeSelecter")
+        kafka.change(storage={"storageClass": "standard"}, template=None)
+        kafka.wait_until_ready()
+    assert kafka.namespace.uids("statefulsets") == before
+
+
 def test_removed_setting_becomes_the_default(kafka):
     def retention():
         described = kafka.tool("kafka-configs", "--describe", "--topic", "kept", "--all")
@@ -55,8 +91,12 @@ def test_removed_setting_becomes_the_default(kafka):
 def test_image_that_cannot_be_pulled_stops_the_rollout_and_is_named(kafka):
     before = kafka.incarnations()
     kafka.change(image="localhost:1/missing:1")
+    kafka.wait_until_not_ready("ImageCheckFailed", mentions="pull")
+    assert kafka.restarted_since(before) == set()
+
+    kafka.change(upgrade={"skipImageCheck": True})
     kafka.wait_until_not_ready("BrokerDoesNotStart", mentions="localhost:1/missing:1")
-    kafka.change(image=None)
+    kafka.change(image=None, upgrade=None)
     kafka.wait_until_ready()
     assert len(kafka.restarted_since(before)) == 1
 

@@ -1,11 +1,11 @@
 //! The part of a reconcile that uses the Kafka protocol once brokers are serving: applying dynamic
-//! settings, finalizing the feature level and checking racks.
+//! settings and checking racks.
 
 use super::context::ClusterReconciler;
 use super::dynamic_config::DynamicConfig;
 use super::health::HealthHistory;
+use super::racks;
 use super::roll::PodStates;
-use super::{features, racks};
 use crate::clients::ClusterEndpoint;
 use crate::object_key::ObjectKey;
 use crate::objects::ClusterPlan;
@@ -23,8 +23,7 @@ pub enum ConfigSync {
 }
 
 impl ClusterReconciler {
-    /// Finalizes the feature level and checks the racks. Returns false if another reconcile is
-    /// needed soon.
+    /// Checks the racks. Returns false if another reconcile is needed soon.
     pub async fn sync_with_brokers(
         &self,
         plan: &ClusterPlan<'_>,
@@ -36,36 +35,7 @@ impl ClusterReconciler {
         };
         let should_check_racks =
             plan.cluster.spec.rack.is_some() && pod_states.unavailable.is_empty();
-        let are_racks_checked =
-            !should_check_racks || self.check_racks(plan, &endpoint, snapshot).await;
-        let is_level_synced = !features::is_rolled_out(pod_states)
-            || self.finalize_level(plan, &endpoint, snapshot).await;
-        are_racks_checked && is_level_synced
-    }
-
-    /// Finalizes `millrace.version`. After a success, sends no request until the pods change.
-    async fn finalize_level(
-        &self,
-        plan: &ClusterPlan<'_>,
-        endpoint: &ClusterEndpoint,
-        snapshot: &ClusterSnapshot,
-    ) -> bool {
-        let key = ObjectKey::of(plan.cluster);
-        if self.state.is_level_finalized(&key, snapshot) {
-            return true;
-        }
-        let error = features::finalize(&self.clients, endpoint)
-            .await
-            .err()
-            .map(|error| error.to_string());
-        if self
-            .state
-            .record_finalization(&key, snapshot, error.clone())
-            && let Some(error) = &error
-        {
-            tracing::warn!(cluster = %key, error, "cannot finalize millrace.version; will retry");
-        }
-        error.is_none()
+        !should_check_racks || self.check_racks(plan, &endpoint, snapshot).await
     }
 
     pub async fn apply_dynamic_config(

@@ -3,9 +3,10 @@
 //! The brokers themselves assess the impact of a restart. Brokers that are already down or
 //! terminating are counted as part of the batch, so safety does not depend on how quickly the
 //! cluster detects their absence. There is no timeout: an unsafe restart is checked again until it
-//! is safe.
+//! is safe, or until the user forces it.
 
 use super::broker_admin::{Error, RestartImpact};
+use super::canary::RolloutGate;
 use crate::api::cluster::RollBlocker;
 use crate::observed::ObservedPod;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,14 @@ pub struct PodStates {
     pub any_may_serve: bool,
     /// The rack of each broker whose pod is annotated with one.
     pub racks: BTreeMap<i32, String>,
+    pub gate: RolloutGate,
+}
+
+impl PodStates {
+    /// Returns true if every broker is ready and runs the desired revision.
+    pub fn is_rolled_out(&self) -> bool {
+        self.outdated.is_empty() && self.outdated_stopped.is_empty() && self.unavailable.is_empty()
+    }
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -149,11 +158,39 @@ fn choose_batch(states: &PodStates, impact: RestartImpact) -> RollAction {
     );
     let mut blocked_by = impact.blocked_by;
     blocked_by.retain(|blocker| states.outdated.contains(&blocker.broker));
+
+    let batch = limit_batch(states, &batch, &impact.restartable);
     if batch.is_empty() {
         RollAction::Blocked(blocked_by)
     } else {
         RollAction::Restart(batch)
     }
+}
+
+/// Returns the part of a safe batch that the rollout allows. Brokers that are already down go
+/// first and by themselves, because their restart costs no availability.
+fn limit_batch(states: &PodStates, batch: &BTreeSet<i32>, order: &[i32]) -> BTreeSet<i32> {
+    let down = batch & &states.unavailable;
+    if !down.is_empty() {
+        return down;
+    }
+    order
+        .iter()
+        .copied()
+        .filter(|id| batch.contains(id))
+        .take(states.gate.max_batch.unwrap_or(usize::MAX))
+        .collect()
+}
+
+/// Returns the broker to restart although no restart is approved, if the user has asked for that.
+/// The override never takes a second broker down.
+pub fn forced_broker(states: &PodStates) -> Option<i32> {
+    let broker = if states.unavailable.is_empty() {
+        states.outdated.first()
+    } else {
+        states.outdated.intersection(&states.starting).next()
+    };
+    broker.copied().filter(|_| states.gate.is_forced)
 }
 
 fn no_response_blocker(broker: i32, error: &Error) -> RollBlocker {
@@ -194,6 +231,16 @@ mod tests {
             None => Err(Error::TimedOut(Duration::ZERO)),
         };
         assert_eq!(next_action(&states, fetch_impact).await, expected);
+    }
+
+    #[test]
+    fn rollout_is_complete_only_with_every_broker() {
+        assert!(PodStates::default().is_rolled_out());
+        let mut states = [(); 3].map(|()| PodStates::default());
+        states[0].outdated.insert(1);
+        states[1].outdated_stopped.insert(1);
+        states[2].unavailable.insert(1);
+        assert!(!states.iter().any(PodStates::is_rolled_out));
     }
 
     #[tokio::test]

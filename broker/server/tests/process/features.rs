@@ -15,9 +15,25 @@ use millrace_storage::log_dir::rewrite;
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
 use prost::Message as _;
 use raft::eraftpb::ConfState;
+use serde_json::{Value, json};
+use std::process::Command;
 use std::sync::Arc;
 
 const NAME: &str = MILLRACE_VERSION.name;
+
+#[test]
+fn supported_levels_are_written_in_the_form_that_the_operator_reads() {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    let status = Command::new(env!("CARGO_BIN_EXE_millrace"))
+        .args(["features", "--output"])
+        .arg(file.path())
+        .status();
+    assert!(status.expect("the program runs").success());
+
+    let levels: Value = serde_json::from_reader(file).expect("JSON");
+    let expected = json!({ "min": MILLRACE_VERSION.min, "max": MILLRACE_VERSION.max });
+    assert_eq!(levels[NAME], expected);
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_that_lacks_a_finalized_level_cannot_register() {

@@ -4,6 +4,7 @@
 mod backup;
 mod control;
 mod dump_log;
+mod features;
 mod recover;
 mod restore;
 mod serve;
@@ -35,6 +36,8 @@ enum Command {
     AcceptDataLoss(recover::accept_loss::AcceptLossOptions),
     /// Print the contents of a broker's data files without modifying them, like kafka-dump-log
     DumpLog(dump_log::DumpLogOptions),
+    /// Print the feature levels that this release supports, as JSON
+    Features(features::FeaturesOptions),
     /// Back up the cluster metadata, or bootstrap a cluster from a backup
     Metadata(backup::MetadataOptions),
     /// Recover a cluster from its surviving brokers after a majority is permanently lost; all
@@ -63,7 +66,7 @@ fn run(command: Command) -> Result<(), String> {
         Command::AcceptDataLoss(_) | Command::Metadata(_) | Command::Recover(_) => {
             ("warn", PanicPolicy::Abort)
         }
-        Command::DumpLog(_) | Command::Restore(_) | Command::Strays(_) => {
+        Command::DumpLog(_) | Command::Features(_) | Command::Restore(_) | Command::Strays(_) => {
             ("warn", PanicPolicy::Unwind)
         }
     };
@@ -78,6 +81,7 @@ fn run(command: Command) -> Result<(), String> {
                 .and_then(|config| recover::accept_loss::run(&options, &config))
         }
         Command::DumpLog(options) => dump_log::run(&options),
+        Command::Features(options) => features::run(&options),
         Command::Metadata(options) => backup::run(&options, serve::load),
         Command::Recover(options) => serve::load(&options.settings, &options.overrides)
             .and_then(|config| recover::run(&options, &config)),

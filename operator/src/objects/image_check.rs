@@ -1,0 +1,92 @@
+//! The Job that reports the feature levels of a broker image in its termination message. Its pod
+//! mounts no volume, and lacks the labels by which Services and the operator find brokers.
+
+use super::{ClusterPlan, Kind, Manifest, merge_json, names, pod};
+use crate::observed::CLUSTER_LABEL;
+use crate::secrets::short_hash;
+use crate::workload::WorkloadPod;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The name of the container, and the value of the component label.
+pub const COMPONENT: &str = "image-check";
+
+/// The operator deletes the Job once it has read the result. If the pod was deleted before that,
+/// the Job expires after this time, and is created again.
+const FINISHED_TTL_SECONDS: i32 = 60;
+
+/// The fields of a broker's pod that decide whether its image can be pulled and run.
+const INHERITED_FIELDS: [&str; 6] = [
+    "imagePullSecrets",
+    "nodeSelector",
+    "runtimeClassName",
+    "securityContext",
+    "serviceAccountName",
+    "tolerations",
+];
+
+pub fn labels(cluster: &str) -> BTreeMap<String, String> {
+    let mut labels = names::labels(cluster);
+    labels.remove(CLUSTER_LABEL);
+    labels.insert(names::COMPONENT_LABEL.to_owned(), COMPONENT.to_owned());
+    labels
+}
+
+/// Builds the Job for the requested image. The revision of its pod is the name of that image.
+pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
+    let labels = json!({ "labels": labels(&plan.name()) });
+    let revision = WorkloadPod::revision_metadata(plan.requested_image());
+    let custom = json!(plan.cluster.spec.object_metadata.for_kind("Pod"));
+    let metadata = [labels, revision].into_iter().fold(custom, merge_json);
+    let template = json!({ "metadata": metadata, "spec": pod_spec(plan) });
+
+    // A Job's template is immutable, so another template needs another name.
+    let hash = short_hash(&template.to_string());
+    let name = format!("{}-check-{}", plan.name(), &hash[..8]);
+    let fields = json!({
+        "metadata": { "labels": { (CLUSTER_LABEL): null, (names::COMPONENT_LABEL): COMPONENT } },
+        "spec": {
+            // A Job that gives up deletes its pod, whose status has the cause of the failure.
+            "backoffLimit": i32::MAX,
+            "ttlSecondsAfterFinished": FINISHED_TTL_SECONDS,
+            "template": template,
+        },
+    });
+    plan.manifest(Kind::Job, name, fields)
+}
+
+fn pod_spec(plan: &ClusterPlan<'_>) -> Value {
+    let resources = json!({ "cpu": "100m", "memory": "128Mi" });
+    let mut spec = json!({
+        "restartPolicy": "OnFailure",
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "terminationGracePeriodSeconds": 1,
+        "containers": [{
+            "name": COMPONENT,
+            "image": plan.requested_image(),
+            "command": ["/opt/millrace/bin/millrace"],
+            "args": ["features", "--output", "/dev/termination-log"],
+            "resources": { "requests": resources, "limits": resources },
+            "securityContext": pod::restricted_security_context(),
+            "terminationMessagePolicy": "FallbackToLogsOnError",
+        }],
+    });
+
+    // Run where the first pool could. Its anti-affinity is left out, because the brokers may
+    // occupy every node.
+    let first_pool = plan.specified_pools().next();
+    let broker = first_pool.map_or(Value::Null, |pool| pod::template(plan, pool));
+    for field in INHERITED_FIELDS {
+        if let Some(value) = broker["spec"].get(field) {
+            spec[field] = value.clone();
+        }
+    }
+    if let Some(affinity) = broker.pointer("/spec/affinity/nodeAffinity") {
+        spec["affinity"]["nodeAffinity"] = affinity.clone();
+    }
+    if let Some(policy) = broker.pointer("/spec/containers/0/imagePullPolicy") {
+        spec["containers"][0]["imagePullPolicy"] = policy.clone();
+    }
+    spec
+}
