@@ -1,3 +1,6 @@
+# The switch for a parent chart whose dependency on this chart has `condition: millrace.enabled`.
+enabled: true
+
 # The operator image. The tag defaults to the chart's appVersion.
 image:
   repository: millrace/operator
@@ -30,9 +33,13 @@ gatewayImage:
 # Pull secrets for the operator image, for example [{name: registry}].
 imagePullSecrets: []
 
-# If set, the operator manages clusters, topics and users only in this namespace and cannot
-# modify resources in others. If empty, it watches all namespaces.
-watchNamespace: ""
+# The namespaces whose resources the operator manages, for example [kafka, shop]. They must exist.
+# The operator cannot modify resources in others. If the list is empty, it watches all namespaces.
+watchNamespaces: []
+
+# Whether Kubernetes' role `view` can read Millrace's resources, and `edit` and `admin` can also
+# change them. This applies to all namespaces. None of these roles can write a status.
+createAggregateRoles: false
 
 # Whether a KafkaCluster's pod template may ask for host access, privileges or another service
 # account. If true, every user who can create a KafkaCluster can take over a node.
@@ -42,6 +49,10 @@ allowPrivilegedPods: false
 # `assigned` leaves them to the platform, which must also assign an fsGroup. `auto` means `assigned`
 # on OpenShift, and `fixed` elsewhere. A change restarts all pods.
 userIds: auto
+
+# How long the first node with a new image or pod template must stay healthy before the other nodes
+# follow. A KafkaCluster overrides this with spec.rollout.soakSeconds.
+rolloutSoakSeconds: 120
 
 crds:
   # Whether to install and upgrade the CRDs with the chart. Uninstalling the chart keeps the CRDs

@@ -1,6 +1,7 @@
 //! The operator's command-line settings. The Helm chart sets all of them, and each has a usable
 //! default.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// The broker image that matches this operator's release.
@@ -10,12 +11,12 @@ const CONNECT_JVM_IMAGE: &str = concat!("millrace/connect-jvm:", env!("CARGO_PKG
 const GATEWAY_IMAGE: &str = concat!("millrace/gateway:", env!("CARGO_PKG_VERSION"));
 const STREAMS_IMAGE: &str = concat!("millrace/streams:", env!("CARGO_PKG_VERSION"));
 
-/// Settings shared by `run` and `release`: the watched namespace and leader election.
+/// Settings shared by `run` and `release`: the watched namespaces and leader election.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CommonSettings {
-    /// Watch only this namespace. Defaults to all namespaces
-    #[arg(long, value_name = "NAMESPACE")]
-    pub namespace: Option<String>,
+    /// Watch only these namespaces, separated by commas. Defaults to all namespaces
+    #[arg(long, value_name = "NAMESPACES", value_delimiter = ',')]
+    namespaces: Option<Vec<String>>,
     /// Name of the Lease used for leader election
     #[arg(long, value_name = "NAME", default_value = "millrace-operator")]
     pub lease_name: String,
@@ -26,6 +27,13 @@ pub struct CommonSettings {
     /// name
     #[arg(long, value_name = "NAME")]
     pub identity: Option<String>,
+}
+
+impl CommonSettings {
+    /// Returns the distinct listed namespaces, or `None` for all namespaces.
+    pub fn namespaces(&self) -> Option<BTreeSet<String>> {
+        self.namespaces.clone().map(BTreeSet::from_iter)
+    }
 }
 
 /// The source of the user and group IDs of the pods that the operator creates.
@@ -50,6 +58,9 @@ pub struct ClusterSettings {
     /// Source of the user and group IDs of all pods
     #[arg(long, value_name = "SOURCE", default_value = "fixed")]
     pub user_ids: UserIds,
+    /// Soak time for clusters that do not set spec.rollout.soakSeconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    pub rollout_soak_seconds: u32,
 }
 
 /// The images of the optional components.

@@ -1,3 +1,6 @@
+{{- if not .Values.enabled }}
+  {{- fail (printf "enabled=false needs `condition: %s.enabled` in the parent chart's dependency" .Chart.Name) }}
+{{- end }}
 {{- $isOpenShift := .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -36,10 +39,11 @@ spec:
             - --connect-image={{ include "millrace.image" (list .Values.connectImage .) }}
             - --connect-jvm-image={{ include "millrace.image" (list .Values.connectJvmImage .) }}
             - --gateway-image={{ include "millrace.image" (list .Values.gatewayImage .) }}
+            - --rollout-soak-seconds={{ int .Values.rolloutSoakSeconds }}
             - --identity=$(POD_NAME)
             - --lease-name={{ include "millrace.name" . }}
-            {{- with .Values.watchNamespace }}
-            - --namespace={{ . }}
+            {{- with .Values.watchNamespaces }}
+            - --namespaces={{ join "," . }}
             {{- end }}
             {{- if .Values.allowPrivilegedPods }}
             - --allow-privileged-pods

@@ -3,7 +3,7 @@
 from contextlib import contextmanager
 
 from .tools import ACKNOWLEDGED, FAILED, producer_events, tool_pod
-from .wait import wait_for
+from .wait import wait_for, wait_for_value
 
 RECORDS_PER_S = 50
 PRODUCER_OPTIONS = ("--throughput", RECORDS_PER_S, "--acks", -1)
@@ -47,3 +47,26 @@ def under_load(kafka, topic, partitions=6):
     ends = kafka.tool("kafka-get-offsets", "--topic", topic).split()
     count = sum(int(end.rpartition(":")[2]) for end in ends)
     assert acknowledged - kafka.clients.consume(topic, count) == set()
+
+
+@contextmanager
+def under_load_with_consumer(kafka, topic):
+    """Like `under_load`, and a member of a group reads the topic during the block.
+
+    Afterwards, checks that this consumer has read every acknowledged record without an error.
+    """
+    options = ["--topic", topic, "--group-id", topic, "--verbose", "--enable-autocommit"]
+    consumer = tool_pod(kafka.namespace, kafka.bootstrap, "kafka-verifiable-consumer", *options)
+
+    def consumed():
+        output = consumer.output()
+        # The tool exits at its first error.
+        assert consumer.phase() in ("Pending", "Running"), output[-2000:]
+        return {event["value"] for event in producer_events(output, "record_data")}
+
+    with under_load(kafka, topic) as load, consumer:
+        wait_for("the consumer is reading", consumed)
+        yield load
+        load.wait_for_progress()
+        acknowledged = load.acknowledged()
+        wait_for_value("the unread records", lambda: acknowledged - consumed(), set())

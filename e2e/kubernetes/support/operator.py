@@ -22,6 +22,8 @@ CHART_RESOURCES = (
 )
 VALUES = {
     **{image: {"tag": TAG} for image in IMAGES},
+    # Every rolling restart would otherwise wait for two minutes after its first broker.
+    "rolloutSoakSeconds": 1,
     # The operator must keep updating the status while a test stops a worker node.
     "nodeSelector": {CONTROL_PLANE_LABEL: ""},
     # CPU time is shared in proportion to the requests. With the chart's request, a debug build

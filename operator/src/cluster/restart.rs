@@ -4,7 +4,10 @@
 use super::Error;
 use super::context::ClusterReconciler;
 use super::roll::{self, PodStates, RollAction};
+use super::roll_conditions::blocker_suffix;
 use crate::api::KafkaCluster;
+use crate::api::cluster::RollBlocker;
+use crate::api::rollout::FORCE_RESTART_ANNOTATION;
 use crate::apply::delete;
 use crate::events::EventInfo;
 use crate::object_key::ObjectKey;
@@ -27,14 +30,52 @@ impl ClusterReconciler {
             pod_states.outdated.remove(&pod.id);
             pod_states.outdated_stopped.remove(&pod.id);
         }
-        let action = roll::next_action(&pod_states, |brokers| {
+        for id in &pod_states.gate.held {
+            pod_states.outdated.remove(id);
+            pod_states.outdated_stopped.remove(id);
+        }
+
+        let mut action = roll::next_action(&pod_states, |brokers| {
             self.fetch_restart_impact(brokers, snapshot)
         })
         .await;
+        if let RollAction::Blocked(blockers) = &action
+            && let Some(broker) = roll::forced_broker(&pod_states)
+        {
+            self.audit_forced_restart(cluster, broker, blockers).await;
+            action = RollAction::Restart([broker].into());
+        }
+
         if let RollAction::Restart(batch) = &action {
             self.restart(cluster, batch, snapshot).await?;
         }
         Ok(action)
+    }
+
+    /// Records an override before it takes effect, so that a crash cannot lose the record.
+    async fn audit_forced_restart(
+        &self,
+        cluster: &KafkaCluster,
+        broker: i32,
+        blockers: &[RollBlocker],
+    ) {
+        let objection = blockers
+            .iter()
+            .find(|blocker| blocker.broker == broker)
+            .map_or_else(String::new, blocker_suffix);
+        let note = format!(
+            "{FORCE_RESTART_ANNOTATION} restarts broker {broker} without the brokers' \
+             approval{objection}"
+        );
+        tracing::warn!(cluster = %ObjectKey::of(cluster), broker, "{note}");
+
+        let event = EventInfo {
+            is_warning: true,
+            reason: "RestartForced".to_owned(),
+            note,
+        };
+        let reference = cluster.object_ref(&());
+        self.reporter.events.publish(&reference, &event).await;
     }
 
     async fn restart(
