@@ -1,5 +1,6 @@
 //! Fields that the resources with client pods share.
 
+use super::object_metadata::ObjectMetadata;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,6 +35,10 @@ pub struct LocalRef {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadTemplate {
+    /// Labels and annotations for the objects that the operator creates. Later entries take
+    /// precedence. A change that applies to pods restarts them.
+    #[serde(default, skip_serializing_if = "ObjectMetadata::is_empty")]
+    pub object_metadata: ObjectMetadata,
     /// Annotations for the pods' ServiceAccount, for example to assign a cloud role.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub service_account_annotations: BTreeMap<String, String>,

@@ -5,18 +5,21 @@
 //! - `fields.rs` reads `metadata.managedFields` to find out whether an object has been edited.
 //! - `objects.rs` reads and writes the objects of one kind.
 //! - `services.rs` finds the Services that must be recreated.
+//! - `dry_run.rs` checks that an object can be created again, before it is deleted for that.
 //! - `delete.rs` has the only function that deletes an object.
 //!
 //! **Invariant:** a write to an existing object is decided on a direct read from the API server,
 //! and fails if the object has changed since that read. The cache only saves reads.
 
 mod delete;
+mod dry_run;
 mod fields;
 mod objects;
 mod owner;
 mod services;
 
 pub use delete::delete;
+pub use dry_run::check_creation;
 pub use fields::applied_fields;
 pub use objects::ObjectApi;
 pub use owner::{Owner, Ownership};
@@ -26,6 +29,7 @@ use crate::objects::{Kind, Manifest, names};
 use crate::observed::ObservedObject;
 use kube::Client;
 use kube::api::PatchParams;
+use kube::core::Status;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -60,6 +64,8 @@ pub struct DesiredObjects<'a> {
 #[derive(Clone, Copy, Hash)]
 pub enum Pruning<'a> {
     Disabled,
+    /// Keeps everything that running pods may still need.
+    OnlyDisruptionBudgets,
     AllExcept(&'a [(Kind, String)]),
 }
 
@@ -68,6 +74,7 @@ impl Pruning<'_> {
     fn includes(self, kind: Kind, name: String) -> bool {
         match self {
             Pruning::Disabled => false,
+            Pruning::OnlyDisruptionBudgets => kind == Kind::PodDisruptionBudget,
             Pruning::AllExcept(kept) => kind != Kind::StatefulSet && !kept.contains(&(kind, name)),
         }
     }
@@ -80,15 +87,29 @@ struct DeferredError(Option<Error>);
 impl DeferredError {
     /// Stores the error if pods can safely run without the object, and otherwise returns it.
     fn defer(&mut self, kind: Kind, error: Error) -> Result<(), Error> {
-        let is_optional = matches!(
-            kind,
-            Kind::Service | Kind::PodDisruptionBudget | Kind::PodMonitor
-        );
+        let is_optional = kind.add_on().is_some()
+            || matches!(
+                kind,
+                Kind::Service | Kind::PodDisruptionBudget | Kind::PodMonitor
+            );
         if !is_optional || !matches!(error, Error::Rejected { .. } | Error::Terminating { .. }) {
             return Err(error);
         }
         self.0.get_or_insert(error);
         Ok(())
+    }
+}
+
+/// Returns the error for a manifest whose kind is not installed, or is forbidden to the operator.
+fn unavailable_kind(manifest: &Manifest, status: &Status) -> Error {
+    let reason = match manifest.kind.add_on() {
+        Some(add_on) if status.code == 404 => format!("its kind is unknown; install {add_on}"),
+        _ => status.message.clone(),
+    };
+    Error::Rejected {
+        kind: manifest.kind.name(),
+        name: manifest.name.clone(),
+        reason,
     }
 }
 
@@ -132,6 +153,16 @@ impl Applier {
                 {
                     false
                 }
+                // A missing add-on matters only to a resource that needs it.
+                Err(Error::Api(kube::Error::Api(status)))
+                    if kind.add_on().is_some() && matches!(status.code, 403 | 404) =>
+                {
+                    let mut manifests = desired.manifests.iter();
+                    if let Some(manifest) = manifests.find(|manifest| manifest.kind == kind) {
+                        deferred.defer(kind, unavailable_kind(manifest, &status))?;
+                    }
+                    false
+                }
                 result => result?,
             };
         }
@@ -153,10 +184,10 @@ impl Applier {
     ) -> Result<bool, Error> {
         let api = ObjectApi::new(&self.client, owner, kind);
         if kind == Kind::Service {
-            for service in
+            for conflict in
                 services::find_conflicting(&self.client, owner, desired.manifests).await?
             {
-                let deleted = api.delete(&service).await;
+                let deleted = conflict.delete_if_replaceable(&self.client, owner).await;
                 deleted.or_else(|error| deferred.defer(kind, error))?;
             }
         }
@@ -195,8 +226,9 @@ impl Applier {
                 }
             };
             let key = (kind, manifest.name.clone());
+            let watched = desired.watched.filter(|_| kind.add_on().is_none());
             has_changed |= before.as_ref() != Some(&after)
-                || (desired.watched).is_some_and(|watched| watched.get(&key) != Some(&after));
+                || watched.is_some_and(|watched| watched.get(&key) != Some(&after));
         }
         Ok(has_changed)
     }

@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of nodes in the bootstrap address of a `nodePort` listener.
 const MAX_BOOTSTRAP_NODES: usize = 3;
+/// The port that a `tlsRoute` listener advertises by default.
+const DEFAULT_GATEWAY_PORT: i32 = 443;
 
 /// What Kubernetes has assigned so far.
 #[derive(Debug, Default)]
@@ -172,6 +174,7 @@ impl Resolver<'_> {
             (None, ListenerType::ClusterIp) => self.plan.service_host(&service),
             (None, ListenerType::LoadBalancer) => self.load_balancer_host(&service)?,
             (None, ListenerType::NodePort) => self.node_host(id)?,
+            (None, ListenerType::TlsRoute) => return None,
         };
         Some(Address::new(host, port))
     }
@@ -190,6 +193,7 @@ impl Resolver<'_> {
             (None, ListenerType::Internal | ListenerType::ClusterIp) => {
                 [plan.service_host(&service)].into()
             }
+            (None, ListenerType::TlsRoute) => return None,
             (None, ListenerType::LoadBalancer) => [self.load_balancer_host(&service)?].into(),
             (None, ListenerType::NodePort) => {
                 let brokers = plan.brokers().take(MAX_BOOTSTRAP_NODES);
@@ -209,6 +213,10 @@ impl Resolver<'_> {
             (None, ListenerType::NodePort) => self.read_service(service, |it| {
                 it.spec.as_ref()?.ports.as_ref()?.first()?.node_port
             })?,
+            (None, ListenerType::TlsRoute) => {
+                let common = self.listener.configuration.advertised_port;
+                common.unwrap_or(DEFAULT_GATEWAY_PORT)
+            }
             (None, _) => self.listener.port,
         };
         port.try_into().ok()

@@ -29,7 +29,7 @@ impl BucketCredentials {
         let Some(secret) = tiered.and_then(|tiered| tiered.credentials_ref.as_ref()) else {
             return Ok(BucketCredentials::default());
         };
-        let store = secret_store(client, cluster);
+        let store = SecretStore::of_cluster(client, cluster);
         let source = Source::new(&secret.name, store.read(&secret.name).await?);
         let problem = match source.parse(cloud_variables) {
             Ok(variables) => {
@@ -68,7 +68,7 @@ impl BucketCredentials {
         if cluster.spec.tiered_storage.is_none() || (is_empty && !is_rolled_out) {
             return Ok(());
         }
-        let store = secret_store(client, cluster);
+        let store = SecretStore::of_cluster(client, cluster);
         let name = names::environment_secret(&cluster.name_any());
         let current = store.read_owned(&name).await?;
         if !is_empty || !current.data.is_empty() {
@@ -78,10 +78,6 @@ impl BucketCredentials {
         }
         Ok(())
     }
-}
-
-fn secret_store(client: &Client, cluster: &KafkaCluster) -> SecretStore {
-    SecretStore::new(client, cluster, names::labels(&cluster.name_any()))
 }
 
 /// Returns the entries that may reach a broker. Values are trimmed, because a Secret that was

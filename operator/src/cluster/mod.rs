@@ -38,8 +38,8 @@ mod spread;
 mod state_cache;
 mod status;
 mod tiered_status;
-mod volume_growth;
 mod upgrade;
+mod volume_growth;
 mod volumes;
 
 pub use context::DependentTriggers;

@@ -2,7 +2,7 @@
 //!
 //! - A bound claim is expanded. It never shrinks or changes its class, which the status notes.
 //! - A StatefulSet's claim template is immutable, so the operator deletes the StatefulSet without
-//!   its pods, and the next reconcile recreates it.
+//!   its pods, and the next reconcile recreates it. A dry run first shows that this will succeed.
 //! - A claim without a volume is immutable too, but holds no data. The operator deletes it with its
 //!   pod, and the StatefulSet recreates both.
 
@@ -68,6 +68,16 @@ pub async fn expand(
     Ok(has_written)
 }
 
+/// Tells the user how to take back an expansion that was rejected.
+pub fn expansion_remedy(pool: &PlannedNodePool) -> &'static str {
+    if pool.spec.storage.max_size.is_some() {
+        "lower storage.size and storage.maxSize to the size of the volumes, or add a pool with \
+         larger volumes"
+    } else {
+        "restore the previous storage.size, or add a pool with larger volumes"
+    }
+}
+
 /// Resets the node pool's volume size to that in its StatefulSet, after an expansion was rejected.
 pub fn keep_current_size(pool: &mut PlannedNodePool, snapshot: &ClusterSnapshot) {
     let set = snapshot
@@ -79,22 +89,43 @@ pub fn keep_current_size(pool: &mut PlannedNodePool, snapshot: &ClusterSnapshot)
     }
 }
 
+/// Returns the names of the StatefulSets whose claim templates are outdated.
+pub fn outdated_sets<'a>(plan: &ClusterPlan<'_>, snapshot: &'a ClusterSnapshot) -> Vec<&'a String> {
+    plan.pools
+        .iter()
+        .filter(|pool| !pool.is_removed())
+        .filter_map(|pool| {
+            let (name, set) = snapshot.set_of(&pool.spec.name)?;
+            is_template_outdated(plan, pool, &set.claim_template).then_some(name)
+        })
+        .collect()
+}
+
+fn is_template_outdated(
+    plan: &ClusterPlan<'_>,
+    pool: &PlannedNodePool,
+    template: &ObservedClaim,
+) -> bool {
+    let storage = &pool.spec.storage;
+    size_of(&template.size) != bytes(&storage.size)
+        || template.class != storage.storage_class
+        || template.specified_class != storage.storage_class
+        || template.added_metadata != plan.claim_metadata()
+        || template.cluster_id.as_deref() != plan.decided_id()
+}
+
 /// Deletes the node pool's StatefulSet if its claim template is outdated, or else the outdated
-/// claims that have no volume. Returns true if the StatefulSet cannot be applied until it is gone.
-pub async fn replace_outdated(
+/// claims that have no volume. The caller has checked that the StatefulSet can be created again.
+pub async fn delete_outdated(
     client: &Client,
     plan: &ClusterPlan<'_>,
     pool: &PlannedNodePool,
     snapshot: &ClusterSnapshot,
-) -> Result<bool, Error> {
+) -> Result<(), Error> {
     let namespace = &plan.namespace();
     let storage = &pool.spec.storage;
-    let Some((name, set)) = snapshot
-        .sets
-        .iter()
-        .find(|(_, set)| set.pool == pool.spec.name)
-    else {
-        return Ok(false);
+    let Some((name, set)) = snapshot.set_of(&pool.spec.name) else {
+        return Ok(());
     };
 
     let remove = async |resource, name: &str, uid: &str, resource_version, propagation| {
@@ -114,12 +145,7 @@ pub async fn replace_outdated(
     };
 
     // A claim template is immutable, so delete the StatefulSet and leave its pods running.
-    let template = &set.claim_template;
-    if size_of(&template.size) != bytes(&storage.size)
-        || template.class != storage.storage_class
-        || template.specified_class != storage.storage_class
-        || template.cluster_id.as_deref() != plan.decided_id()
-    {
+    if is_template_outdated(plan, pool, &set.claim_template) {
         let resource = Kind::StatefulSet.resource();
         remove(
             resource,
@@ -129,7 +155,7 @@ pub async fn replace_outdated(
             PropagationPolicy::Orphan,
         )
         .await?;
-        return Ok(true);
+        return Ok(());
     }
 
     for (name, claim) in claims_of(pool, snapshot) {
@@ -162,7 +188,7 @@ pub async fn replace_outdated(
             }
         }
     }
-    Ok(false)
+    Ok(())
 }
 
 /// Compares with the class that the spec had, because Kubernetes fills in the default class.
@@ -184,6 +210,14 @@ pub fn status(pool: &PlannedNodePool, snapshot: &ClusterSnapshot) -> Option<Volu
         size: sizes.min_by_key(|size| bytes(size))?.clone(),
         storage_class: class.clone().filter(|_| is_uniform),
     })
+}
+
+/// Notes that the node pool's volumes will not grow by themselves any further.
+pub fn limit_note(pool: &PlannedNodePool) -> Option<String> {
+    let name = &pool.spec.name;
+    let storage = &pool.spec.storage;
+    let is_reached = bytes(&storage.size)? >= size_of(&storage.max_size)?;
+    is_reached.then(|| format!("pool {name} has reached storage.maxSize"))
 }
 
 /// Describes the first of the node pool's volumes that differs from the spec.
@@ -226,7 +260,7 @@ fn claims_of<'a>(
     })
 }
 
-fn bound_claims<'a>(
+pub fn bound_claims<'a>(
     pool: &PlannedNodePool,
     snapshot: &'a ClusterSnapshot,
 ) -> impl Iterator<Item = (&'a String, &'a ObservedClaim)> {

@@ -119,9 +119,10 @@ impl ConnectReconciler {
         let password = rest::ensure_password(context, workload).await?;
         // The connectors write this Secret, but it must be adopted even if none of them is left.
         let secrets = workload.secrets(context.client());
-        secrets
+        let shared = secrets
             .read_owned(&objects::connector_secrets(workload))
             .await?;
+        secrets.write_metadata(&shared).await?;
         let inputs = format!(
             "{password} {}",
             context.access_version(workload, &access).await?

@@ -7,7 +7,10 @@ use serde_json::json;
 /// Tells an engineer whose drain is waiting why the budget allows no eviction.
 const REASON_ANNOTATION: &str = "millrace.dev/evictions-blocked";
 
-pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
+pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
+    if !plan.cluster.spec.pod_disruption_budget.enabled {
+        return None;
+    }
     let name = plan.name();
     let mut fields = json!({ "spec": {
         "maxUnavailable": 1,
@@ -19,5 +22,5 @@ pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
         fields["spec"]["maxUnavailable"] = json!(0);
         fields["metadata"] = json!({ "annotations": { REASON_ANNOTATION: reason } });
     }
-    plan.manifest(Kind::PodDisruptionBudget, name, fields)
+    Some(plan.manifest(Kind::PodDisruptionBudget, name, fields))
 }

@@ -36,13 +36,15 @@ pub use kind::Kind;
 pub use merge::merge_json;
 pub use pod::{
     ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, FORMAT_CONTAINER, INSPECT_CONTAINER,
-    INSPECTION_ID, RACK_ANNOTATION, SECRETS_ANNOTATION, SETTINGS_ANNOTATION, TOPOLOGY_KEY_ANNOTATION, env_from_field,
-    pod_security_context, restricted_security_context,
+    INSPECTION_ID, RACK_ANNOTATION, SECRETS_ANNOTATION, SETTINGS_ANNOTATION,
+    TOPOLOGY_KEY_ANNOTATION, env_from_field, pod_security_context, restricted_security_context,
 };
 pub use privileges::find as find_privileges;
 pub use rack_spread::REQUIRED_SPREAD_ANNOTATION;
 pub use settings::{is_dynamic, render as render_properties};
-pub use stateful_set::{ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS_ANNOTATION};
+pub use stateful_set::{
+    ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS_ANNOTATION,
+};
 pub use tiered_storage::CredentialVariables;
 pub use tls_routes::build as tls_routes;
 
@@ -164,7 +166,10 @@ impl ClusterPlan<'_> {
 
     /// Returns the user's labels and annotations for the volume claims.
     pub fn claim_metadata(&self) -> Metadata {
-        self.cluster.spec.object_metadata.for_kind("PersistentVolumeClaim")
+        self.cluster
+            .spec
+            .object_metadata
+            .for_kind("PersistentVolumeClaim")
     }
 
     /// Returns the user's settings that need a restart, with the defaults for the cluster's size.

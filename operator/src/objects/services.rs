@@ -3,6 +3,7 @@
 
 use super::{ClusterPlan, Kind, Manifest, names};
 use crate::api::listener::{Listener, ListenerType, ServiceConfiguration};
+use crate::api::template::Metadata;
 use serde_json::{Value, json};
 
 /// Kubernetes sets this label on each pod of a StatefulSet.
@@ -69,11 +70,14 @@ pub fn listener_label(listener: &Listener) -> Option<(String, String)> {
 fn listener_services(plan: &ClusterPlan<'_>, listener: &Listener) -> Vec<Manifest> {
     let cluster = plan.name();
     let options = listener.configuration.bootstrap.as_ref();
-    let fields = service_fields(plan, listener, options.map(|it| &it.service));
+    let options = options.map(|bootstrap| &bootstrap.service);
+    let fields = service_fields(plan, listener, options, listener.bootstrap_metadata());
     let name = names::listener_service(&cluster, &listener.name);
     let mut all = vec![plan.manifest(Kind::Service, name, fields)];
     for (id, pod) in plan.brokers() {
-        let mut fields = service_fields(plan, listener, listener.broker(id).map(|it| &it.service));
+        let options = listener.broker(id).map(|broker| &broker.service);
+        let metadata = listener.broker_metadata(id, &pod);
+        let mut fields = service_fields(plan, listener, options, metadata);
         fields["spec"]["selector"][POD_NAME_LABEL] = json!(pod);
         // A broker may lead partitions before its pod is ready, and while it shuts down.
         fields["spec"]["publishNotReadyAddresses"] = json!(true);
@@ -87,13 +91,10 @@ fn service_fields(
     plan: &ClusterPlan<'_>,
     listener: &Listener,
     options: Option<&ServiceConfiguration>,
+    mut metadata: Metadata,
 ) -> Value {
     let configuration = &listener.configuration;
     let options = options.cloned().unwrap_or_default();
-
-    let mut metadata = configuration.service_metadata.clone().unwrap_or_default();
-    metadata.annotations.extend(options.metadata.annotations);
-    metadata.labels.extend(options.metadata.labels);
     metadata.labels.extend(names::labels(&plan.name()));
 
     let mut port = port(&listener.name, listener.port);
@@ -106,7 +107,7 @@ fn service_fields(
         "type": match listener.kind {
             ListenerType::NodePort => "NodePort",
             ListenerType::LoadBalancer => "LoadBalancer",
-            ListenerType::ClusterIp | ListenerType::Internal => "ClusterIP",
+            ListenerType::ClusterIp | ListenerType::TlsRoute | ListenerType::Internal => "ClusterIP",
         },
         "selector": selector,
         "ports": [port],

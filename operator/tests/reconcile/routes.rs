@@ -1,0 +1,140 @@
+//! The Gateway API routes of listeners and of the console.
+
+use crate::harness::{CLUSTER, Fault, Harness, STATEFUL_SET, ready_condition};
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+
+const BROKER_ROUTE: &str = "tlsroutes/events-public-1";
+const CONSOLE_ROUTE: &str = "httproutes/events-gateway";
+
+fn routed(host_template: &str) -> Value {
+    json!({ "listeners": [{
+        "name": "public", "port": 9094, "type": "tlsRoute", "tls": true,
+        "configuration": {
+            "parentRefs": [{ "name": "edge" }],
+            "advertisedHostTemplate": host_template,
+            "bootstrap": { "advertisedHost": "kafka.test", "alternativeNames": ["10.0.0.1"] },
+            "perBrokerLabelsTemplate": { "broker": "{nodeId}" },
+            "perBrokerAnnotationsTemplate": { "pod": "{nodePodName}" },
+        },
+    }]})
+}
+
+async fn start_routed_cluster(harness: &Harness) {
+    harness.create(CLUSTER, routed("old-{nodeId}.test"));
+    harness.wait_for_object(BROKER_ROUTE).await;
+    harness.sync_stateful_set();
+    harness.run_for_secs(3).await;
+}
+
+/// Acts as a Gateway's controller.
+fn set_accepted(harness: &Harness, route: &str, status: &str, reason: &str) {
+    let condition = json!({
+        "type": "Accepted", "status": status, "reason": reason, "message": "",
+        "observedGeneration": harness.get(route)["metadata"]["generation"],
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    let status = json!({ "parents": [{ "conditions": [condition] }] });
+    harness.patch(route, json!({ "status": status }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_is_ready_only_while_its_routes_are_accepted() {
+    let harness = Harness::with_broker();
+    start_routed_cluster(&harness).await;
+    let message = harness.wait_for_reason(CLUSTER, "Waiting").await;
+    assert!(message.contains("has not been accepted"), "{message}");
+
+    for route in harness.list("tlsroutes") {
+        set_accepted(&harness, &route, "True", "Accepted");
+    }
+    harness.wait_for_reason(CLUSTER, "Ready").await;
+    let listener = &harness.get(CLUSTER)["status"]["listeners"][0];
+    assert_eq!(listener["bootstrapServers"], "kafka.test:443");
+    assert_eq!(listener["brokers"][1]["address"], "old-1.test:443");
+    harness.run_for_secs(5).await;
+    harness.assert_no_writes_for_secs(65).await;
+
+    set_accepted(&harness, BROKER_ROUTE, "False", "NotAllowedByListeners");
+    let message = harness.wait_for_reason(CLUSTER, "Waiting").await;
+    assert!(message.contains("NotAllowedByListeners"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn routes_follow_the_hosts_that_brokers_advertise() {
+    let harness = Harness::without_broker();
+    start_routed_cluster(&harness).await;
+    let hosts = |route| harness.get(route)["spec"]["hostnames"].take();
+    assert_eq!(
+        hosts("tlsroutes/events-public-bootstrap"),
+        json!(["kafka.test"])
+    );
+    for path in [BROKER_ROUTE, "services/events-public-1"] {
+        let metadata = &harness.get(path)["metadata"];
+        assert_eq!(metadata["labels"]["broker"], "1");
+        assert_eq!(metadata["annotations"]["pod"], "events-broker-1");
+    }
+
+    // Without a new status of the StatefulSet, the operator restarts no broker.
+    harness.patch(
+        STATEFUL_SET,
+        json!({ "status": { "observedGeneration": 0 } }),
+    );
+    harness.patch_spec(CLUSTER, routed("new-{nodeId}.test"));
+    harness.run_for_secs(3).await;
+    assert_eq!(hosts(BROKER_ROUTE), json!(["new-1.test", "old-1.test"]));
+    harness.delete("pods/events-broker-1");
+    harness.run_for_secs(3).await;
+    assert_eq!(hosts(BROKER_ROUTE), json!(["new-1.test"]));
+
+    harness.patch_spec(CLUSTER, json!({ "listeners": null }));
+    harness.wait_for_deletion(BROKER_ROUTE).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_crd_affects_only_clusters_with_routes_and_can_be_installed_later() {
+    let harness = Harness::without_broker();
+    let not_found = Fault::Reject(StatusCode::NOT_FOUND);
+    harness
+        .api
+        .inject(move |request| (request.key.resource == "tlsroutes").then_some(not_found));
+    harness.create_ready_cluster(json!({})).await;
+
+    harness.patch_spec(CLUSTER, routed("kafka-{nodeId}.test"));
+    let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
+    assert!(
+        message.contains("install the CRDs of Gateway API"),
+        "{message}"
+    );
+    harness.api.clear_faults();
+    harness.wait_for_object(BROKER_ROUTE).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn console_route_is_reported_and_verifies_https_backends() {
+    let harness = Harness::without_broker();
+    let route = json!({ "parentRefs": [{ "name": "edge" }], "hostnames": ["console.test"] });
+    harness.create(
+        CLUSTER,
+        json!({ "gateway": { "tls": true, "httpRoute": route } }),
+    );
+    harness.wait_for_object(CONSOLE_ROUTE).await;
+    harness.start_pod("pods/console", "deployments/events-gateway");
+
+    let status = || harness.get(CLUSTER)["status"]["gateway"].take();
+    let has_reason = |reason: &str| ready_condition(&status())["reason"] == reason;
+    harness
+        .wait_until("the report", || has_reason("RouteNotAccepted"))
+        .await;
+    set_accepted(&harness, CONSOLE_ROUTE, "True", "Accepted");
+    harness.wait_until("Ready", || has_reason("Ready")).await;
+
+    let policy = "backendtlspolicies/events-gateway";
+    let trusted = harness.get("configmaps/events-gateway-ca");
+    assert_eq!(trusted["data"]["ca.crt"], status()["certificates"][0]);
+    assert!(harness.exists(policy));
+    harness.patch_spec(CLUSTER, json!({ "gateway": { "tls": false } }));
+    harness.wait_for_deletion(policy).await;
+    harness.patch_spec(CLUSTER, json!({ "gateway": null }));
+    harness.wait_for_deletion(CONSOLE_ROUTE).await;
+}
