@@ -1,6 +1,8 @@
 """The objects that the Helm chart renders, and the values that it rejects. Needs no cluster."""
 
+import json
 import re
+import shutil
 
 import pytest
 from harness.installed import REPOSITORY
@@ -8,10 +10,16 @@ from harness.installed import REPOSITORY
 from .support.commands import CHART, CommandError, helm, run
 
 ALERTS = "prometheusRule.enabled=true"
+NAMESPACES = "watchNamespaces={kafka,shop}"
 # Each case has the values to set and a regular expression.
 RENDERED = {
     "cluster_role": ("", "^kind: ClusterRole$"),
-    "watched_namespace": ("watchNamespace=shop", "--namespace=shop$"),
+    "watched_namespaces": (NAMESPACES, "--namespaces=kafka,shop$"),
+    "monitored_namespaces": (
+        f"podMonitor.enabled=true,{NAMESPACES}",
+        'matchNames: ."kafka","shop"',
+    ),
+    "aggregate_roles": ("createAggregateRoles=true", "(?s)aggregate-to-edit.*aggregate-to-view"),
     "crds_that_outlive_the_release": ("", "helm.sh/resource-policy: keep"),
     "admission_policy": ("", "^kind: ValidatingAdmissionPolicyBinding$"),
     "policy_named_after_the_release": ("", "^  policyName: millrace-system-pod-overrides$"),
@@ -35,7 +43,8 @@ RENDERED = {
 }
 OMITTED = {
     "fixed_user_ids": ("crds.install=false", "runAsUser|runAsGroup|fsGroup"),
-    "watched_namespace": ("", "--namespace="),
+    "watched_namespaces": ("", "--namespaces="),
+    "aggregate_roles": ("", "aggregate-to-"),
     "crds": ("crds.install=false", "^kind: CustomResourceDefinition$"),
     "admission_policy": ("allowPrivilegedPods=true", "^kind: ValidatingAdmission"),
     "alerts_and_dashboards": ("", "^kind: PrometheusRule$|grafana_dashboard"),
@@ -48,7 +57,9 @@ REJECTED = {
     "unknown_alert": (ALERTS + ",prometheusRule.disabledAlerts={NoSuchAlert}", "NoSuchAlert"),
     "unknown_value": ("replica=2", "replica"),
     "invalid_log_level": ("logLevel=warning", "logLevel"),
-    "invalid_namespace": ("watchNamespace=No_Such", "watchNamespace"),
+    "invalid_namespace": ("watchNamespaces={No_Such}", "watchNamespaces"),
+    "empty_namespace": ("watchNamespaces={shop,}", "watchNamespaces"),
+    "disabled_without_a_condition": ("enabled=false", "condition: millrace.enabled"),
 }
 
 
@@ -100,9 +111,26 @@ def test_chart_versions_match_cargo_toml():
     assert versions == [run(REPOSITORY / "tools" / "version.sh").strip()] * 2
 
 
-def test_watching_one_namespace_leaves_only_the_cluster_role_for_nodes():
-    names = find(r"^kind: ClusterRole\nmetadata:\n  name: (.*)", "watchNamespace=shop")
+def test_watching_some_namespaces_leaves_only_the_cluster_role_for_nodes():
+    names = find(r"^kind: ClusterRole\nmetadata:\n  name: (.*)", NAMESPACES)
     assert names == ["millrace-system-nodes"]
+
+
+@pytest.mark.parametrize("name", ["millrace", "millrace-uninstall"])
+def test_each_watched_namespace_has_a_role_and_its_binding(name):
+    for kind in ("Role", "RoleBinding"):
+        pattern = rf'^kind: {kind}\nmetadata:\n  name: {name}\n  namespace: "(.*)"'
+        assert find(pattern, NAMESPACES) == ["kafka", "shop"]
+
+
+def test_parent_chart_switches_the_subchart_on_and_off(tmp_path):
+    dependency = {"name": "millrace", "version": "*", "condition": "millrace.enabled"}
+    parent = {"apiVersion": "v2", "name": "all", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+    shutil.copytree(CHART, tmp_path / "charts" / "millrace")
+
+    assert "kind: Deployment" in helm("template", tmp_path, "--set=millrace.enabled=true")
+    assert not helm("template", tmp_path, "--set=millrace.enabled=false").strip()
 
 
 def test_operator_has_the_delete_right_that_adopting_a_secret_needs():

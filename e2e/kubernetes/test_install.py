@@ -5,9 +5,10 @@ import time
 import pytest
 from harness.faults import BROKER_DOWN
 
+from .support.commands import CommandError
 from .support.kafka import KafkaCluster
 from .support.load import under_load
-from .support.operator import OPERATOR_KILLED
+from .support.operator import ACCESS_REVOKED, OPERATOR_KILLED
 from .support.tools import numbers, pod_clients
 from .support.wait import wait_for
 
@@ -56,6 +57,36 @@ def test_killed_operator_is_replaced_and_reconciles(operator, kafka):
         kafka.namespace.kubectl("delete", "service", "demo-bootstrap")
         wait_for("the Service is back", lambda: kafka.namespace.get("services", "demo-bootstrap"))
         kafka.wait_until_ready()
+
+
+@pytest.mark.expect_warnings(*ACCESS_REVOKED)
+def test_operator_serves_listed_namespaces_and_extends_the_default_roles(
+    operator, kafka, namespace
+):
+    def may(user, *action):
+        try:
+            return namespace.kubectl("auth", "can-i", f"--as={user}", *action).strip() == "yes"
+        except CommandError as error:
+            assert str(error).startswith("kubectl: no"), error
+            return False
+
+    watched = [kafka.namespace.name, namespace.name]
+    with operator.configured(watchNamespaces=watched, createAggregateRoles=True):
+        kafka.change(allowedNamespaces=[namespace.name])
+        kafka.wait_until_ready()
+        kafka.add("KafkaTopic", "listed", namespace)
+        namespace.kubectl("delete", "kafkatopic", "listed")
+        account = f"system:serviceaccount:{operator.namespace.name}:millrace"
+        assert may(account, "get", "secrets")
+        assert not may(account, "get", "secrets", "--namespace=default")
+
+        for role in ("view", "edit"):
+            namespace.kubectl("create", "rolebinding", role, "--clusterrole", role, "--user", role)
+            wait_for(f"{role} can read", lambda: may(role, "list", "kafkatopics"))
+        assert not may("view", "patch", "kafkatopics")
+        assert may("edit", "patch", "kafkatopics")
+        assert may("edit", "patch", "kafkaclusters", "--subresource=scale")
+        assert not may("edit", "patch", "kafkatopics", "--subresource=status")
 
 
 def test_reinstalling_the_operator_leaves_clusters_untouched(operator, kafka):

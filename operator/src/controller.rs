@@ -12,14 +12,12 @@ use crate::pacing::ChangePacer;
 use crate::retries::RetryBackoff;
 use crate::runtime::ControllerRuntime;
 use crate::scheduler::{Action, ObjectTriggers, Scheduler};
-use crate::watch_errors;
+use crate::scope::merged_watch;
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
-use kube::api::Api;
 use kube::core::{DeserializeGuard, NamespaceResourceScope};
 use kube::runtime::reflector::store::Writer;
-use kube::runtime::reflector::{ObjectRef, Store, reflector};
-use kube::runtime::watcher::Event;
-use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::watcher::{self, Event};
 use kube::{Resource, ResourceExt as _};
 use millrace_limits::{AllowanceRule, Holder, Pool, Reservation};
 use millrace_process::contain_panic;
@@ -110,17 +108,13 @@ struct Controller<K: Controlled, P> {
 /// yields the keys of objects whose related objects have changed.
 pub async fn run_controller<K: Controlled, P: Reconciler<K>>(
     runtime: ControllerRuntime,
-    writer: Writer<DeserializeGuard<K>>,
+    mut writer: Writer<DeserializeGuard<K>>,
     triggers: impl Stream<Item = ObjectKey> + Send + 'static,
     reconciler: Arc<P>,
 ) {
     let controller = Arc::new(Controller::new(runtime, writer.as_reader(), reconciler));
-    let objects: Api<DeserializeGuard<K>> = controller.runtime.scope.api();
-    let watched = objects.resource_url().to_owned();
-    let events = watcher(objects, watcher::Config::default())
-        .default_backoff()
-        .modify(|object| object.managed_fields_mut().clear());
-    let mut events = reflector(writer, events).boxed();
+    let apis = controller.runtime.scope.apis::<DeserializeGuard<K>>();
+    let mut events = merged_watch(apis, watcher::Config::default());
     let mut triggers = triggers.boxed();
     let start = |key, triggers| controller.clone().reconcile_until_deleted(key, triggers);
     // Until the first list is complete, every object would appear to be deleted.
@@ -130,16 +124,15 @@ pub async fn run_controller<K: Controlled, P: Reconciler<K>>(
         tokio::select! {
             biased;
             () = controller.runtime.stop.cancelled() => return scheduler.run().await,
-            Some(event) = events.next() => match event {
-                Ok(event) => {
-                    is_listed |= matches!(event, Event::InitDone);
-                    for key in controller.changed_keys(&event, &scheduler) {
-                        controller.reconciler.observe(&key);
-                        scheduler.trigger(key, start);
-                    }
+            Some(event) = events.next() => {
+                let event = event.modify(|object| object.managed_fields_mut().clear());
+                writer.apply_watcher_event(&event);
+                is_listed |= matches!(event, Event::InitDone);
+                for key in controller.changed_keys(&event, &scheduler) {
+                    controller.reconciler.observe(&key);
+                    scheduler.trigger(key, start);
                 }
-                Err(error) => watch_errors::log_watch_error(&watched, &error),
-            },
+            }
             Some(key) = triggers.next() => scheduler.trigger(key, start),
             () = scheduler.run(), if is_listed && !scheduler.is_empty() => {}
         }

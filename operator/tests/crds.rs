@@ -24,6 +24,19 @@ fn committed_crds_match_the_types() {
     }
 }
 
+/// The API server fails a read of `/scale` if the object lacks the field.
+#[test]
+fn every_scaled_field_has_a_default() {
+    for definition in crds::all() {
+        let scale = &definition.definition["spec"]["versions"][0]["subresources"]["scale"];
+        if let Some(path) = scale["specReplicasPath"].as_str() {
+            let pointer = format!("{}/default", path.replace('.', "/properties/"));
+            let default = definition.schema().pointer(&pointer);
+            assert!(default.is_some(), "{}: {path}", definition.file);
+        }
+    }
+}
+
 #[test]
 fn every_integer_is_bounded_by_its_rust_type() {
     fn check(schema: &Value) {

@@ -137,10 +137,12 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
-  {{- with .Values.watchNamespace }}
+  {{- with .Values.watchNamespaces }}
   matchResources:
     namespaceSelector:
-      matchLabels:
-        kubernetes.io/metadata.name: {{ quote . }}
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: In
+          values: {{ toJson . }}
   {{- end }}
 {{- end }}

@@ -28,8 +28,8 @@ metadata:
     {{- end }}
 spec:
   namespaceSelector:
-    {{- if .Values.watchNamespace }}
-    matchNames: [{{ .Values.watchNamespace | quote }}]
+    {{- with .Values.watchNamespaces }}
+    matchNames: {{ toJson . }}
     {{- else }}
     any: true
     {{- end }}

@@ -3,8 +3,14 @@ Several kinds have a finalizer. This hook removes those finalizers after the ope
 uninstalled. It has its own roles, because the operator's are deleted by then.
 */ -}}
 {{- $name := printf "%s-uninstall" (include "millrace.name" .) }}
-{{- $topics := dict "kind" (ternary "Role" "ClusterRole" (not (empty .Values.watchNamespace))) "name" $name "namespace" .Values.watchNamespace "rules" (list
-    (dict "apiGroups" (list "millrace.dev") "resources" (list "kafkatopics" "kafkausers" "kafkastreams" "kafkaconnectors") "verbs" (list "list" "patch"))) }}
+{{- $rules := list
+    (dict "apiGroups" (list "millrace.dev") "resources" (list "kafkatopics" "kafkausers" "kafkastreams" "kafkaconnectors") "verbs" (list "list" "patch")) }}
+{{- $roles := list }}
+{{- range .Values.watchNamespaces }}
+  {{- $roles = append $roles (dict "kind" "Role" "name" $name "namespace" . "rules" $rules) }}
+{{- else }}
+  {{- $roles = list (dict "kind" "ClusterRole" "name" $name "rules" $rules) }}
+{{- end }}
 {{- $lease := dict "kind" "Role" "name" (printf "%s-lease" $name) "namespace" .Release.Namespace "rules" (list
     (dict "apiGroups" (list "coordination.k8s.io") "resources" (list "leases") "verbs" (list "create"))
     (dict "apiGroups" (list "coordination.k8s.io") "resources" (list "leases") "resourceNames" (list (include "millrace.name" .)) "verbs" (list "get" "update"))) }}
@@ -20,14 +26,14 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   {{- include "millrace.uninstall" 0 }}
-{{- range $role := list $topics $lease }}
+{{- range $role := append $roles $lease }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $role.kind }}
 metadata:
   name: {{ $role.name }}
   {{- with $role.namespace }}
-  namespace: {{ . }}
+  namespace: {{ quote . }}
   {{- end }}
   {{- include "millrace.uninstall" 0 }}
 rules:
@@ -38,7 +44,7 @@ kind: {{ $role.kind }}Binding
 metadata:
   name: {{ $role.name }}
   {{- with $role.namespace }}
-  namespace: {{ . }}
+  namespace: {{ quote . }}
   {{- end }}
   {{- include "millrace.uninstall" 0 }}
 roleRef:
@@ -75,6 +81,6 @@ spec:
           args:
             - release
             - --lease-name={{ include "millrace.name" . }}
-            {{- with .Values.watchNamespace }}
-            - --namespace={{ . }}
+            {{- with .Values.watchNamespaces }}
+            - --namespaces={{ join "," . }}
             {{- end }}

@@ -1,4 +1,4 @@
-"""The chart's admission policy for podOverrides, installed with watchNamespace=shop."""
+"""The chart's admission policy for podOverrides, installed for the namespace shop."""
 
 import json
 
@@ -91,7 +91,7 @@ def policy(api_server):
     privileged = overrides(hostNetwork=True)
     api_server.kubectl("create", "namespace", "shop")
     api_server.apply(manifest("KafkaCluster", "old", spec=privileged), "--namespace=shop")
-    options = ["--show-only=templates/admission-policy.yaml", "--set=watchNamespace=shop"]
+    options = ["--show-only=templates/admission-policy.yaml", "--set=watchNamespaces={a,shop}"]
     rendered = helm("template", "millrace", CHART, *options)
     # Turn errors in the expressions into rejections, so that the cases detect them.
     assert "failurePolicy: Ignore" in rendered

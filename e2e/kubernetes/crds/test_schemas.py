@@ -13,6 +13,7 @@ from harness.installed import REPOSITORY
 
 from ..support.commands import EXAMPLES, CommandError
 from ..support.examples import example
+from ..support.namespace import manifest as new_manifest
 from ..support.wait import wait_for
 
 
@@ -59,6 +60,21 @@ def test_kubectl_scale_sets_the_replicas(api_server):
         for count in ("5", "3"):
             api_server.kubectl("scale", "kafkacluster/demo", f"--replicas={count}")
             assert api_server.kubectl("get", "kc/demo", "-o=jsonpath={.spec.replicas}") == count
+
+
+def test_scale_can_be_read_if_the_manifest_omits_replicas(api_server):
+    with api_server.applied(new_manifest("KafkaCluster", "demo", spec={})):
+        scale = api_server.kubectl("get", "kc/demo", "--subresource=scale", "--output=json")
+        assert json.loads(scale)["spec"] == {"replicas": 3}
+
+
+def test_kubectl_scale_is_rejected_for_node_pools(api_server):
+    spec = {"pools": [{"name": "large", "replicas": 4}]}
+    with (
+        api_server.applied(new_manifest("KafkaCluster", "demo", spec=spec)),
+        pytest.raises(CommandError, match=re.escape("set spec.pools[].replicas instead")),
+    ):
+        api_server.kubectl("scale", "kafkacluster/demo", "--replicas=5")
 
 
 def test_kubectl_explain_describes_the_config(api_server):

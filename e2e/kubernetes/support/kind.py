@@ -19,6 +19,7 @@ from .wait import wait_for, wait_for_value
 
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 ZONE_LABEL = "topology.kubernetes.io/zone"
+METRICS_API_SERVICE = "v1beta1.metrics.k8s.io"
 DIAGNOSTICS = REPOSITORY / "target" / "kubernetes"
 # A restarted node assigns its IP addresses again, so a broker can get that of another broker.
 NODE_STOPPED = (*BROKER_DOWN, "closing inter-broker connection after a failed handshake")
@@ -42,6 +43,8 @@ class KindCluster:
         self.workers = [node["name"] for node in nodes if CONTROL_PLANE_LABEL not in node["labels"]]
         (self.control_plane,) = set(self.nodes) - set(self.workers)
         kubectl("uncordon", *self.nodes)
+        # An APIService without its server blocks the deletion of every namespace.
+        kubectl("delete", "apiservice", METRICS_API_SERVICE, "--ignore-not-found")
         for node in self.nodes:
             self.wait_until_usable(node)
             self.shell(node, KEEP_LOGS, Path(__file__).with_name("keep-logs.service").read_text())

@@ -7,15 +7,14 @@ use super::{Indexes, ObjectCache, ObservedObject, TriggerQueue};
 use crate::object_key::ObjectKey;
 use crate::objects::Kind;
 use crate::runtime::ControllerRuntime;
-use crate::watch_errors;
+use crate::scope::merged_watch;
 use futures_util::StreamExt as _;
 use kube::api::Api;
 use kube::core::{DynamicObject, PartialObjectMeta};
-use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::runtime::watcher;
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
-use std::pin::pin;
 use std::sync::Arc;
 
 /// Spawns the watch tasks, which run until shutdown.
@@ -28,21 +27,21 @@ pub fn watch(runtime: &ControllerRuntime, observed: &Arc<ObjectCache>, triggers:
     };
     let kinds = observed.kinds.iter().copied();
     for kind in kinds.filter(|kind| *kind != Kind::StatefulSet) {
-        let api: Api<PartialObjectMeta<DynamicObject>> = scope.api_with(&kind.resource());
-        spawner.spawn(api, move |inner, event| {
+        let apis = scope.apis_with::<PartialObjectMeta<DynamicObject>>(&kind.resource());
+        spawner.spawn(apis, move |inner, event| {
             let index = inner.objects.entry(kind).or_default();
             index.apply(event, |object| ObservedObject::new(kind, object.meta()))
         });
     }
-    let sets: Api<StatefulSet> = scope.api();
+    let sets = scope.apis::<StatefulSet>();
     spawner.spawn(sets, |inner, event| {
         inner.sets.apply(event, ObservedStatefulSet::from)
     });
-    let pods: Api<Pod> = scope.api();
+    let pods = scope.apis::<Pod>();
     spawner.spawn(pods, |inner, event| {
         inner.pods.apply(event, ObservedPod::from)
     });
-    let claims: Api<Claim> = scope.api();
+    let claims = scope.apis::<Claim>();
     spawner.spawn(claims, |inner, event| {
         inner.claims.apply(event, ObservedClaim::from)
     });
@@ -57,7 +56,7 @@ struct WatchSpawner<'a> {
 impl WatchSpawner<'_> {
     fn spawn<K>(
         &self,
-        api: Api<K>,
+        apis: Vec<Api<K>>,
         apply: impl Fn(&mut Indexes, watcher::Event<K>) -> Vec<ObjectKey> + Send + 'static,
     ) where
         K: Resource + ResourceExt + Clone + DeserializeOwned + Debug + Send + 'static,
@@ -65,19 +64,10 @@ impl WatchSpawner<'_> {
         let observed = self.observed.clone();
         let triggers = self.triggers.clone();
         let config = watcher::Config::default().labels(CLUSTER_LABEL);
-        let watched = api.resource_url().to_owned();
-        let events = watcher(api, config).default_backoff();
+        let mut events = merged_watch(apis, config);
 
         let watch_loop = async move {
-            let mut events = pin!(events);
             while let Some(event) = events.next().await {
-                let event = match event {
-                    Ok(event) => event,
-                    Err(error) => {
-                        watch_errors::log_watch_error(&watched, &error);
-                        continue;
-                    }
-                };
                 let is_list_done = matches!(event, watcher::Event::InitDone);
                 let clusters = apply(&mut observed.inner.lock(), event);
                 if is_list_done {

@@ -15,12 +15,14 @@ use crate::cluster::Error;
 use crate::dependent::{Dependent as _, Outcome};
 use crate::object_key::ObjectKey;
 use crate::objects::{Manifest, names};
+use crate::scope::merged_list;
 use crate::workload::Workload;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::ResourceExt;
 use kube::api::{Api, ListParams};
+use kube::core::PartialObjectMeta;
 use serde_json::json;
 
 const RUN_ANNOTATION: &str = "millrace.dev/run";
@@ -69,11 +71,9 @@ impl StreamReconciler {
         stream: &KafkaStream,
         workload: &Workload,
     ) -> Result<Option<Result<Run, Outcome>>, Error> {
-        let api: Api<Deployment> = self.context.runtime.scope.api();
+        let apis: Vec<Api<PartialObjectMeta<Deployment>>> = self.context.runtime.scope.apis();
         let managed = format!("{}={}", names::MANAGED_BY_LABEL, names::MANAGER);
-        let deployments = api
-            .list_metadata(&ListParams::default().labels(&managed))
-            .await?;
+        let deployments = merged_list(&apis, &ListParams::default().labels(&managed)).await?;
 
         Ok(deployments.iter().find_map(|deployment| {
             if deployment

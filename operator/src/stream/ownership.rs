@@ -11,6 +11,7 @@ use crate::dependent::ledger::Recorded;
 use crate::dependent::owner::TAKEN;
 use crate::dependent::{self, Dependent as _, Outcome};
 use crate::object_key::ObjectKey;
+use crate::scope::merged_list;
 use crate::workload::Workload;
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
@@ -82,9 +83,8 @@ impl StreamReconciler {
         &self,
         stream: &KafkaStream,
     ) -> Result<Vec<KafkaStream>, Error> {
-        let api: Api<DeserializeGuard<KafkaStream>> = self.context.runtime.scope.api();
-        Ok(api
-            .list(&ListParams::default())
+        let apis: Vec<Api<DeserializeGuard<KafkaStream>>> = self.context.runtime.scope.apis();
+        Ok(merged_list(&apis, &ListParams::default())
             .await?
             .into_iter()
             .filter_map(|other| other.0.ok())
