@@ -3,12 +3,74 @@
 //! A broker is ready before its replicas have caught up, so readiness alone would let a node drain
 //! evict the next broker too early. Evictions are blocked as soon as a pod goes away, long before
 //! its replacement is ready, and allowed again once every broker could restart safely.
+//!
+//! A change that has not reached the StatefulSets, because it waits for a load balancer or a Secret
+//! for example, blocks no eviction: it restarts no broker, and an evicted pod returns unchanged.
 
+use super::addresses::Addresses;
 use super::broker_admin::{Error, RestartImpact};
 use super::roll::PodStates;
+use crate::objects::ClusterPlan;
+use crate::observed::ClusterSnapshot;
 
 /// Keeps a request's URL below the admin port's limit of 16 KiB.
 const MAX_BROKERS_PER_REQUEST: usize = 1_000;
+
+/// Returns the planned nodes, except those that a scale-up has yet to add to a StatefulSet.
+pub fn existing_nodes(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec<i32> {
+    let mut nodes = Vec::new();
+    for pool in &plan.pools {
+        let set = snapshot.set_of(&pool.spec.name);
+        let replicas = set.map_or(0, |(_, set)| set.replicas);
+        nodes.extend(pool.ids().filter(|id| {
+            // A new cluster allows no eviction until all of its nodes have started.
+            snapshot.sets.is_empty()
+                || id - pool.first_id < replicas
+                || snapshot.claims.values().any(|claim| claim.id == Some(*id))
+        }));
+    }
+    nodes
+}
+
+/// Returns the states of the `existing` nodes, as they would be without the changes that have not
+/// reached the StatefulSets. Restarts begin only after that, so the budget still closes first.
+pub fn without_waiting_changes(
+    states: &PodStates,
+    existing: &[i32],
+    plan: &ClusterPlan<'_>,
+    snapshot: &ClusterSnapshot,
+) -> PodStates {
+    let mut states = states.clone();
+    states.unavailable.retain(|id| existing.contains(id));
+
+    let desired = plan.revisions();
+    for pod in snapshot.pods.values() {
+        let applied = snapshot.set_of(&pod.pool).map(|(_, set)| &set.revision);
+        if applied == Some(&pod.revision) && applied != desired.get(&pod.id) {
+            states.outdated.remove(&pod.id);
+        }
+    }
+    states
+}
+
+/// Returns whether a recreated pod would wait for an address that the running pod has. Its load
+/// balancer may have lost the address, or a waiting change may have removed the listener.
+pub fn would_lose_address(
+    states: &PodStates,
+    addresses: &Addresses,
+    snapshot: &ClusterSnapshot,
+) -> bool {
+    snapshot
+        .pods
+        .values()
+        // A pod also keeps the address of a listener that was reverted before it took effect.
+        .filter(|pod| addresses.pending_service.is_some() || states.outdated.contains(&pod.id))
+        .any(|pod| {
+            let known = Vec::from_iter(addresses.of_broker(pod.id).map(|(listener, _)| listener));
+            let mut listeners = pod.addresses.keys();
+            listeners.any(|listener| !known.contains(&listener.as_str()))
+        })
+}
 
 /// Returns why no broker may be evicted, if that is so. `fetch_impact` asks a broker about
 /// restarting the given brokers.

@@ -51,6 +51,11 @@ pub struct ClusterSnapshot {
 }
 
 impl ClusterSnapshot {
+    /// Returns a node pool's StatefulSet and its name.
+    pub fn set_of(&self, pool: &str) -> Option<(&String, &ObservedStatefulSet)> {
+        self.sets.iter().find(|(_, set)| set.pool == pool)
+    }
+
     /// Returns the distinct settings files that a broker runs with or may still start with. Until
     /// a StatefulSet is updated, it can create further pods with its old file.
     pub fn settings_files(&self) -> impl Iterator<Item = Properties> {

@@ -132,3 +132,15 @@ async fn service_is_deleted_only_if_its_node_port_moves_to_another() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn service_is_not_deleted_if_its_successor_would_be_rejected() {
+    let swap = [[30000, 30001], [30001, 30000]].map(|ports| node_ports("public", ports));
+    let new_class = [None, Some("next")].map(load_balancers);
+    for ([before, after], deletions) in [(new_class, [0, 1]), (swap, [0, 0])] {
+        let harness = with_cluster(before).await;
+        reject(&harness, FIRST);
+        assert_eq!(deletions_after(&harness, after).await, deletions);
+        harness.wait_for_reason(CLUSTER, "Rejected").await;
+    }
+}

@@ -1,0 +1,128 @@
+//! A change that waits, or that the API server rejects, blocks neither drains nor volume growth,
+//! and deletes nothing.
+
+use crate::harness::{CLUSTER, Fault, Harness, STATEFUL_SET};
+use axum::http::{Method, StatusCode};
+use serde_json::{Value, json};
+
+const BUDGET: &str = "poddisruptionbudgets/events";
+const CLAIM: &str = "persistentvolumeclaims/data-events-broker-1";
+
+async fn with_drainable_cluster(spec: Value) -> Harness {
+    let harness = Harness::without_broker();
+    let impact = json!({ "restartable": [], "restartableAlone": [0, 1, 2], "metadataLeader": 0 });
+    harness.admin.set("/restart-impact", Ok(impact));
+    harness.create_ready_cluster(spec).await;
+    harness
+}
+
+fn listener(name: &str, kind: &str) -> Value {
+    json!({ "listeners": [{ "name": name, "port": 9094, "type": kind }] })
+}
+
+fn waiting_changes() -> [Value; 4] {
+    let mut scale_up = listener("public", "loadBalancer");
+    scale_up["replicas"] = json!(4);
+    [
+        listener("public", "loadBalancer"),
+        scale_up,
+        json!({ "listeners": [{
+            "name": "tls", "port": 9094, "tls": true,
+            "configuration": { "brokerCertChainAndKey": { "secretName": "missing" } },
+        }]}),
+        json!({ "tieredStorage": { "url": "s3://kafka", "credentialsRef": { "name": "missing" } } }),
+    ]
+}
+
+async fn edit(harness: &Harness, spec: Value) {
+    harness.patch_spec(CLUSTER, spec);
+    harness.run_for_secs(3).await;
+}
+
+fn eviction_blocker(harness: &Harness) -> Value {
+    harness.get(BUDGET)["metadata"]["annotations"]["millrace.dev/evictions-blocked"].take()
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_change_does_not_block_evictions() {
+    for change in waiting_changes() {
+        let harness = with_drainable_cluster(json!({})).await;
+        edit(&harness, change.clone()).await;
+        assert_eq!(eviction_blocker(&harness), Value::Null, "{change}");
+        assert_eq!(harness.cluster_gauge("cluster_stalled"), Some(1));
+        assert_eq!(harness.cluster_gauge("cluster_evictions_blocked"), Some(0));
+
+        harness.delete("pods/events-broker-1");
+        harness.run_for_secs(1).await;
+        assert_eq!(eviction_blocker(&harness), "a broker is not ready");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_change_does_not_block_volume_growth() {
+    for mut change in waiting_changes() {
+        let harness = with_drainable_cluster(json!({})).await;
+        let set = harness.get(STATEFUL_SET);
+        change["storage"] = json!({ "size": "20Gi" });
+        edit(&harness, change).await;
+        let claim = harness.get(CLAIM);
+        assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "20Gi");
+        assert_eq!(harness.get(STATEFUL_SET), set);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn broker_that_would_get_no_address_is_not_evicted() {
+    for name in ["public", "renamed"] {
+        let harness = with_drainable_cluster(listener("public", "clusterIP")).await;
+        edit(&harness, listener(name, "loadBalancer")).await;
+        let reason = eviction_blocker(&harness).to_string();
+        assert!(reason.contains("would get no address"), "{reason}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rolling_restart_blocks_evictions_and_the_gauges_end_with_the_cluster() {
+    let harness = with_drainable_cluster(json!({})).await;
+    assert_eq!(harness.cluster_gauge("cluster_stalled"), Some(0));
+    edit(&harness, listener("public", "internal")).await;
+    assert_eq!(
+        eviction_blocker(&harness),
+        "a rolling restart is in progress"
+    );
+    assert_eq!(harness.cluster_gauge("cluster_evictions_blocked"), Some(1));
+
+    harness.delete(CLUSTER);
+    harness.run_for_secs(3).await;
+    assert_eq!(harness.cluster_gauge("cluster_stalled"), None);
+    assert_eq!(harness.cluster_gauge("cluster_evictions_blocked"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stateful_set_is_not_deleted_unless_it_can_be_created_again() {
+    for (path, status) in [
+        (STATEFUL_SET, StatusCode::UNPROCESSABLE_ENTITY),
+        (STATEFUL_SET, StatusCode::BAD_REQUEST),
+        ("networkpolicies/events", StatusCode::FORBIDDEN),
+    ] {
+        let harness = with_drainable_cluster(json!({})).await;
+        let set = harness.get(STATEFUL_SET);
+        harness.api.inject(move |request| {
+            let is_rejected = request.key.path() == path && request.method != Method::DELETE;
+            is_rejected.then_some(Fault::Reject(status))
+        });
+        let mut change = listener("public", "internal");
+        change["storage"] = json!({ "size": "20Gi" });
+        edit(&harness, change).await;
+        harness.wait_for_reason(CLUSTER, "Rejected").await;
+        assert_eq!(harness.get(STATEFUL_SET), set);
+        assert_eq!(eviction_blocker(&harness), Value::Null);
+
+        harness.api.clear_faults();
+        let is_recreated = || {
+            let uid = &harness.get(STATEFUL_SET)["metadata"]["uid"];
+            uid.is_string() && *uid != set["metadata"]["uid"]
+        };
+        harness.wait_until("a new StatefulSet", is_recreated).await;
+    }
+}
