@@ -75,7 +75,6 @@ spec:
                 - FORWARD_TRANSITIVE
                 - FULL
                 - FULL_TRANSITIVE
-                - null
                 type: string
               references:
                 description: The registered schemas that this schema refers to.
@@ -150,7 +149,6 @@ spec:
                 - FORWARD_TRANSITIVE
                 - FULL
                 - FULL_TRANSITIVE
-                - null
                 type: string
               conditions:
                 description: |-

@@ -122,6 +122,9 @@ fn tidy(schema: &mut Value) {
             if fields.get("default") == Some(&Value::Null) {
                 fields.remove("default");
             }
+            if let Some(Value::Array(variants)) = fields.get_mut("enum") {
+                variants.retain(|variant| !variant.is_null());
+            }
             if fields.get("format").is_some_and(|format| format == "int32") {
                 fields.entry("minimum").or_insert(json!(i32::MIN));
                 fields.entry("maximum").or_insert(json!(i32::MAX));
