@@ -210,8 +210,8 @@
 # says: client certificates need an encrypted listener; set tls: true
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: tls}}]}}
 ---
-# says: spec.listeners[0].authentication.type: Unsupported value: "plain"
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: plain}}]}}
+# says: spec.listeners[0].authentication.type: Unsupported value: "gssapi"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: gssapi}}]}}
 ---
 # says: brokerCertChainAndKey needs an encrypted listener; set tls: true
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {brokerCertChainAndKey: {secretName: public}}}]}}
