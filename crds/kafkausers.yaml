@@ -48,7 +48,7 @@ spec:
                 description: The user's credentials. Defaults to a generated SCRAM password.
                 properties:
                   password:
-                    description: 'For `scram-sha-512`: your own password, in place of a generated one.'
+                    description: Your own password, in place of a generated one.
                     properties:
                       valueFrom:
                         description: Where to read the password.
@@ -85,10 +85,13 @@ spec:
                   type:
                     default: scram-sha-512
                     description: |-
-                      `scram-sha-512`, the default, creates a password, and `tls` a certificate for `CN=<name>`.
-                      With `tls-external` and `oauth`, another system issues the credentials.
+                      `scram-sha-512`, the default, `scram-sha-256` and `plain` create a password, and `tls` a
+                      certificate for `CN=<name>`. With `tls-external` and `oauth`, another system issues the
+                      credentials.
                     enum:
                     - scram-sha-512
+                    - scram-sha-256
+                    - plain
                     - tls
                     - tls-external
                     - oauth
@@ -96,13 +99,13 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .password
-                  message: 'needs type: scram-sha-512'
+                  message: 'needs type: scram-sha-512, scram-sha-256 or plain'
                   reason: FieldValueForbidden
-                  rule: '!has(self.password) || !has(self.type) || self.type == ''scram-sha-512'''
+                  rule: '!has(self.password) || !has(self.type) || self.type in [''scram-sha-512'', ''scram-sha-256'', ''plain'']'
                 - fieldPath: .rotation
                   message: applies only to credentials that the operator generates; replace them at their source
                   reason: FieldValueForbidden
-                  rule: '!has(self.rotation) || (!has(self.password) && (!has(self.type) || self.type in [''scram-sha-512'', ''tls'']))'
+                  rule: '!has(self.rotation) || (!has(self.password) && (!has(self.type) || self.type in [''scram-sha-512'', ''scram-sha-256'', ''plain'', ''tls'']))'
               authorization:
                 description: The user's ACLs. ACLs of this user that are not listed are deleted.
                 properties:

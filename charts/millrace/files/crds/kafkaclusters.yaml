@@ -92,11 +92,15 @@ spec:
                   The CA that signs the certificates of KafkaUsers, and that listeners with `tls`
                   authentication trust. By default, the operator generates and rotates it.
                 properties:
+                  generateSecretOwnerReference:
+                    description: |-
+                      Whether the Secrets of a generated CA are deleted with the cluster. Defaults to true. If
+                      false, they remain, and a new cluster of the same name uses them.
+                    type: boolean
                   renewalDays:
                     description: |-
                       How many days before its expiry a generated CA is replaced, and how long it remains trusted
-                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
-                      `validityDays`.
+                      after any rotation.
                     format: int32
                     maximum: 2147483647
                     minimum: 1.0
@@ -129,9 +133,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .secretName
-                  message: the other fields apply only to a generated CA; remove them, and rotate your own CA by updating its Secret
+                  message: validityDays, rotation and generateSecretOwnerReference apply only to a generated CA; remove them, and rotate your own CA by updating its Secret
                   reason: FieldValueForbidden
-                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays) || has(self.rotation) || has(self.trustPrevious))'
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.rotation) || has(self.generateSecretOwnerReference))'
                 - fieldPath: .renewalDays
                   message: must be at most half of validityDays, which defaults to 1825
                   reason: FieldValueInvalid
@@ -142,11 +146,15 @@ spec:
                   The CA that signs the certificates of TLS listeners. By default, the operator generates and
                   rotates it.
                 properties:
+                  generateSecretOwnerReference:
+                    description: |-
+                      Whether the Secrets of a generated CA are deleted with the cluster. Defaults to true. If
+                      false, they remain, and a new cluster of the same name uses them.
+                    type: boolean
                   renewalDays:
                     description: |-
                       How many days before its expiry a generated CA is replaced, and how long it remains trusted
-                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
-                      `validityDays`.
+                      after any rotation.
                     format: int32
                     maximum: 2147483647
                     minimum: 1.0
@@ -179,9 +187,9 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .secretName
-                  message: the other fields apply only to a generated CA; remove them, and rotate your own CA by updating its Secret
+                  message: validityDays, rotation and generateSecretOwnerReference apply only to a generated CA; remove them, and rotate your own CA by updating its Secret
                   reason: FieldValueForbidden
-                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays) || has(self.rotation) || has(self.trustPrevious))'
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.rotation) || has(self.generateSecretOwnerReference))'
                 - fieldPath: .renewalDays
                   message: must be at most half of validityDays, which defaults to 1825
                   reason: FieldValueInvalid
@@ -681,14 +689,71 @@ spec:
                       messageExpression: '''%s: use spec.gateway.oidc instead''.format([[''oidc.issuer.url'',''oidc.client.id'',''oidc.client.secret''].filter(n, n in self)])'
                       reason: FieldValueForbidden
                       rule: '![''oidc.issuer.url'',''oidc.client.id'',''oidc.client.secret''].exists(n, n in self)'
+                  httpRoute:
+                    description: |-
+                      If set, the operator publishes the console and the REST API with an HTTPRoute of the
+                      Kubernetes Gateway API. If the pods serve HTTPS, it also creates a BackendTLSPolicy.
+                    properties:
+                      hostnames:
+                        description: The host names under which browsers reach the console.
+                        items:
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                      parentRefs:
+                        description: The Gateways that the route attaches to.
+                        items:
+                          description: A Gateway that a route attaches to.
+                          properties:
+                            group:
+                              description: API group of the kind. Can be omitted.
+                              enum:
+                              - gateway.networking.k8s.io
+                              type: string
+                            kind:
+                              description: '`Gateway`, the default, or `ListenerSet`.'
+                              enum:
+                              - Gateway
+                              - ListenerSet
+                              type: string
+                            name:
+                              description: Name of the Gateway.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            namespace:
+                              description: Namespace of the Gateway. Defaults to the cluster's.
+                              type: string
+                            port:
+                              description: Selects the Gateway's listeners by their port.
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
+                            sectionName:
+                              description: Name of one of the Gateway's listeners. Defaults to all that allow the route.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 32
+                        minItems: 1
+                        type: array
+                    required:
+                    - hostnames
+                    - parentRefs
+                    type: object
                   image:
                     description: Gateway image. Defaults to the one that matches the operator.
                     type: string
                   listener:
                     description: |-
                       Name of the listener that the gateway uses with each caller's credentials. It cannot have
-                      `tls` authentication. The default prefers `scram-sha-512`, then `oauth`, then no
-                      authentication, and among those an internal listener.
+                      `tls` authentication. The default prefers `scram-sha-512`, then `plain`, `scram-sha-256`,
+                      `oauth` and no authentication, and among those an internal listener.
                     maxLength: 15
                     minLength: 1
                     type: string
@@ -846,6 +911,67 @@ spec:
                     default: {}
                     description: Customization of the pods.
                     properties:
+                      objectMetadata:
+                        description: |-
+                          Labels and annotations for the objects that the operator creates. Later entries take
+                          precedence. A change that applies to pods restarts them.
+                        items:
+                          description: Labels and annotations for the objects of some or all kinds.
+                          properties:
+                            annotations:
+                              additionalProperties:
+                                type: string
+                              description: Annotations to add.
+                              maxProperties: 64
+                              type: object
+                              x-kubernetes-validations:
+                              - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
+                                reason: FieldValueForbidden
+                                rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                            kinds:
+                              description: The kinds of objects, such as `PersistentVolumeClaim`. Defaults to all, including pods.
+                              items:
+                                enum:
+                                - BackendTLSPolicy
+                                - Certificate
+                                - ConfigMap
+                                - Deployment
+                                - HTTPRoute
+                                - Job
+                                - KafkaUser
+                                - NetworkPolicy
+                                - PersistentVolumeClaim
+                                - Pod
+                                - PodDisruptionBudget
+                                - PodMonitor
+                                - Role
+                                - RoleBinding
+                                - Secret
+                                - Service
+                                - ServiceAccount
+                                - StatefulSet
+                                - TLSRoute
+                                type: string
+                              minItems: 1
+                              type: array
+                            labels:
+                              additionalProperties:
+                                maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                type: string
+                              description: Labels to add.
+                              maxProperties: 64
+                              type: object
+                              x-kubernetes-validations:
+                              - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
+                                reason: FieldValueForbidden
+                                rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                              - message: the operator sets app.kubernetes.io/name, instance, component and managed-by; use another label, such as app.kubernetes.io/part-of
+                                reason: FieldValueForbidden
+                                rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                          type: object
+                        maxItems: 20
+                        type: array
                       podOverrides:
                         description: |-
                           Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
@@ -956,7 +1082,7 @@ spec:
                           type: string
                         maxSecondsWithoutReauthentication:
                           description: |-
-                            For `scram-sha-512` and `oauth`: the longest time before a client must authenticate again.
+                            For passwords and `oauth`: the longest time before a client must authenticate again.
                             By default, a session lasts until its token expires or its connection is closed.
                           format: int32
                           maximum: 2147483647
@@ -981,10 +1107,14 @@ spec:
                           maxItems: 5
                           type: array
                         type:
-                          description: '`tls` for client certificates, `scram-sha-512` for passwords, or `oauth` for signed tokens.'
+                          description: |-
+                            `tls` for client certificates, `oauth` for signed tokens, or `scram-sha-512`,
+                            `scram-sha-256` or `plain` for passwords. `tls` and `plain` need an encrypted listener.
                           enum:
                           - tls
                           - scram-sha-512
+                          - scram-sha-256
+                          - plain
                           - oauth
                           type: string
                         userNameClaim:
@@ -1012,7 +1142,7 @@ spec:
                         reason: FieldValueForbidden
                         rule: self.type == 'oauth' || !(has(self.jwksEndpointUri) || has(self.validIssuerUri) || has(self.audiences) || has(self.userNameClaim) || has(self.tlsTrustedCertificates))
                       - fieldPath: .maxSecondsWithoutReauthentication
-                        message: 'needs type: scram-sha-512 or oauth'
+                        message: 'needs type: scram-sha-512, scram-sha-256, plain or oauth'
                         reason: FieldValueForbidden
                         rule: self.type != 'tls' || !has(self.maxSecondsWithoutReauthentication)
                     configuration:
@@ -1030,7 +1160,9 @@ spec:
                             reason: FieldValueInvalid
                             rule: self.matches('^[-A-Za-z0-9.]*([{]nodeId[}][-A-Za-z0-9.]*)+$')
                         advertisedPort:
-                          description: The port that each broker advertises, such as 443 behind a proxy that routes by host name.
+                          description: |-
+                            The port that each broker advertises, such as 443 behind a proxy that routes by host name.
+                            For `tlsRoute`, it is the port of the Gateway, and defaults to 443.
                           format: int32
                           maximum: 65535.0
                           minimum: 1.0
@@ -1158,6 +1290,31 @@ spec:
                           - Cluster
                           - Local
                           type: string
+                        issuerRef:
+                          description: |-
+                            A cert-manager issuer that signs this listener's certificate, in place of the cluster CA.
+                            The operator maintains a Certificate with the listener's addresses.
+                          properties:
+                            group:
+                              description: API group of an external issuer. Defaults to `cert-manager.io`.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            kind:
+                              description: |-
+                                Kind of the issuer, such as `ClusterIssuer`. Defaults to `Issuer`, which must be in the
+                                cluster's namespace.
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Name of the issuer.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
                         loadBalancerSourceRanges:
                           description: 'For `loadBalancer`: the CIDR ranges from which clients may connect.'
                           items:
@@ -1175,6 +1332,59 @@ spec:
                           maximum: 2147483647
                           minimum: 1.0
                           type: integer
+                        parentRefs:
+                          description: 'For `tlsRoute`: the Gateways that the routes attach to. They must pass TLS through.'
+                          items:
+                            description: A Gateway that a route attaches to.
+                            properties:
+                              group:
+                                description: API group of the kind. Can be omitted.
+                                enum:
+                                - gateway.networking.k8s.io
+                                type: string
+                              kind:
+                                description: '`Gateway`, the default, or `ListenerSet`.'
+                                enum:
+                                - Gateway
+                                - ListenerSet
+                                type: string
+                              name:
+                                description: Name of the Gateway.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              namespace:
+                                description: Namespace of the Gateway. Defaults to the cluster's.
+                                type: string
+                              port:
+                                description: Selects the Gateway's listeners by their port.
+                                format: int32
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              sectionName:
+                                description: Name of one of the Gateway's listeners. Defaults to all that allow the route.
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          maxItems: 32
+                          minItems: 1
+                          type: array
+                        perBrokerAnnotationsTemplate:
+                          additionalProperties:
+                            type: string
+                          description: |-
+                            Annotations for each broker's Service and route, with the same placeholders as
+                            `perBrokerLabelsTemplate`.
+                          type: object
+                        perBrokerLabelsTemplate:
+                          additionalProperties:
+                            type: string
+                          description: |-
+                            Labels for each broker's Service and route. In a value, `{nodeId}` stands for the broker's
+                            ID, and `{nodePodName}` for the name of its pod.
+                          type: object
                         preferredNodePortAddressType:
                           description: |-
                             For `nodePort`: the type of node address to advertise. By default, it is the first that
@@ -1187,7 +1397,7 @@ spec:
                           - Hostname
                           type: string
                         serviceMetadata:
-                          description: Labels and annotations for all Services of the listener.
+                          description: Labels and annotations for all Services and routes of the listener.
                           properties:
                             annotations:
                               additionalProperties:
@@ -1285,18 +1495,17 @@ spec:
                       type: boolean
                     type:
                       default: internal
-                      description: |-
-                        How the listener is exposed. `internal`, the default, is for clients in the Kubernetes
-                        cluster. `nodePort`, `loadBalancer` and `clusterIP` create a Service of that type for each
-                        broker, and one for bootstrapping. Strimzi's spellings are accepted too.
+                      description: How the listener is exposed.
                       enum:
                       - internal
                       - nodePort
                       - loadBalancer
                       - clusterIP
+                      - tlsRoute
                       - nodeport
                       - loadbalancer
                       - cluster-ip
+                      - tlsroute
                       type: string
                   required:
                   - name
@@ -1307,10 +1516,18 @@ spec:
                     message: 'client certificates need an encrypted listener; set tls: true'
                     reason: FieldValueInvalid
                     rule: '!has(self.authentication) || self.authentication.type != ''tls'' || (has(self.tls) && self.tls)'
+                  - fieldPath: .authentication
+                    message: 'plain sends the password itself, and needs an encrypted listener; set tls: true'
+                    reason: FieldValueInvalid
+                    rule: '!has(self.authentication) || self.authentication.type != ''plain'' || (has(self.tls) && self.tls)'
                   - fieldPath: .configuration
                     message: 'brokerCertChainAndKey needs an encrypted listener; set tls: true'
                     reason: FieldValueForbidden
                     rule: '!has(self.configuration) || (has(self.tls) && self.tls) || !(has(self.configuration.brokerCertChainAndKey))'
+                  - fieldPath: .configuration
+                    message: 'issuerRef needs tls: true, and cannot be combined with brokerCertChainAndKey'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || ((has(self.tls) && self.tls) && !has(self.configuration.brokerCertChainAndKey)) || !(has(self.configuration.issuerRef))'
                   - fieldPath: .configuration
                     message: 'preferredNodePortAddressType needs type: nodePort'
                     reason: FieldValueForbidden
@@ -1323,10 +1540,22 @@ spec:
                     message: 'externalTrafficPolicy and nodePort need type: nodePort or loadBalancer'
                     reason: FieldValueForbidden
                     rule: '!has(self.configuration) || (has(self.type) && self.type in [''nodePort'', ''nodeport'']) || (has(self.type) && self.type in [''loadBalancer'', ''loadbalancer'']) || !(has(self.configuration.externalTrafficPolicy) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.nodePort)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.nodePort))))'
+                  - fieldPath: .tls
+                    message: 'a Gateway routes by the server name in the TLS handshake; set tls: true'
+                    reason: FieldValueInvalid
+                    rule: '!(has(self.type) && self.type in [''tlsRoute'', ''tlsroute'']) || (has(self.tls) && self.tls)'
+                  - fieldPath: .configuration
+                    message: type tlsRoute needs parentRefs, advertisedHostTemplate and bootstrap.advertisedHost
+                    reason: FieldValueInvalid
+                    rule: '!(has(self.type) && self.type in [''tlsRoute'', ''tlsroute'']) || (has(self.configuration) && has(self.configuration.parentRefs) && has(self.configuration.advertisedHostTemplate) && has(self.configuration.bootstrap) && has(self.configuration.bootstrap.advertisedHost))'
+                  - fieldPath: .configuration
+                    message: 'parentRefs needs type: tlsRoute'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type in [''tlsRoute'', ''tlsroute'']) || !(has(self.configuration.parentRefs))'
                   - fieldPath: .configuration
                     message: 'an internal listener has no Services of its own to label or annotate; use type: clusterIP, nodePort or loadBalancer'
                     reason: FieldValueForbidden
-                    rule: '!has(self.configuration) || (has(self.type) && self.type != ''internal'') || !(has(self.configuration.serviceMetadata) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.annotations)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.annotations))) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.labels)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.labels))))'
+                    rule: '!has(self.configuration) || (has(self.type) && self.type != ''internal'') || !(has(self.configuration.serviceMetadata) || has(self.configuration.perBrokerLabelsTemplate) || has(self.configuration.perBrokerAnnotationsTemplate) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.annotations)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.annotations))) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.labels)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.labels))))'
                 maxItems: 8
                 minItems: 1
                 type: array
@@ -1370,10 +1599,83 @@ spec:
                       restricts the internal ports to the brokers and the operator. Defaults to true.
                     type: boolean
                 type: object
+              objectMetadata:
+                description: |-
+                  Labels and annotations for the objects of the cluster and its gateway, including volume
+                  claims. Later entries take precedence. A change that applies to pods restarts them.
+                items:
+                  description: Labels and annotations for the objects of some or all kinds.
+                  properties:
+                    annotations:
+                      additionalProperties:
+                        type: string
+                      description: Annotations to add.
+                      maxProperties: 64
+                      type: object
+                      x-kubernetes-validations:
+                      - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
+                        reason: FieldValueForbidden
+                        rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                    kinds:
+                      description: The kinds of objects, such as `PersistentVolumeClaim`. Defaults to all, including pods.
+                      items:
+                        enum:
+                        - BackendTLSPolicy
+                        - Certificate
+                        - ConfigMap
+                        - Deployment
+                        - HTTPRoute
+                        - Job
+                        - KafkaUser
+                        - NetworkPolicy
+                        - PersistentVolumeClaim
+                        - Pod
+                        - PodDisruptionBudget
+                        - PodMonitor
+                        - Role
+                        - RoleBinding
+                        - Secret
+                        - Service
+                        - ServiceAccount
+                        - StatefulSet
+                        - TLSRoute
+                        type: string
+                      minItems: 1
+                      type: array
+                    labels:
+                      additionalProperties:
+                        maxLength: 63
+                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                        type: string
+                      description: Labels to add.
+                      maxProperties: 64
+                      type: object
+                      x-kubernetes-validations:
+                      - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
+                        reason: FieldValueForbidden
+                        rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                      - message: the operator sets app.kubernetes.io/name, instance, component and managed-by; use another label, such as app.kubernetes.io/part-of
+                        reason: FieldValueForbidden
+                        rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                  type: object
+                maxItems: 20
+                type: array
               paused:
                 default: false
                 description: If true, the operator makes no changes to this cluster. The brokers keep running.
                 type: boolean
+              podDisruptionBudget:
+                default:
+                  enabled: true
+                description: PodDisruptionBudget options.
+                properties:
+                  enabled:
+                    default: true
+                    description: |-
+                      Whether to create budgets for the brokers and the gateway. Without them, node drains can
+                      evict several brokers at once and take partitions offline. Defaults to true.
+                    type: boolean
+                type: object
               pools:
                 description: |-
                   Groups of brokers, each with its own size, storage and resources. Use instead of `replicas`
@@ -1461,6 +1763,13 @@ spec:
                           - Retain
                           - Delete
                           type: string
+                        maxSize:
+                          description: |-
+                            Size up to which the volumes grow by themselves, such as `1Ti`. All volumes of the node pool
+                            grow by half when one is 80% full. The StorageClass must allow expansion. If unset, the
+                            volumes grow only with `size`.
+                          maxLength: 32
+                          type: string
                         size:
                           default: 10Gi
                           description: Size of each volume, such as `100Gi`. Cannot be lowered below the existing volumes.
@@ -1478,6 +1787,10 @@ spec:
                         message: must be a size of at least 100Mi, such as 100Gi
                         reason: FieldValueInvalid
                         rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi')) >= 0
+                      - fieldPath: .maxSize
+                        message: must be a size that is not below storage.size, such as 1Ti
+                        reason: FieldValueInvalid
+                        rule: '!has(self.maxSize) || !isQuantity(self.size) || (isQuantity(self.maxSize) && quantity(self.maxSize).compareTo(quantity(self.size)) >= 0)'
                     template:
                       description: Pod template for this pool. Replaces the cluster's `template`.
                       properties:
@@ -1937,7 +2250,8 @@ spec:
                             topologySpreadConstraints:
                               description: |-
                                 How the pods are spread across nodes and zones. By default, they are spread evenly across
-                                racks.
+                                racks. `spec.rack.spread` applies in addition, unless a `DoNotSchedule` constraint here has
+                                the same key.
                               items:
                                 properties:
                                   labelSelector:
@@ -2008,6 +2322,10 @@ spec:
                     message: cannot be changed; add a pool with the new roles, and remove this one
                     reason: FieldValueForbidden
                     rule: self.roles == oldSelf.roles
+                  - fieldPath: .storage
+                    message: only the volumes of brokers grow by themselves; remove maxSize from this pool
+                    reason: FieldValueForbidden
+                    rule: '!has(self.storage) || !has(self.storage.maxSize) || ''broker'' in self.roles'
                 maxItems: 10
                 minItems: 1
                 type: array
@@ -2017,6 +2335,16 @@ spec:
               rack:
                 description: Rack awareness. If set, the replicas of each partition are spread across racks or zones.
                 properties:
+                  spread:
+                    default: Required
+                    description: |-
+                      With `Required`, the default, a new broker or controller waits until it can be placed so
+                      that its pool is spread evenly across at least three racks. With `Preferred`, it starts in
+                      any rack that has room. Neither keeps a broker from returning to its volume.
+                    enum:
+                    - Required
+                    - Preferred
+                    type: string
                   topologyKey:
                     description: Node label whose value identifies the node's rack, such as `topology.kubernetes.io/zone`.
                     maxLength: 317
@@ -2029,10 +2357,11 @@ spec:
                 - topologyKey
                 type: object
               replicas:
+                default: 3
                 description: |-
-                  Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
-                  the last brokers, and then deletes their pods and volumes. Cannot be set together with
-                  `pools`.
+                  Number of brokers. Can be changed with `kubectl scale` or an autoscaler. Lowering it drains
+                  the last brokers, and then deletes their pods and volumes. With `pools`, it is unused and
+                  must keep its default of 3.
                 format: int32
                 maximum: 1000.0
                 minimum: 1.0
@@ -2070,6 +2399,32 @@ spec:
                   message: must not exceed the limits, or the pods cannot start
                   reason: FieldValueInvalid
                   rule: '!has(self.requests) || !has(self.limits) || self.requests.all(n, !(n in self.limits) || !(self.requests[n] != string(self.requests[n]) || isQuantity(self.requests[n])) || !(self.limits[n] != string(self.limits[n]) || isQuantity(self.limits[n])) || (self.requests[n] != string(self.requests[n]) ? quantity(''0'').add(self.requests[n]) : quantity(self.requests[n])).compareTo((self.limits[n] != string(self.limits[n]) ? quantity(''0'').add(self.limits[n]) : quantity(self.limits[n]))) <= 0)'
+              rollout:
+                default:
+                  pauseAfterFirst: false
+                description: Pace at which a new image, pod template or static setting reaches the nodes.
+                properties:
+                  maxUnavailable:
+                    description: |-
+                      Maximum number of nodes that may be down at once, including nodes that are down for another
+                      reason. By default, as many nodes restart together as the brokers consider safe.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1.0
+                    type: integer
+                  pauseAfterFirst:
+                    default: false
+                    description: If true, a rollout waits after its first node until this is set to false.
+                    type: boolean
+                  soakSeconds:
+                    description: |-
+                      How long the first updated node must stay healthy before the others follow. Defaults to 120,
+                      unless the operator was installed with another `rolloutSoakSeconds`.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0.0
+                    type: integer
+                type: object
               storage:
                 description: |-
                   Persistent storage for each broker. Defaults to a 10Gi volume. Cannot be set together with
@@ -2083,6 +2438,13 @@ spec:
                     enum:
                     - Retain
                     - Delete
+                    type: string
+                  maxSize:
+                    description: |-
+                      Size up to which the volumes grow by themselves, such as `1Ti`. All volumes of the node pool
+                      grow by half when one is 80% full. The StorageClass must allow expansion. If unset, the
+                      volumes grow only with `size`.
+                    maxLength: 32
                     type: string
                   size:
                     default: 10Gi
@@ -2101,6 +2463,10 @@ spec:
                   message: must be a size of at least 100Mi, such as 100Gi
                   reason: FieldValueInvalid
                   rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi')) >= 0
+                - fieldPath: .maxSize
+                  message: must be a size that is not below storage.size, such as 1Ti
+                  reason: FieldValueInvalid
+                  rule: '!has(self.maxSize) || !isQuantity(self.size) || (isQuantity(self.maxSize) && quantity(self.maxSize).compareTo(quantity(self.size)) >= 0)'
               template:
                 description: Pod template for brokers. A pool's own `template` takes precedence.
                 properties:
@@ -2560,7 +2926,8 @@ spec:
                       topologySpreadConstraints:
                         description: |-
                           How the pods are spread across nodes and zones. By default, they are spread evenly across
-                          racks.
+                          racks. `spec.rack.spread` applies in addition, unless a `DoNotSchedule` constraint here has
+                          the same key.
                         items:
                           properties:
                             labelSelector:
@@ -2720,12 +3087,42 @@ spec:
                   message: takeOver leaves the objects where they are; set tieredStorage.url to the original cluster's URL, or remove takeOver to copy them
                   reason: FieldValueInvalid
                   rule: '!has(self.restoreFrom) || !has(self.restoreFrom.takeOver) || !self.restoreFrom.takeOver || !has(self.restoreFrom.url) || self.restoreFrom.url == self.url'
+              upgrade:
+                default:
+                  skipImageCheck: false
+                description: |-
+                  When to finalize an upgrade. By default, the feature level is held after a change of the
+                  image, so that a rollback stays possible.
+                properties:
+                  featureLevel:
+                    description: |-
+                      Raises `millrace.version` to this level, once all nodes are updated and all partitions are
+                      healthy. This cannot be undone, and images that lack the level are refused afterward.
+                    format: int32
+                    maximum: 32767.0
+                    minimum: 1.0
+                    type: integer
+                  finalizeAfterSeconds:
+                    description: |-
+                      Raises `millrace.version` to the highest level of the image, even beyond `featureLevel`,
+                      once the cluster has been Ready for this many seconds without interruption.
+                    format: int32
+                    maximum: 31536000.0
+                    minimum: 0.0
+                    type: integer
+                  skipImageCheck:
+                    default: false
+                    description: |-
+                      If true, a new image is rolled out without first running a Job that reads its feature
+                      levels. Use it only if that Job cannot run.
+                    type: boolean
+                type: object
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
               message: cannot be set together with spec.pools; set spec.pools[].replicas instead
               reason: FieldValueForbidden
-              rule: '!has(self.pools) || !has(self.replicas)'
+              rule: '!has(self.pools) || (has(self.replicas) ? self.replicas : 3) == 3'
             - fieldPath: .listeners
               message: networkPolicyPeers has no effect without a NetworkPolicy; remove it, or set networkPolicy.enabled to true
               reason: FieldValueInvalid
@@ -2828,6 +3225,12 @@ spec:
                       description: When the CA's certificate expires.
                       format: date-time
                       type: string
+                    previousServedUntil:
+                      description: |-
+                        For your own cluster CA: when the brokers stop presenting certificates from the replaced CA,
+                        at the latest. Clients must load the new `ca.crt` before then.
+                      format: date-time
+                      type: string
                     previousTrustedUntil:
                       description: Until when the most recently replaced CA remains trusted.
                       format: date-time
@@ -2848,10 +3251,7 @@ spec:
                 description: Kafka cluster ID. Taken from the volumes, or generated if they are empty.
                 type: string
               conditions:
-                description: |-
-                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
-                  while true. `TieredStorageReady` is present with `spec.tieredStorage`, and `Restored` with
-                  its `restoreFrom`.
+                description: Current conditions.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3087,6 +3487,12 @@ spec:
                       - reason
                       type: object
                     type: array
+                  id:
+                    default: ''
+                    description: |-
+                      Identifies this rolling restart. Setting the annotation `millrace.dev/force-restart` to this
+                      value restarts blocked brokers one at a time, even if partitions become unavailable.
+                    type: string
                   pending:
                     description: IDs of the brokers waiting to restart.
                     items:
@@ -3100,6 +3506,9 @@ spec:
                     enum:
                     - Restarting
                     - Blocked
+                    - Soaking
+                    - Paused
+                    - Failed
                     type: string
                   reason:
                     description: Why the brokers are being restarted.
@@ -3147,6 +3556,13 @@ spec:
               selector:
                 description: Label selector for the broker pods.
                 type: string
+              stableRevisions:
+                description: |-
+                  Revisions of the pods when all nodes were last up to date and ready. Nodes return to these
+                  revisions without a soak.
+                items:
+                  type: string
+                type: array
               superUsers:
                 description: |-
                   Super users on the brokers' client listeners. A name that is removed from the spec remains
@@ -3154,6 +3570,40 @@ spec:
                 items:
                   type: string
                 type: array
+              upgrade:
+                description: |-
+                  The image, the feature level, and whether a rollback is possible. Unset until the brokers
+                  have reported their level.
+                properties:
+                  featureLevel:
+                    description: The finalized level of `millrace.version`.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
+                    type: integer
+                  finalizesAt:
+                    description: When `finalizeAfterSeconds` will raise the level, if the cluster stays Ready.
+                    format: date-time
+                    type: string
+                  image:
+                    description: The accepted image, which the nodes run or are being updated to.
+                    type: string
+                  refusedImage:
+                    description: The requested image, if it lacks the finalized level.
+                    type: string
+                  rollbackImage:
+                    description: The previous image. While this is set, a rollback to that image is possible.
+                    type: string
+                  supportedFeatureLevel:
+                    description: The highest level that `image` supports. Unset until all nodes run that image.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
+                    type: integer
+                required:
+                - featureLevel
+                - image
+                type: object
             type: object
         title: KafkaCluster
         type: object

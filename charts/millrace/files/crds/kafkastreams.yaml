@@ -203,6 +203,67 @@ spec:
                 default: {}
                 description: Customization of the pods.
                 properties:
+                  objectMetadata:
+                    description: |-
+                      Labels and annotations for the objects that the operator creates. Later entries take
+                      precedence. A change that applies to pods restarts them.
+                    items:
+                      description: Labels and annotations for the objects of some or all kinds.
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            type: string
+                          description: Annotations to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                        kinds:
+                          description: The kinds of objects, such as `PersistentVolumeClaim`. Defaults to all, including pods.
+                          items:
+                            enum:
+                            - BackendTLSPolicy
+                            - Certificate
+                            - ConfigMap
+                            - Deployment
+                            - HTTPRoute
+                            - Job
+                            - KafkaUser
+                            - NetworkPolicy
+                            - PersistentVolumeClaim
+                            - Pod
+                            - PodDisruptionBudget
+                            - PodMonitor
+                            - Role
+                            - RoleBinding
+                            - Secret
+                            - Service
+                            - ServiceAccount
+                            - StatefulSet
+                            - TLSRoute
+                            type: string
+                          minItems: 1
+                          type: array
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                            type: string
+                          description: Labels to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                          - message: the operator sets app.kubernetes.io/name, instance, component and managed-by; use another label, such as app.kubernetes.io/part-of
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                      type: object
+                    maxItems: 20
+                    type: array
                   podOverrides:
                     description: |-
                       Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
