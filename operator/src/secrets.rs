@@ -130,18 +130,24 @@ impl SecretStore {
             _ => self.read_owned(name).await?,
         };
         secret.is_retained = true;
+        Ok(secret)
+    }
 
-        // Server-side apply would not remove a reference that an adoption has added.
-        if self.owner.ownership(&secret.metadata) == Ownership::Owned {
+    /// Removes the owner reference from one of the owner's Secrets. Server-side apply would not
+    /// remove a reference that an adoption has added.
+    pub async fn release(&self, name: &str) -> Result<(), Error> {
+        if let Some(secret) = self.get(name).await?
+            && self.owner.ownership(&secret.metadata) == Ownership::Owned
+        {
             let patch = Patch::Merge(serde_json::json!({ "metadata": {
                 "resourceVersion": secret.metadata.resource_version,
                 "labels": self.owner.labels,
                 "ownerReferences": null,
             }}));
             let released = self.api.patch(name, &merge_parameters(), &patch).await;
-            secret.metadata = released.map_err(|source| api_error(name, source))?.metadata;
+            released.map_err(|source| api_error(name, source))?;
         }
-        Ok(secret)
+        Ok(())
     }
 
     /// Writes the Secret unless it is up to date, and returns its resource version. Fails with a

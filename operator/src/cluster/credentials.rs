@@ -4,12 +4,12 @@
 use super::Error;
 use super::addresses::Addresses;
 use super::keystores::{self, KeystoreInputs, Keystores, Source};
+use crate::api::KafkaCluster;
 use crate::api::security::{AuthorityRole, AuthorityStatus};
 use crate::objects::{ClusterPlan, names};
 use crate::observed::ClusterSnapshot;
 use crate::pki::{
-    Authority, CERTIFICATE_KEY, Certificate, GeneratedAuthority, OwnAuthority, RotationPolicy,
-    client_files,
+    Authority, Certificate, GeneratedAuthority, OwnAuthority, RotationPolicy, client_files,
 };
 use crate::secrets::{SecretData, SecretStore, StoredSecret, random_password, short_hash};
 use jiff::Timestamp;
@@ -33,6 +33,18 @@ fn spec_names_secrets(plan: &ClusterPlan<'_>) -> bool {
         || spec.clients_ca.secret_name.is_some()
         || tiered.is_some_and(|tiered| tiered.credentials_ref.is_some())
         || !keystores::referenced_secrets(plan).is_empty()
+}
+
+/// Removes the owner references of the CAs that are to outlive the cluster.
+pub async fn enforce_retention(client: &Client, cluster: &KafkaCluster) -> Result<(), Error> {
+    for role in [AuthorityRole::Cluster, AuthorityRole::Clients] {
+        if cluster.spec.authority(role).generate_secret_owner_reference == Some(false) {
+            let store = SecretStore::of_cluster(client, cluster);
+            store.release(&cluster.authority_secret(role)).await?;
+            store.release(&cluster.trust_secret(role)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Brings the Secrets up to date. Files of removed listeners are kept until `is_rolled_out`,
@@ -207,7 +219,16 @@ impl CredentialSync<'_> {
         let source = Source::new(&name, Some(authority.data.clone()));
         self.publish(&source, &published, authority.history_entry())
             .await?;
-        Ok((source, own_status(role, &authority)))
+        if let Some(error) = &authority.signing_error {
+            self.problems.push(source.unusable(error));
+        }
+
+        let status = AuthorityStatus {
+            previous_trusted_until: authority.previous_trusted_until.map(Time),
+            previous_served_until: authority.previous_served_until.map(Time),
+            ..status(role, &authority.certificate)
+        };
+        Ok((source, Some(status)))
     }
 
     async fn generated_authority(
@@ -257,18 +278,6 @@ impl CredentialSync<'_> {
             Some(status),
         ))
     }
-}
-
-/// Returns the status of a user's CA. A clients CA may consist of `ca.crt` alone.
-fn own_status(role: AuthorityRole, authority: &OwnAuthority) -> Option<AuthorityStatus> {
-    let data = &authority.data;
-    let own = Certificate::from_secret(data, CERTIFICATE_KEY);
-    let certificates = own.or_else(|_| Authority::trusted(data)).ok()?;
-    Some(AuthorityStatus {
-        previous_trusted_until: authority.previous_trusted_until.map(Time),
-        previous_served_until: authority.previous_served_until.map(Time),
-        ..status(role, certificates.first()?)
-    })
 }
 
 fn status(role: AuthorityRole, certificate: &Certificate) -> AuthorityStatus {

@@ -37,7 +37,11 @@ impl Source {
         parse: impl FnOnce(&SecretData) -> Result<T, E>,
     ) -> Result<T, String> {
         let parsed = parse(self.data.as_ref()?);
-        parsed.map_err(|error| format!("cannot use Secret {}: {}", self.name, error.to_string()))
+        parsed.map_err(|error| self.unusable(&error))
+    }
+
+    pub fn unusable(&self, error: &impl ToString) -> String {
+        format!("cannot use Secret {}: {}", self.name, error.to_string())
     }
 }
 

@@ -1,13 +1,13 @@
 //! The first stage of a reconcile: combines the spec with the existing objects into a plan.
 //!
 //! This stage also makes the few writes that cannot wait for a valid spec: the racks of starting
-//! pods, the cluster IDs of claims, and the retention of volumes.
+//! pods, the cluster IDs of claims, and the retention of volumes and CAs.
 
 use super::addresses::Addresses;
 use super::bucket_credentials::BucketCredentials;
 use super::context::ClusterReconciler;
 use super::identity::{self, ClusterId};
-use super::{Error, claims, node_pools, pod_annotations, racks, spread, volumes};
+use super::{Error, claims, credentials, node_pools, pod_annotations, racks, volumes};
 use crate::api::cluster::ScaleDownPhase;
 use crate::api::{KafkaCluster, validation};
 use crate::object_key::ObjectKey;
@@ -87,11 +87,13 @@ impl ClusterReconciler {
             inter_broker_tls: TlsMode::next(cluster.spec.inter_broker.tls, tls_modes),
             bucket_credentials: bucket_credentials.describe(),
             eviction_blocker: None,
+            pending_pods: 0,
+            deferred_nodes: BTreeSet::new(),
         };
         volumes::enforce_retention(&self.client, &plan, &snapshot).await?;
+        credentials::enforce_retention(&self.client, cluster).await?;
 
         let stranded = self.state.update_stranded_pods(&plan, &snapshot);
-        plan.spreading_pools = spread::spreading_pools(&plan, &stranded, &snapshot);
         self.plan_volume_growth(&mut plan, &snapshot).await;
 
         let assignments =

@@ -3,6 +3,7 @@
 use super::plan::{COMPONENT, GatewayPlan, METRICS_PORT, REGISTRY_PORT, REST_PORT, secret_name};
 use super::secret::HTTPS_TRUSTSTORE;
 use super::settings::{self, FILES_DIRECTORY};
+use crate::objects::names::REGISTRY_USER;
 use crate::objects::{Kind, Manifest, render_properties};
 use crate::workload::{Workload, native_resources};
 use serde_json::{Value, json};
@@ -21,8 +22,6 @@ pub const KINDS: [Kind; 10] = [
     Kind::HttpRoute,
 ];
 
-/// The registry's name in Kafka. The gateway's transactional id starts with it too.
-const REGISTRY_USER: &str = "millrace-schema-registry";
 const CONFIG_DIRECTORY: &str = "/etc/millrace/config";
 const CONFIG_FILE: &str = "gateway.properties";
 /// How long a terminating pod keeps serving, so that the Service stops routing to it first.

@@ -22,6 +22,10 @@ pub const OPERATOR_PORT: u16 = 9646;
 /// The common names in the certificates from the internal CA.
 pub const OPERATOR_COMMON_NAME: &str = "operator";
 pub const BROKER_COMMON_NAME: &str = "broker";
+/// The schema registry's name in Kafka. The gateway's transactional id starts with it too.
+pub const REGISTRY_USER: &str = "millrace-schema-registry";
+/// The operator's name in Kafka when it calls the schema registry.
+pub const SCHEMA_OPERATOR_USER: &str = "millrace-schema-operator";
 
 /// The default DNS domain of a Kubernetes cluster. Brokers advertise names without it.
 pub const CLUSTER_DOMAIN: &str = "cluster.local";

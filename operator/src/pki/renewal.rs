@@ -2,7 +2,8 @@
 //!
 //! The old key is gone by the time the operator sees the change, so it cannot cross-sign the new
 //! one. Instead, both CAs are trusted for a while. Servers keep their old certificates for the
-//! first half of that time, in which clients load the new CA.
+//! first half of that time, in which clients load the new CA. The transition begins only once the
+//! new CA can sign, and the old CA stays trusted until then.
 //!
 //! **Invariant:** a CA that has once been distrusted is trusted again only through `ca.crt`.
 
@@ -25,6 +26,10 @@ const MAX_SERVED_S: i64 = 90 * DAY_S;
 pub struct OwnAuthority {
     /// The user's Secret, extended with the replaced CAs.
     pub data: SecretData,
+    /// The CA to show in the status. After an unusable renewal, this is still the old CA.
+    pub certificate: Certificate,
+    /// The reason why a Secret that is meant to sign cannot do so.
+    pub signing_error: Option<Error>,
     pub previous_trusted_until: Option<Timestamp>,
     pub previous_served_until: Option<Timestamp>,
     history: SignerHistory,
@@ -64,23 +69,38 @@ impl OwnAuthority {
         let now_s = now.as_second();
         let mut trusted = Authority::trusted(secret)?;
         let mut history = SignerHistory::load(spec, published);
-        history.record(TrustedSigner::find(secret, &trusted), &trusted, now_s);
-        history.previous.retain(|previous| {
-            spec.trust_previous != Some(false) && now_s < previous.trusted_until_s(spec)
-        });
+        let signing_error = signing_error(secret, history.current.is_some());
+        let trusts_previous = spec.trust_previous != Some(false);
 
-        // Brokers can trust an intermediate CA without its root, but OpenSSL's clients cannot.
+        // An unusable renewal replaces no CA, but it must not prevent a revocation.
+        let keeps_signer = signing_error.is_some() && trusts_previous;
+        if !keeps_signer {
+            history.record(TrustedSigner::find(secret, &trusted), &trusted, now_s);
+        }
+        history.previous.retain(|previous| {
+            // A CA that `ca.crt` covers needs no transition, and is distrusted when it leaves.
+            trusts_previous
+                && now_s < previous.trusted_until_s(spec)
+                && !previous.signer.is_covered_by(&trusted)
+        });
+        history.previous.truncate(MAX_PREVIOUS);
+
+        // A clients CA may consist of `ca.crt` alone.
+        let chain = Certificate::from_secret(secret, CERTIFICATE_KEY).unwrap_or_default();
+        let mut certificate = chain.first().unwrap_or(&trusted[0]).clone();
+        if let Some(kept) = &history.current
+            && !kept.is_covered_by(&trusted)
+        {
+            certificate = kept.certificate.clone();
+            trusted.push(kept.trusted_certificate(role));
+        }
+
         let is_for_servers = role == AuthorityRole::Cluster;
         let mut served = Vec::new();
         for previous in &history.previous {
-            let signer = &previous.signer;
-            if is_for_servers {
-                trusted.push(signer.anchor.clone());
-            } else {
-                trusted.push(signer.certificate.clone());
-            }
+            trusted.push(previous.signer.trusted_certificate(role));
             if is_for_servers && now_s < previous.served_until_s(spec) {
-                served.push(signer.certificate.clone());
+                served.push(previous.signer.certificate.clone());
             }
         }
 
@@ -93,6 +113,8 @@ impl OwnAuthority {
         let time = |second| Timestamp::from_second(second).ok();
         Ok(OwnAuthority {
             data,
+            certificate,
+            signing_error,
             previous_trusted_until: latest.and_then(|latest| time(latest.trusted_until_s(spec))),
             previous_served_until: latest
                 .filter(|_| is_for_servers)
@@ -106,6 +128,16 @@ impl OwnAuthority {
         let history = serde_json::json!(self.history).to_string();
         [(HISTORY_KEY.to_owned(), history.into())].into()
     }
+}
+
+/// Returns why the Secret cannot sign, unless it serves only as a list of trusted CAs.
+fn signing_error(secret: &SecretData, has_signed: bool) -> Option<Error> {
+    let error = Authority::from_secret(secret).err()?;
+    let has_wrong_key = matches!(error, Error::KeyMismatch | Error::UnsupportedKey);
+    let has_certificate = secret
+        .get(CERTIFICATE_KEY)
+        .is_some_and(|pem| !pem.is_empty());
+    (has_wrong_key || (has_signed && has_certificate)).then_some(error)
 }
 
 impl SignerHistory {
@@ -122,12 +154,6 @@ impl SignerHistory {
     }
 
     fn record(&mut self, current: Option<TrustedSigner>, trusted: &[Certificate], now_s: i64) {
-        let is_covered = |signer: &TrustedSigner| {
-            trusted
-                .iter()
-                .any(|other| other.is_same_authority(&signer.anchor))
-        };
-
         self.current = match (self.current.take(), current) {
             (Some(signer), Some(new))
                 if !new.certificate.is_same_authority(&signer.certificate) =>
@@ -139,18 +165,27 @@ impl SignerHistory {
                 self.previous.insert(0, replaced);
                 Some(new)
             }
-            // The Secret cannot sign while only its key has been updated.
-            (old, new) => new.or(old.filter(is_covered)),
+            (old, new) => new.or(old.filter(|signer| signer.is_covered_by(trusted))),
         };
-
-        // A CA that `ca.crt` still covers needs no transition, and is distrusted when it leaves.
-        self.previous
-            .retain(|previous| !is_covered(&previous.signer));
-        self.previous.truncate(MAX_PREVIOUS);
     }
 }
 
 impl TrustedSigner {
+    fn is_covered_by(&self, trusted: &[Certificate]) -> bool {
+        trusted
+            .iter()
+            .any(|other| other.is_same_authority(&self.anchor))
+    }
+
+    /// Brokers can trust an intermediate CA without its root, but OpenSSL's clients cannot.
+    fn trusted_certificate(&self, role: AuthorityRole) -> Certificate {
+        if role == AuthorityRole::Cluster {
+            self.anchor.clone()
+        } else {
+            self.certificate.clone()
+        }
+    }
+
     /// Returns the Secret's CA if it can sign and chains to one of `trusted`.
     fn find(secret: &SecretData, trusted: &[Certificate]) -> Option<TrustedSigner> {
         let certificate = Authority::from_secret(secret).ok()?.certificate;

@@ -14,6 +14,7 @@ use crate::dependent::Outcome;
 use crate::gateway::{self, REGISTRY_PORT};
 use crate::http::{Endpoint, basic_authorization};
 use crate::object_key::ObjectKey;
+use crate::objects::names::SCHEMA_OPERATOR_USER;
 use crate::objects::{Kind, Manifest};
 use crate::workload::{Interruption, Workload, WorkloadContext};
 use kube::Api;
@@ -24,8 +25,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The operator's name in Kafka when it calls the registry.
-const USER_NAME: &str = "millrace-schema-operator";
 /// The registry retries a change for 20 seconds while its writer fails over.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
 
@@ -72,7 +71,7 @@ pub async fn endpoint(
     }
     if listener.authentication.is_some() {
         let password = password(context, applier, cluster, listener).await?;
-        endpoint.authorization = Some(basic_authorization(USER_NAME, &password));
+        endpoint.authorization = Some(basic_authorization(SCHEMA_OPERATOR_USER, &password));
     }
     Ok(endpoint)
 }
@@ -151,7 +150,7 @@ async fn password(
 fn user_manifest(workload: &Workload, cluster: &KafkaCluster, listener: &Listener) -> Manifest {
     let mut spec = json!({
         "clusterRef": { "name": workload.key.name },
-        "userName": USER_NAME,
+        "userName": SCHEMA_OPERATOR_USER,
         "authentication": { "type": listener.authentication_type() },
         "listener": listener.name,
     });

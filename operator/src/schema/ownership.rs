@@ -90,23 +90,23 @@ pub fn check_topic_owner(
     Err(Outcome::rejected(ADOPTION_NOT_ALLOWED, message))
 }
 
-/// Returns the size of the subject with one more version, if the namespace's allowance has room.
-/// The registry applies no allowance, because the operator is an administrator.
-pub fn size_with_new_version(
-    schema: &KafkaSchema,
-    owners: &Owners,
-    is_new_subject: bool,
-) -> Result<usize, Outcome> {
-    let mut bytes = VERSION_OVERHEAD_BYTES + schema.spec.schema.len();
+/// Returns the size of the subject with one more version, apart from that version's text.
+pub fn size_without_new_text(schema: &KafkaSchema, owners: &Owners, is_new_subject: bool) -> usize {
+    let mut bytes = VERSION_OVERHEAD_BYTES;
     for reference in &schema.spec.references {
         bytes += reference.name.len() + reference.subject.len();
     }
     if !is_new_subject {
         bytes += owners.size_of(schema.subject());
     }
+    bytes
+}
 
+/// Checks that the namespace's allowance lets the subject grow to `bytes`. The registry applies no
+/// allowance, because the operator is an administrator.
+pub fn check_allowance(schema: &KafkaSchema, owners: &Owners, bytes: usize) -> Result<(), Outcome> {
     if schema.is_local() || bytes <= owners.size_limit(schema, schema.subject()) {
-        return Ok(bytes);
+        return Ok(());
     }
     let message = format!(
         "the schemas of this namespace fill its allowance in the registry of KafkaCluster {}; ask \

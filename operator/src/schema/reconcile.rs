@@ -22,12 +22,15 @@ use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use std::sync::Arc;
 
+/// The longest text that the registry stores for one version.
+const MAX_STORED_BYTES: usize = 512 << 10;
+
 pub struct SchemaReconciler {
     context: Arc<WorkloadContext>,
     schemas: NameIndex<KafkaSchema>,
     ledger: OwnershipLedger<KafkaSchema>,
     topics: TopicOwners,
-    /// An applier caches one set of objects for each owner, and the context's has the gateway's.
+    /// The context's applier would evict the gateway's cache entry, which covers KafkaUsers too.
     applier: Applier,
     validation: ValidationCache,
 }
@@ -143,7 +146,8 @@ impl SchemaReconciler {
         let registered = match subject.look_up().await? {
             Some(registered) => registered,
             None => {
-                let bytes = ownership::size_with_new_version(schema, &owners, is_new)?;
+                let bytes = ownership::size_without_new_text(schema, &owners, is_new);
+                ownership::check_allowance(schema, &owners, bytes + schema.spec.schema.len())?;
                 self.register(&subject, cluster, bytes).await?
             }
         };
@@ -191,17 +195,25 @@ impl SchemaReconciler {
         &self,
         subject: &SubjectClient<'_>,
         cluster: &KafkaCluster,
-        bytes: usize,
+        bytes_without_text: usize,
     ) -> Result<RegisteredVersion, Interruption> {
         let schema = subject.schema;
-        subject.register().await?;
+        let id = subject.register().await?;
         tracing::info!(schema = %ObjectKey::of(schema), "registered a new version");
+
+        // A tenant can make the lookup fail or miss, by changing the subject in the meantime.
+        let found = subject.look_up().await;
+        let text_bytes = match &found {
+            Ok(Some(version)) if version.id == id => version.schema.len(),
+            _ => MAX_STORED_BYTES,
+        };
+        let bytes = bytes_without_text + text_bytes;
         self.ledger
             .reserve_bytes(cluster, schema, schema.subject(), bytes, bytes)
             .await?;
 
         let missing = Outcome::waiting("Registering", "the registry does not show the new version");
-        Ok(subject.look_up().await?.ok_or(missing)?)
+        Ok(found?.ok_or(missing)?)
     }
 }
 

@@ -23,6 +23,13 @@ pub struct SubjectClient<'a> {
 pub struct RegisteredVersion {
     pub id: i32,
     pub version: i32,
+    /// The stored text, which normalization can make many times longer than the submitted one.
+    pub schema: String,
+}
+
+#[derive(Deserialize)]
+struct RegisterResponse {
+    id: i32,
 }
 
 #[derive(Deserialize)]
@@ -50,8 +57,10 @@ impl SubjectClient<'_> {
         optional(self.post_schema("").await)
     }
 
-    pub async fn register(&self) -> Result<(), http::Error> {
-        self.post_schema::<Value>("/versions").await.map(drop)
+    /// Adds the spec's schema as a version, and returns the schema's ID.
+    pub async fn register(&self) -> Result<i32, http::Error> {
+        let response: RegisterResponse = self.post_schema("/versions").await?;
+        Ok(response.id)
     }
 
     /// Returns the level of the subjects that have none of their own.

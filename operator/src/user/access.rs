@@ -7,6 +7,7 @@ use crate::api::{KafkaCluster, KafkaUser};
 use crate::dependent::Dependent as _;
 use crate::dependent::ledger::{Owners, Recorded};
 use crate::dependent::owner::{self, Contender};
+use crate::objects::names::{REGISTRY_USER, SCHEMA_OPERATOR_USER};
 use kube::ResourceExt as _;
 
 /// The name of every client that does not authenticate.
@@ -52,7 +53,8 @@ pub fn is_reserved(name: &str, cluster: &KafkaCluster) -> bool {
         .flat_map(|authorization| &authorization.super_users)
         .chain(on_brokers);
     let principals = KafkaUser::principals_of(name);
-    name == ANONYMOUS || super_users.any(|super_user| principals.contains(super_user))
+    [ANONYMOUS, REGISTRY_USER, SCHEMA_OPERATOR_USER].contains(&name)
+        || super_users.any(|super_user| principals.contains(super_user))
 }
 
 /// Returns whether the rule is within the namespace's grants. This bounds deny rules too, because

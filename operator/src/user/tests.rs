@@ -48,6 +48,8 @@ fn other_namespace_gets_only_ordinary_names_within_its_grant() {
         ("shop", "shop.root"),
         ("shop", "shop.admin"),
         ("ops", "ANONYMOUS"),
+        ("ops", "millrace-schema-operator"),
+        ("ops", "millrace-schema-registry"),
         ("bank", "bank.app"),
     ] {
         assert_eq!(access(namespace, name), None, "{namespace}/{name}");

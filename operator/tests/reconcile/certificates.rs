@@ -1,7 +1,8 @@
 //! Renewals of the user's own CAs, retained CAs, and certificates from a cert-manager issuer.
 
-use crate::harness::{CLUSTER, Fault, Harness, STATEFUL_SET, ready_condition};
+use crate::harness::{CLUSTER, Fault, Harness, SERVER_ERROR, STATEFUL_SET, ready_condition};
 use crate::user::{SECRET, USER};
+use crate::waiting_changes::eviction_blocker;
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
@@ -50,6 +51,18 @@ fn with_issuer(bootstrap_host: &str) -> Value {
         "bootstrap": { "advertisedHost": bootstrap_host },
     });
     spec
+}
+
+/// Acts as cert-manager.
+fn sign_certificate(harness: &Harness) {
+    let ready = json!({
+        "type": "Ready",
+        "status": "True",
+        "observedGeneration": harness.get(CERTIFICATE)["metadata"]["generation"],
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    harness.patch(CERTIFICATE, json!({ "status": { "conditions": [ready] } }));
+    issue(harness, ISSUED_SECRET);
 }
 
 async fn wait_for_message(harness: &Harness, text: &str) {
@@ -129,6 +142,43 @@ async fn renewed_cluster_ca_is_published_before_brokers_and_the_gateway_use_it()
 }
 
 #[tokio::test(start_paused = true)]
+async fn renewal_with_the_old_key_stalls_and_locks_out_no_client() {
+    let harness = Harness::without_broker();
+    let old = issue(&harness, OWN_CA);
+    let spec = json!({ "clientsCa": { "secretName": "company-ca" } });
+    harness.create_ready_cluster(with_mutual_tls(spec)).await;
+    let status = || harness.get(CLUSTER)["status"]["certificateAuthorities"].take();
+    let before = status();
+
+    let old_key = harness.get(OWN_CA)["data"]["tls.key"].take();
+    let new = issue(&harness, OWN_CA);
+    harness.patch(OWN_CA, json!({ "data": { "tls.key": old_key } }));
+    wait_for_message(&harness, "its tls.key does not belong").await;
+    let trusted = secret_text(&harness, BROKER_FILES, "clients-ca.crt");
+    assert_eq!(trusted, format!("{new}{old}"));
+    assert_eq!(status(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_or_invalid_cluster_retains_its_ca() {
+    for mut spec in [
+        json!({ "paused": true }),
+        json!({ "image": "not an image" }),
+    ] {
+        let harness = Harness::without_broker();
+        harness
+            .create_ready_cluster(with_mutual_tls(json!({})))
+            .await;
+        let is_retained = || !harness.owned_by(CLUSTER).concat().contains("clients-ca");
+        assert!(!is_retained());
+
+        spec["clientsCa"] = json!({ "generateSecretOwnerReference": false });
+        harness.patch_spec(CLUSTER, spec);
+        harness.wait_until("the CA is retained", is_retained).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn retained_ca_outlives_its_cluster_and_serves_the_next() {
     const CA: &str = "secrets/events-cluster-ca";
     let harness = Harness::without_broker();
@@ -168,14 +218,7 @@ async fn listener_waits_for_its_issuer_and_follows_renewals() {
     );
     assert_eq!(requested["spec"]["ipAddresses"], json!(["192.0.2.1"]));
 
-    let ready = json!({
-        "type": "Ready",
-        "status": "True",
-        "observedGeneration": requested["metadata"]["generation"],
-        "lastTransitionTime": "2026-01-01T00:00:00Z",
-    });
-    harness.patch(CERTIFICATE, json!({ "status": { "conditions": [ready] } }));
-    issue(&harness, ISSUED_SECRET);
+    sign_certificate(&harness);
     harness.wait_for_object(STATEFUL_SET).await;
     harness.sync_stateful_set();
     harness.wait_for_reason(CLUSTER, "Ready").await;
@@ -203,4 +246,88 @@ async fn missing_cert_manager_is_reported() {
     });
     harness.create(CLUSTER, with_issuer("kafka.example.com"));
     wait_for_message(&harness, "install cert-manager").await;
+}
+
+fn with_host_template(template: Option<&str>) -> Value {
+    let mut spec = with_issuer("kafka.test");
+    spec["replicas"] = json!(3);
+    spec["rollout"] = json!({ "maxUnavailable": 1 });
+    spec["listeners"][0]["configuration"]["advertisedHostTemplate"] = json!(template);
+    spec
+}
+
+async fn with_issued_certificate() -> Harness {
+    let harness = Harness::without_broker();
+    let all = [0, 1, 2];
+    let impact = json!({ "restartable": all, "restartableAlone": all, "metadataLeader": 2 });
+    harness.admin.set("/restart-impact", Ok(impact));
+    harness.create(CLUSTER, with_host_template(Some("old-{nodeId}.test")));
+    harness.wait_for_object(CERTIFICATE).await;
+    sign_certificate(&harness);
+    harness.wait_for_object(STATEFUL_SET).await;
+    harness.sync_stateful_set();
+    harness.run_for_secs(3).await;
+    harness
+}
+
+#[tokio::test(start_paused = true)]
+async fn brokers_move_to_new_names_only_after_one_certificate_has_them_all() {
+    let harness = with_issued_certificate().await;
+    let names = || harness.get(CERTIFICATE)["spec"]["dnsNames"].to_string();
+    for template in ["refused-{nodeId}.test", "new-{nodeId}.test"] {
+        harness.patch_spec(CLUSTER, with_host_template(Some(template)));
+        harness.run_for_secs(3).await;
+        assert_eq!(harness.list("pods").len(), 3);
+    }
+    let requested = names();
+    assert!(!requested.contains("refused"), "{requested}");
+
+    sign_certificate(&harness);
+    for _ in 0..3 {
+        harness.run_for_secs(3).await;
+        assert_eq!(harness.list("pods").len(), 2);
+        assert_eq!(names(), requested);
+        harness.sync_stateful_set();
+    }
+    harness
+        .wait_until("only the new names", || !names().contains("old"))
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn certificate_changes_only_when_all_load_balancers_have_addresses() {
+    let harness = with_issued_certificate().await;
+    let before = harness.get(CERTIFICATE);
+    harness.patch_spec(CLUSTER, with_host_template(None));
+    for id in 0..3 {
+        assert_eq!(harness.get(CERTIFICATE), before);
+        let status = json!({ "loadBalancer": { "ingress": [{ "ip": format!("10.0.0.{id}") }] } });
+        harness.patch(
+            &format!("services/events-tls-{id}"),
+            json!({ "status": status }),
+        );
+        harness.run_for_secs(3).await;
+    }
+    assert_eq!(
+        harness.get(CERTIFICATE)["spec"]["ipAddresses"][2],
+        "10.0.0.2"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn recreated_pod_gets_its_address_while_the_webhook_is_down() {
+    const POD: &str = "pods/events-broker-1";
+    let harness = with_issued_certificate().await;
+    harness.api.inject(|request| {
+        (request.key.path() == CERTIFICATE && request.is_apply).then_some(SERVER_ERROR)
+    });
+    harness.patch_spec(CLUSTER, with_host_template(Some("new-{nodeId}.test")));
+    harness.delete(POD);
+    wait_for_message(&harness, "waiting for cert-manager: ").await;
+    harness.run_for_secs(1).await;
+    assert_eq!(eviction_blocker(&harness), "a broker is not ready");
+
+    harness.sync_stateful_set();
+    let has_address = || harness.get(POD).to_string().contains("new-1.test");
+    harness.wait_until("the address", has_address).await;
 }

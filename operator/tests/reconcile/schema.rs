@@ -149,6 +149,17 @@ async fn tenant_cannot_fill_the_registry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tenant_is_charged_for_the_stored_text() {
+    let harness = with_schema(TENANT_SCHEMA).await;
+    harness.registry.lock().normalized = Some("a".repeat(500_000));
+    let spec = |version| json!({ "schema": "a".repeat(version) });
+    for version in 2..=16 {
+        edit(&harness, TENANT_SCHEMA, spec(version), "Ready").await;
+    }
+    edit(&harness, TENANT_SCHEMA, spec(17), "TooManySchemas").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn failing_or_emptied_registry_is_reported_and_gets_no_schema() {
     let harness = with_schema(SCHEMA).await;
     harness.registry.lock().failure = Some(403);

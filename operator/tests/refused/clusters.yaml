@@ -377,6 +377,15 @@
 # says: parentRefs needs type: tlsRoute
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: clusterIP, configuration: {parentRefs: [{name: edge}], advertisedHostTemplate: "kafka-{nodeId}.test", bootstrap: {advertisedHost: kafka.test}}}]}}
 ---
+# says: a key must be a name such as
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{labels: {cost center: x}}]}}
+---
+# says: a key must be a name such as
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{annotations: {example.com/team/name: x}}]}}
+---
+# says: should match
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{labels: {team: data platform}}]}}
+---
 # says: the prefix millrace.dev/ is reserved
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{annotations: {millrace.dev/cluster-id: other}}]}}
 ---

@@ -925,6 +925,10 @@ spec:
                               maxProperties: 64
                               type: object
                               x-kubernetes-validations:
+                              - message: 'a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them'
+                                messageExpression: '''%s: a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them''.format([self.filter(k, !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'') && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                                reason: FieldValueInvalid
+                                rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.matches('^[-a-z0-9.]{254}')))
                               - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
                                 reason: FieldValueForbidden
                                 rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
@@ -963,6 +967,10 @@ spec:
                               maxProperties: 64
                               type: object
                               x-kubernetes-validations:
+                              - message: 'a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them'
+                                messageExpression: '''%s: a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them''.format([self.filter(k, !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'') && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                                reason: FieldValueInvalid
+                                rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.matches('^[-a-z0-9.]{254}')))
                               - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
                                 reason: FieldValueForbidden
                                 rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
@@ -1613,6 +1621,10 @@ spec:
                       maxProperties: 64
                       type: object
                       x-kubernetes-validations:
+                      - message: 'a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them'
+                        messageExpression: '''%s: a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them''.format([self.filter(k, !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'') && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                        reason: FieldValueInvalid
+                        rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.matches('^[-a-z0-9.]{254}')))
                       - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
                         reason: FieldValueForbidden
                         rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
@@ -1651,6 +1663,10 @@ spec:
                       maxProperties: 64
                       type: object
                       x-kubernetes-validations:
+                      - message: 'a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them'
+                        messageExpression: '''%s: a key must be a name such as cost-center or example.com/cost-center: an optional lowercase domain, and at most 63 letters and digits, with -, _ or . between them''.format([self.filter(k, !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'') && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                        reason: FieldValueInvalid
+                        rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.matches('^[-a-z0-9.]{254}')))
                       - message: the prefix millrace.dev/ is reserved for the operator; use your own domain
                         reason: FieldValueForbidden
                         rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
@@ -3440,6 +3456,11 @@ spec:
                   - name
                   type: object
                 maxItems: 100
+                type: array
+              previousRevisions:
+                description: Revisions that the last finished rollout has replaced. A return to them needs no soak.
+                items:
+                  type: string
                 type: array
               replicas:
                 default: 0

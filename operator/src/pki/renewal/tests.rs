@@ -92,6 +92,36 @@ fn revoked_signer_stays_revoked_when_the_spec_is_reverted() {
 }
 
 #[test]
+fn unusable_renewal_postpones_the_transition_but_no_revocation() {
+    let [old, partner, new] = [None; 3].map(new_ca);
+    let trusts =
+        |data: SecretData, expected: &SecretData| data[TRUSTED_KEY] == expected[TRUSTED_KEY];
+    for (key, content) in [
+        (PRIVATE_KEY_KEY, old[PRIVATE_KEY_KEY].clone()),
+        (PRIVATE_KEY_KEY, b"encrypted".to_vec()),
+        (CERTIFICATE_KEY, b"truncated".to_vec()),
+    ] {
+        let mut unusable = new.clone();
+        unusable.insert(key.to_owned(), content);
+        let mut cluster = Cluster::new(AuthorityRole::Clients, &also_trusting(&old, &partner));
+        assert!(trusts(
+            cluster.reconcile(&unusable, 0),
+            &also_trusting(&new, &old)
+        ));
+        assert!(cluster.accepts(&old, &new, 40));
+        assert!(!cluster.accepts(&old, &new, 71));
+
+        let mut cluster = Cluster::new(AuthorityRole::Clients, &old);
+        cluster.reconcile(&unusable, 0);
+        for trust_previous in [false, true] {
+            cluster.spec["trustPrevious"] = json!(trust_previous);
+            assert!(trusts(cluster.reconcile(&unusable, 0), &new));
+        }
+        assert!(!cluster.accepts(&old, &new, 0));
+    }
+}
+
+#[test]
 fn any_other_ca_is_distrusted_when_it_leaves() {
     let [root, partner, new, newer] = [None; 4].map(new_ca);
     let [old, sibling] = [Some(&root); 2].map(new_ca);

@@ -11,6 +11,8 @@ pub struct FakeRegistry {
     /// The text of each version, by subject.
     pub subjects: BTreeMap<String, Vec<String>>,
     pub levels: BTreeMap<String, Value>,
+    /// The text that lookups return in place of the submitted one.
+    pub normalized: Option<String>,
     /// The number of successful changes.
     pub writes: usize,
     /// The HTTP status with which all requests fail.
@@ -32,6 +34,7 @@ impl FakeRegistry {
         let segments = Vec::from_iter(path.split('/').skip(1));
         let body = request.body.unwrap_or_default();
         let text = body["schema"].as_str().unwrap_or_default();
+        let stored = self.normalized.as_deref().unwrap_or(text);
 
         let found = match (request.method.as_str(), &segments[..]) {
             ("GET", ["config"]) => Some(json!({ "compatibilityLevel": "BACKWARD" })),
@@ -57,7 +60,7 @@ impl FakeRegistry {
                 .subjects
                 .get(subject)
                 .and_then(|versions| versions.iter().position(|known| known == text))
-                .map(|index| json!({ "version": index + 1, "id": index + 101 })),
+                .map(|index| json!({ "version": index + 1, "id": index + 101, "schema": stored })),
             ("POST", &["subjects", subject, "versions"]) => return self.register(subject, text),
             other => panic!("unexpected request: {other:?}"),
         };
