@@ -64,8 +64,6 @@ pub struct DesiredObjects<'a> {
 #[derive(Clone, Copy, Hash)]
 pub enum Pruning<'a> {
     Disabled,
-    /// Keeps everything that running pods may still need.
-    OnlyDisruptionBudgets,
     AllExcept(&'a [(Kind, String)]),
 }
 
@@ -74,7 +72,6 @@ impl Pruning<'_> {
     fn includes(self, kind: Kind, name: String) -> bool {
         match self {
             Pruning::Disabled => false,
-            Pruning::OnlyDisruptionBudgets => kind == Kind::PodDisruptionBudget,
             Pruning::AllExcept(kept) => kind != Kind::StatefulSet && !kept.contains(&(kind, name)),
         }
     }
@@ -113,10 +110,13 @@ fn unavailable_kind(manifest: &Manifest, status: &Status) -> Error {
     }
 }
 
+/// The UID of a resource, and the kinds of its objects that are synced together.
+type SyncKey = (String, Vec<Kind>);
+
 pub struct Applier {
     client: Client,
-    /// For the UID of each converged resource, a hash of the inputs and the time of its last sync.
-    converged: Mutex<HashMap<String, (u64, Instant)>>,
+    /// For each converged set of objects, a hash of the inputs and the time of its last sync.
+    converged: Mutex<HashMap<SyncKey, (u64, Instant)>>,
 }
 
 impl Applier {
@@ -134,15 +134,21 @@ impl Applier {
         let mut hasher = DefaultHasher::new();
         (desired, &owner.annotations).hash(&mut hasher);
         let uid = &owner.reference.uid;
+        let key = (uid.clone(), desired.kinds.to_vec());
         let hash = hasher.finish();
         if self
             .unexpired()
-            .get(uid)
+            .get(&key)
             .is_some_and(|(last, _)| *last == hash)
         {
             return Ok(false);
         }
-        self.unexpired().remove(uid);
+
+        // This sync may undo an earlier one with which it shares a kind.
+        self.unexpired().retain(|(other, kinds), _| {
+            other != uid || !kinds.iter().any(|kind| desired.kinds.contains(kind))
+        });
+
         let mut has_changed = false;
         let mut deferred = DeferredError::default();
         for &kind in desired.kinds {
@@ -170,7 +176,7 @@ impl Applier {
             return Err(error);
         }
         if !has_changed {
-            self.unexpired().insert(uid.clone(), (hash, Instant::now()));
+            self.unexpired().insert(key, (hash, Instant::now()));
         }
         Ok(has_changed)
     }
@@ -234,7 +240,7 @@ impl Applier {
     }
 
     /// Returns the entries that have not expired.
-    fn unexpired(&self) -> MutexGuard<'_, HashMap<String, (u64, Instant)>> {
+    fn unexpired(&self) -> MutexGuard<'_, HashMap<SyncKey, (u64, Instant)>> {
         let mut entries = self.converged.lock();
         entries.retain(|_, (_, synced_at)| synced_at.elapsed() < RESYNC_INTERVAL);
         entries

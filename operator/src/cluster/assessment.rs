@@ -7,10 +7,12 @@ use super::context::ClusterReconciler;
 use super::observe::Observations;
 use super::planning::PlannedCluster;
 use super::roll::{self, PodStates};
-use super::{evictions, status};
+use super::stable_revisions::StableRevisions;
+use super::{evictions, spread, status};
 use crate::object_key::ObjectKey;
 use crate::objects::ClusterPlan;
 use crate::observed::ClusterSnapshot;
+use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 /// The state of a cluster's pods and brokers.
@@ -19,6 +21,25 @@ pub struct BrokerAssessment {
     pub observations: Observations,
     /// Why no broker may be evicted at the moment.
     pub eviction_blocker: Option<&'static str>,
+}
+
+impl BrokerAssessment {
+    /// Fills in the parts of the plan that depend on the state of the brokers.
+    pub fn complete_plan(&self, planned: &mut PlannedCluster<'_>) {
+        let PlannedCluster {
+            plan,
+            snapshot,
+            stranded,
+            ..
+        } = planned;
+        let PodStates { new, gate, .. } = &self.pod_states;
+        let existing = BTreeSet::from_iter(evictions::existing_nodes(plan, snapshot));
+
+        plan.eviction_blocker = self.eviction_blocker;
+        plan.pending_pods = new.intersection(&existing).count();
+        plan.deferred_nodes = &(new & &gate.held) - &existing;
+        plan.spreading_pools = spread::spreading_pools(plan, stranded, snapshot);
+    }
 }
 
 impl ClusterReconciler {
@@ -31,12 +52,14 @@ impl ClusterReconciler {
         } = planned;
         let key = ObjectKey::of(plan.cluster);
         let mut pod_states = self.classify_pods(plan, snapshot, addresses);
+        pod_states.new = self.find_new_nodes(plan, &pod_states, snapshot).await;
 
         let mut observations = self.observe(plan, &pod_states, snapshot).await;
         let rollout = RolloutInputs {
             plan,
             snapshot,
             pod_states: &pod_states,
+            stable: StableRevisions::of(plan.cluster),
             serving: &observations.health.serving,
             default_soak_seconds: self.settings.rollout_soak_seconds,
         };
@@ -55,6 +78,29 @@ impl ClusterReconciler {
         }
     }
 
+    async fn find_new_nodes(
+        &self,
+        plan: &ClusterPlan<'_>,
+        pod_states: &PodStates,
+        snapshot: &ClusterSnapshot,
+    ) -> BTreeSet<i32> {
+        let existing = BTreeSet::from_iter(evictions::existing_nodes(plan, snapshot));
+        let mut new = &pod_states.unavailable - &existing;
+
+        // Only the brokers can tell a new node from a member whose volume is being replaced.
+        let mut blank = Vec::from_iter(&pod_states.unavailable & &existing);
+        blank.retain(|id| {
+            let mut claims = snapshot.claims.values();
+            claims.all(|claim| claim.id != Some(*id) || claim.is_blank())
+        });
+        if !blank.is_empty()
+            && let Ok(impact) = self.fetch_restart_impact(blank.clone(), snapshot).await
+        {
+            new.extend(blank.iter().filter(|id| impact.unregistered.contains(id)));
+        }
+        new
+    }
+
     async fn eviction_blocker(
         &self,
         plan: &ClusterPlan<'_>,
@@ -67,11 +113,12 @@ impl ClusterReconciler {
             return Some("a broker would lose its deleted volume claim");
         }
 
-        let existing = evictions::existing_nodes(plan, snapshot);
-        let states = evictions::without_waiting_changes(pod_states, &existing, plan, snapshot);
+        let mut existing = evictions::existing_nodes(plan, snapshot);
+        existing.retain(|id| !pod_states.new.contains(id));
+        let states = evictions::without_waiting_changes(pod_states, plan, snapshot);
         let is_rolling = !states.outdated.is_empty();
         if !is_rolling && evictions::would_lose_address(pod_states, addresses, snapshot) {
-            return Some("an evicted broker would get no address for one of its listeners");
+            return Some("an evicted broker would lose its address on a listener");
         }
 
         // The request makes every broker report, so it is not repeated while the cluster is

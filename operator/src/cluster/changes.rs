@@ -8,6 +8,7 @@ use super::credentials::{self, Credentials};
 use super::roll::{PodStates, RollAction};
 use super::{Error, claim_metadata, pod_annotations, volumes};
 use crate::apply::{DesiredObjects, Owner, Pruning, check_creation};
+use crate::object_key::ObjectKey;
 use crate::objects::{ClusterPlan, Kind, Manifest, names, tls_routes};
 use crate::observed::ClusterSnapshot;
 
@@ -57,6 +58,16 @@ impl Progress {
         }
         Ok(None)
     }
+
+    /// Like `absorb`, for a result that says whether an object was written.
+    fn absorb_sync(
+        &mut self,
+        result: Result<bool, Error>,
+        rejections: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        self.has_written |= self.absorb(result, rejections)? == Some(true);
+        Ok(())
+    }
 }
 
 impl ClusterReconciler {
@@ -79,6 +90,7 @@ impl ClusterReconciler {
 
         // A Certificate is checked before its Secret is read, so that Ready covers what is copied.
         let requested = self.request_certificates(state).await;
+        let are_issued = matches!(requested, Ok(None));
         let pending_certificate = progress.absorb(requested, rejections)?.flatten();
 
         // A broker's certificate must name its address before that address lets it start.
@@ -105,6 +117,7 @@ impl ClusterReconciler {
         rejections.extend(bucket_credentials.problem.clone());
 
         let can_start_pods = addresses.pending_service.is_none()
+            && (are_issued || snapshot.sets.is_empty())
             && is_copied
             && !plan.is_image_pending()
             && !bucket_credentials.are_missing()
@@ -120,31 +133,30 @@ impl ClusterReconciler {
         progress.absorb(labeled, rejections)?;
 
         let applied = self
-            .apply_objects(plan, snapshot, can_start_pods, rejections)
+            .apply_objects(state, can_start_pods, &mut progress, rejections)
             .await;
-        let applied = progress.absorb(applied, rejections)?;
-        progress.has_written = applied == Some(true);
+        let is_applied = progress.absorb(applied, rejections)? == Some(true);
 
         // Until the StatefulSet update is in effect, recreated pods would use the old template.
         let is_observed = snapshot.sets.values().all(|set| set.is_generation_observed);
-        if applied == Some(false) && can_start_pods && is_observed {
+        if is_applied && !progress.has_written && is_observed {
             progress.roll_action = self.roll(plan.cluster, pod_states, snapshot).await?;
         }
         Ok(progress)
     }
 
-    /// Expands volumes, and then applies and prunes the cluster's objects. Returns whether it
-    /// expanded or applied anything. Unless `can_start_pods`, the brokers keep their settings and
-    /// pod template, so that one that restarts still comes up.
+    /// Expands volumes, and then applies and prunes the cluster's objects. Returns whether that
+    /// included the StatefulSets. Unless `can_start_pods`, the brokers keep their settings and pod
+    /// template, so that one that restarts still comes up.
     async fn apply_objects(
         &self,
-        plan: &ClusterPlan<'_>,
-        snapshot: &ClusterSnapshot,
-        can_start_pods: bool,
+        state: &ClusterState<'_>,
+        mut can_start_pods: bool,
+        progress: &mut Progress,
         rejections: &mut Vec<String>,
     ) -> Result<bool, Error> {
+        let ClusterState { plan, snapshot, .. } = *state;
         let namespace = &plan.namespace();
-        let owner = Owner::new(plan.cluster, names::labels(&plan.name()));
         let mut plan = plan.clone();
 
         // The node pools of a deleted cluster would look like running pools that the spec has
@@ -159,13 +171,18 @@ impl ClusterReconciler {
 
         // An expansion starts no pod, so it waits for no other change.
         let can_expand = plan.decided_id().is_some();
+        let disks = self.state.disk_report(&ObjectKey::of(plan.cluster));
+        let free_bytes = disks.map(|disks| disks.free_bytes()).unwrap_or_default();
         for pool in plan
             .pools
             .iter_mut()
             .filter(|pool| can_expand && !pool.is_removed())
         {
-            match volumes::expand(&self.client, namespace, pool, snapshot).await {
-                Ok(true) => return Ok(true),
+            match volumes::expand(&self.client, namespace, pool, snapshot, &free_bytes).await {
+                Ok(true) => {
+                    progress.has_written = true;
+                    return Ok(false);
+                }
                 // Continue with the current volume size.
                 Err(error) if error.needs_user_action() => {
                     rejections.push(format!("{error}; {}", volumes::expansion_remedy(pool)));
@@ -184,12 +201,56 @@ impl ClusterReconciler {
                     && outdated.contains(&&manifest.name)
             });
         let dry_run = self.check_creations(namespace, &successors).await;
-        let can_start_pods = can_start_pods && dry_run.is_ok();
-
-        if !can_start_pods {
-            manifests.retain(|it| !matches!(it.kind, Kind::ConfigMap | Kind::StatefulSet));
-        }
+        can_start_pods &= dry_run.is_ok();
         manifests.extend(tls_routes(&plan, snapshot));
+
+        // The budget waits for no other object, and its rejection holds back none.
+        let sync = |kinds: &'static [Kind], may_prune| {
+            self.sync_kinds(state, &manifests, kinds, may_prune)
+        };
+        let budget = sync(&[Kind::PodDisruptionBudget], true).await;
+        progress.absorb_sync(budget, rejections)?;
+
+        // Brokers must not restart onto addresses that lead nowhere. Without StatefulSets, there
+        // is no working template to keep.
+        let exposed = sync(&[Kind::Service, Kind::TlsRoute], can_start_pods).await;
+        can_start_pods &= match &exposed {
+            Err(Error::Rejected { .. } | Error::Terminating { .. }) => snapshot.sets.is_empty(),
+            result => result.is_ok(),
+        };
+        progress.absorb_sync(exposed, rejections)?;
+
+        let access = sync(&[Kind::ServiceAccount, Kind::NetworkPolicy], can_start_pods);
+        progress.has_written |= access.await?;
+        if can_start_pods {
+            progress.has_written |= sync(&[Kind::ConfigMap, Kind::StatefulSet], true).await?;
+        }
+        if plan.has_pod_monitors {
+            let monitor = sync(&[Kind::PodMonitor], true).await;
+            progress.absorb_sync(monitor, rejections)?;
+        }
+        dry_run?;
+
+        // Deletions come last, because an error in another object would also stop the recreation.
+        if can_start_pods {
+            for pool in plan.pools.iter().filter(|pool| !pool.is_removed()) {
+                volumes::delete_outdated(&self.client, &plan, pool, snapshot).await?;
+            }
+            progress.has_written |= !successors.is_empty();
+        }
+        Ok(can_start_pods)
+    }
+
+    /// Applies the manifests of these kinds, and returns whether an object has changed.
+    async fn sync_kinds(
+        &self,
+        state: &ClusterState<'_>,
+        manifests: &[Manifest],
+        kinds: &'static [Kind],
+        may_prune: bool,
+    ) -> Result<bool, Error> {
+        let ClusterState { plan, snapshot, .. } = *state;
+        let owner = Owner::new(plan.cluster, names::labels(&plan.name()));
 
         // A node pool's ConfigMap is needed for as long as its StatefulSet exists.
         let kept = Vec::from_iter(
@@ -199,25 +260,16 @@ impl ClusterReconciler {
                 .map(|name| (Kind::ConfigMap, name.clone())),
         );
         let desired = DesiredObjects {
-            kinds: &[self.observed.kinds(), &[Kind::TlsRoute]].concat(),
-            manifests: &manifests,
-            pruning: if can_start_pods {
+            kinds,
+            manifests,
+            pruning: if may_prune {
                 Pruning::AllExcept(&kept)
             } else {
-                Pruning::OnlyDisruptionBudgets
+                Pruning::Disabled
             },
             watched: Some(&snapshot.objects),
         };
-        let has_applied = self.applier.sync(&owner, &desired).await?;
-        dry_run?;
-
-        // Deletions come last, because an error in another object would also stop the recreation.
-        if can_start_pods {
-            for pool in plan.pools.iter().filter(|pool| !pool.is_removed()) {
-                volumes::delete_outdated(&self.client, &plan, pool, snapshot).await?;
-            }
-        }
-        Ok(has_applied || !successors.is_empty())
+        self.applier.sync(&owner, &desired).await
     }
 
     async fn check_creations(&self, namespace: &str, manifests: &[Manifest]) -> Result<(), Error> {

@@ -16,9 +16,6 @@ pub struct ClusterReconciler {
     pub client: Client,
     pub observed: Arc<ObjectCache>,
     pub applier: Applier,
-    /// An applier caches one set of objects for each resource, so the check's Job has its own.
-    pub image_check_applier: Applier,
-    pub certificate_applier: Applier,
     pub state: StateCache,
     pub validation: ValidationCache,
     pub clients: Arc<KafkaClients>,
@@ -45,8 +42,6 @@ impl ClusterReconciler {
         let client = runtime.scope.client.clone();
         ClusterReconciler {
             applier: Applier::new(client.clone()),
-            image_check_applier: Applier::new(client.clone()),
-            certificate_applier: Applier::new(client.clone()),
             client,
             observed,
             state: StateCache::default(),

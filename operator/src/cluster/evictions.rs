@@ -12,6 +12,7 @@ use super::broker_admin::{Error, RestartImpact};
 use super::roll::PodStates;
 use crate::objects::ClusterPlan;
 use crate::observed::ClusterSnapshot;
+use std::collections::BTreeMap;
 
 /// Keeps a request's URL below the admin port's limit of 16 KiB.
 const MAX_BROKERS_PER_REQUEST: usize = 1_000;
@@ -24,7 +25,7 @@ pub fn existing_nodes(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec
         let replicas = set.map_or(0, |(_, set)| set.replicas);
         nodes.extend(pool.ids().filter(|id| {
             // A new cluster allows no eviction until all of its nodes have started.
-            snapshot.sets.is_empty()
+            (snapshot.sets.is_empty() && snapshot.pods.is_empty())
                 || id - pool.first_id < replicas
                 || snapshot.claims.values().any(|claim| claim.id == Some(*id))
         }));
@@ -32,29 +33,33 @@ pub fn existing_nodes(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec
     nodes
 }
 
-/// Returns the states of the `existing` nodes, as they would be without the changes that have not
+/// Returns the states as they would be without the new nodes, and without the changes that have not
 /// reached the StatefulSets. Restarts begin only after that, so the budget still closes first.
 pub fn without_waiting_changes(
     states: &PodStates,
-    existing: &[i32],
     plan: &ClusterPlan<'_>,
     snapshot: &ClusterSnapshot,
 ) -> PodStates {
     let mut states = states.clone();
-    states.unavailable.retain(|id| existing.contains(id));
+    states.unavailable.retain(|id| !states.new.contains(id));
 
     let desired = plan.revisions();
     for pod in snapshot.pods.values() {
-        let applied = snapshot.set_of(&pod.pool).map(|(_, set)| &set.revision);
-        if applied == Some(&pod.revision) && applied != desired.get(&pod.id) {
+        let Some((_, set)) = snapshot.set_of(&pod.pool) else {
+            continue;
+        };
+        if set.revision != pod.revision {
+            // An evicted pod would get the StatefulSet's revision, even if the spec was reverted.
+            states.outdated.insert(pod.id);
+        } else if desired.get(&pod.id) != Some(&set.revision) {
             states.outdated.remove(&pod.id);
         }
     }
     states
 }
 
-/// Returns whether a recreated pod would wait for an address that the running pod has. Its load
-/// balancer may have lost the address, or a waiting change may have removed the listener.
+/// Returns whether a recreated pod would not get an address that the running pod has. Its load
+/// balancer may have lost the address, or a waiting change may have replaced or removed it.
 pub fn would_lose_address(
     states: &PodStates,
     addresses: &Addresses,
@@ -66,9 +71,10 @@ pub fn would_lose_address(
         // A pod also keeps the address of a listener that was reverted before it took effect.
         .filter(|pod| addresses.pending_service.is_some() || states.outdated.contains(&pod.id))
         .any(|pod| {
-            let known = Vec::from_iter(addresses.of_broker(pod.id).map(|(listener, _)| listener));
-            let mut listeners = pod.addresses.keys();
-            listeners.any(|listener| !known.contains(&listener.as_str()))
+            let known = BTreeMap::from_iter(addresses.of_broker(pod.id));
+            pod.addresses
+                .iter()
+                .any(|(listener, address)| known.get(listener.as_str()) != Some(address))
         })
 }
 

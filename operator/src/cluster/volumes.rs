@@ -18,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::Client;
 use kube::api::{Api, ApiResource, Patch, PatchParams, Preconditions, PropagationPolicy};
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// Stops Kubernetes from deleting claims that the spec wants to keep. This cannot wait until the
 /// StatefulSet is applied, because a cluster that is stuck or paused may be deleted next.
@@ -42,20 +43,32 @@ pub async fn enforce_retention(
     Ok(())
 }
 
-/// Requests the node pool's size for its smaller volumes. Returns whether it wrote anything.
+/// Requests the node pool's size for its smaller volumes. Returns whether it wrote anything, or
+/// the first rejection after it has tried all of them.
 pub async fn expand(
     client: &Client,
     namespace: &str,
     pool: &PlannedNodePool,
     snapshot: &ClusterSnapshot,
+    free_bytes: &BTreeMap<i32, u128>,
 ) -> Result<bool, Error> {
     let size = &pool.spec.storage.size;
+    let mut bound = Vec::from_iter(bound_claims(pool, snapshot));
+    sort_fullest_first(&mut bound, free_bytes);
+
     let mut has_written = false;
-    for (name, claim) in bound_claims(pool, snapshot) {
+    let mut rejection = None;
+    for (name, claim) in bound {
         // This also lowers a request that the storage system has been unable to meet.
         if size_of(&claim.capacity) < bytes(size) && size_of(&claim.size) != bytes(size) {
             let patch = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
-            claims::patch(client, namespace, name, patch).await?;
+            match claims::patch(client, namespace, name, patch).await {
+                Err(error) if error.needs_user_action() => {
+                    rejection.get_or_insert(error);
+                    continue;
+                }
+                result => result?,
+            }
             tracing::info!(
                 namespace,
                 claim = name,
@@ -65,7 +78,15 @@ pub async fn expand(
             has_written = true;
         }
     }
-    Ok(has_written)
+    rejection.map_or(Ok(has_written), Err)
+}
+
+/// A storage quota may have room for only some of the claims. Unreported disks come last.
+fn sort_fullest_first(claims: &mut [(&String, &ObservedClaim)], free_bytes: &BTreeMap<i32, u128>) {
+    claims.sort_by_key(|(_, claim)| {
+        let reported = claim.id.and_then(|id| free_bytes.get(&id));
+        reported.copied().unwrap_or(u128::MAX)
+    });
 }
 
 /// Tells the user how to take back an expansion that was rejected.
@@ -269,4 +290,21 @@ pub fn bound_claims<'a>(
 
 fn size_of(quantity: &Option<Quantity>) -> Option<u128> {
     quantity.as_ref().and_then(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fullest_disk_is_expanded_first() {
+        let name = String::new();
+        let claims = [0, 1, 2].map(|id| ObservedClaim {
+            id: Some(id),
+            ..ObservedClaim::default()
+        });
+        let mut named = claims.each_ref().map(|claim| (&name, claim));
+        sort_fullest_first(&mut named, &[(1, 900), (2, 5)].into());
+        assert_eq!(named.map(|(_, claim)| claim.id), [2, 1, 0].map(Some));
+    }
 }

@@ -142,11 +142,16 @@ impl GatewayReconciler {
         let image = &context.images.gateway_image;
         let (mut manifests, revision) = objects::build(plan, image, &secret.version());
         manifests.extend(http_route::build(plan, &secret.trusted));
-        context.sync(workload, &self.kinds, &manifests).await?;
-        let url = |port| plan.url(&workload.name(), port);
-        status.url = Some(url(REST_PORT));
-        status.schema_registry_url = spec.schema_registry.then(|| url(REGISTRY_PORT));
-        status.certificates = secret.trusted.chunks(1).map(Certificate::to_pem).collect();
+        let synced = context.sync(workload, &self.kinds, &manifests).await;
+
+        // The pods serve despite a rejected route, but another owner's Service is never published.
+        if matches!(synced, Ok(()) | Err(Error::Rejected { .. })) {
+            let url = |port| plan.url(&workload.name(), port);
+            status.url = Some(url(REST_PORT));
+            status.schema_registry_url = spec.schema_registry.then(|| url(REGISTRY_PORT));
+            status.certificates = secret.trusted.chunks(1).map(Certificate::to_pem).collect();
+        }
+        synced?;
 
         let outcome = context
             .rollout(workload, &pods, &revision, spec.replicas)

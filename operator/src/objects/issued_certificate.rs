@@ -1,25 +1,12 @@
 //! The cert-manager Certificate of a listener that has an `issuerRef`.
 
 use super::{ClusterPlan, Kind, Manifest, names};
-use crate::api::listener::{Listener, ListenerType};
+use crate::api::listener::Listener;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-pub fn build(plan: &ClusterPlan<'_>, listener: &Listener, mut hosts: BTreeSet<String>) -> Manifest {
-    // A public CA refuses the names of a Service, which the clients of these listeners do not use.
-    if matches!(
-        listener.kind,
-        ListenerType::LoadBalancer | ListenerType::TlsRoute
-    ) {
-        let service = names::listener_service(&plan.name(), &listener.name);
-        let external = &hosts - &names::service_hosts(&service, &plan.namespace());
-        // A Certificate needs a name even while the load balancers have no addresses.
-        if !external.is_empty() {
-            hosts = external;
-        }
-    }
-
+pub fn build(plan: &ClusterPlan<'_>, listener: &Listener, hosts: &BTreeSet<String>) -> Manifest {
     let name = names::issued_certificate(&plan.name(), &listener.name);
     let mut spec = json!({
         "secretName": name,

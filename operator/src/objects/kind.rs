@@ -34,7 +34,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// A cluster's kinds that are built into Kubernetes, in the order of creation.
+    /// A cluster's kinds that are built into Kubernetes.
     pub const BUILT_IN: [Kind; 6] = [
         Kind::ServiceAccount,
         Kind::ConfigMap,

@@ -91,10 +91,6 @@ impl ObjectCache {
         }
     }
 
-    pub fn kinds(&self) -> &[Kind] {
-        &self.kinds
-    }
-
     pub fn is_watched(&self, kind: Kind) -> bool {
         self.kinds.contains(&kind)
     }

@@ -1,6 +1,7 @@
 //! The Gateway API routes of listeners and of the console.
 
 use crate::harness::{CLUSTER, Fault, Harness, STATEFUL_SET, ready_condition};
+use crate::waiting_changes::{eviction_blocker, with_drainable_cluster};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
@@ -93,12 +94,15 @@ async fn routes_follow_the_hosts_that_brokers_advertise() {
 
 #[tokio::test(start_paused = true)]
 async fn missing_crd_affects_only_clusters_with_routes_and_can_be_installed_later() {
-    let harness = Harness::without_broker();
+    let harness = with_drainable_cluster(json!({})).await;
     let not_found = Fault::Reject(StatusCode::NOT_FOUND);
     harness
         .api
         .inject(move |request| (request.key.resource == "tlsroutes").then_some(not_found));
-    harness.create_ready_cluster(json!({})).await;
+    harness.delete("services/events-bootstrap");
+    harness.run_for_secs(3).await;
+    harness.wait_for_reason(CLUSTER, "Configuring").await;
+    let set = harness.get(STATEFUL_SET);
 
     harness.patch_spec(CLUSTER, routed("kafka-{nodeId}.test"));
     let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
@@ -106,8 +110,13 @@ async fn missing_crd_affects_only_clusters_with_routes_and_can_be_installed_late
         message.contains("install the CRDs of Gateway API"),
         "{message}"
     );
+    harness.run_for_secs(3).await;
+    assert_eq!(harness.get(STATEFUL_SET), set);
+    assert_eq!(eviction_blocker(&harness), Value::Null);
+
     harness.api.clear_faults();
     harness.wait_for_object(BROKER_ROUTE).await;
+    assert_ne!(harness.get(STATEFUL_SET), set);
 }
 
 #[tokio::test(start_paused = true)]
@@ -137,4 +146,22 @@ async fn console_route_is_reported_and_verifies_https_backends() {
     harness.wait_for_deletion(policy).await;
     harness.patch_spec(CLUSTER, json!({ "gateway": null }));
     harness.wait_for_deletion(CONSOLE_ROUTE).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn gateway_is_published_although_its_route_is_rejected() {
+    let harness = Harness::without_broker();
+    harness.api.inject(|request| {
+        (request.key.resource == "httproutes").then_some(Fault::Reject(StatusCode::NOT_FOUND))
+    });
+    let route = json!({ "parentRefs": [{ "name": "edge" }], "hostnames": ["console.test"] });
+    let gateway = json!({ "tls": true, "schemaRegistry": true, "httpRoute": route });
+    harness.create(CLUSTER, json!({ "gateway": gateway }));
+
+    let status = || harness.get(CLUSTER)["status"]["gateway"].take();
+    let is_rejected = || status().to_string().contains("install the CRDs");
+    harness.wait_until("the rejection", is_rejected).await;
+    assert!(status()["url"].is_string());
+    assert!(status()["schemaRegistryUrl"].is_string());
+    assert!(status()["certificates"][0].is_string());
 }

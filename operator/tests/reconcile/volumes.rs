@@ -124,6 +124,9 @@ async fn rejected_expansion_can_be_taken_back() {
         harness.get(CLUSTER)["status"]["pools"][0]["volumes"]["size"],
         "10Gi"
     );
+    let next = harness.get("persistentvolumeclaims/data-events-broker-2");
+    assert_eq!(next["spec"]["resources"]["requests"]["storage"], "9Ti");
+
     harness.patch_spec(CLUSTER, json!({ "storage": null }));
     harness.wait_for_reason(CLUSTER, "Ready").await;
 }

@@ -6,9 +6,10 @@ use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 const BUDGET: &str = "poddisruptionbudgets/events";
+const CANARY: &str = "pods/events-broker-0";
 const CLAIM: &str = "persistentvolumeclaims/data-events-broker-1";
 
-async fn with_drainable_cluster(spec: Value) -> Harness {
+pub async fn with_drainable_cluster(spec: Value) -> Harness {
     let harness = Harness::without_broker();
     let impact = json!({ "restartable": [], "restartableAlone": [0, 1, 2], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(impact));
@@ -39,7 +40,7 @@ async fn edit(harness: &Harness, spec: Value) {
     harness.run_for_secs(3).await;
 }
 
-fn eviction_blocker(harness: &Harness) -> Value {
+pub fn eviction_blocker(harness: &Harness) -> Value {
     harness.get(BUDGET)["metadata"]["annotations"]["millrace.dev/evictions-blocked"].take()
 }
 
@@ -77,7 +78,7 @@ async fn broker_that_would_get_no_address_is_not_evicted() {
         let harness = with_drainable_cluster(listener("public", "clusterIP")).await;
         edit(&harness, listener(name, "loadBalancer")).await;
         let reason = eviction_blocker(&harness).to_string();
-        assert!(reason.contains("would get no address"), "{reason}");
+        assert!(reason.contains("would lose its address"), "{reason}");
     }
 }
 
@@ -124,5 +125,70 @@ async fn stateful_set_is_not_deleted_unless_it_can_be_created_again() {
             uid.is_string() && *uid != set["metadata"]["uid"]
         };
         harness.wait_until("a new StatefulSet", is_recreated).await;
+    }
+}
+
+fn forbid_writes(harness: &Harness, resource: &'static str) {
+    harness.api.inject(move |request| {
+        let is_rejected = request.key.resource == resource && request.is_controller_write();
+        is_rejected.then_some(Fault::Reject(StatusCode::FORBIDDEN))
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_service_holds_back_the_template_and_blocks_no_eviction() {
+    let harness = with_drainable_cluster(json!({})).await;
+    let set = harness.get(STATEFUL_SET);
+    forbid_writes(&harness, "services");
+    edit(&harness, listener("public", "clusterIP")).await;
+    harness.wait_for_reason(CLUSTER, "Rejected").await;
+    assert_eq!(harness.get(STATEFUL_SET), set);
+    assert_eq!(eviction_blocker(&harness), Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn broker_is_not_evicted_onto_the_address_of_a_waiting_change() {
+    let mut spec = listener("public", "clusterIP");
+    let harness = with_drainable_cluster(spec.clone()).await;
+    forbid_writes(&harness, "services");
+    spec["listeners"][0]["port"] = json!(9095);
+    edit(&harness, spec).await;
+    let reason = eviction_blocker(&harness).to_string();
+    assert!(reason.contains("would lose its address"), "{reason}");
+}
+
+/// Returns a cluster in which only `CANARY` has the template of the StatefulSet.
+async fn with_canary() -> Harness {
+    let harness = with_drainable_cluster(json!({})).await;
+    edit(&harness, listener("public", "internal")).await;
+    harness.delete(CANARY);
+    harness.sync_stateful_set();
+    harness
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_revert_blocks_evictions() {
+    let harness = with_canary().await;
+    let set = harness.get(STATEFUL_SET);
+    forbid_writes(&harness, "statefulsets");
+    edit(&harness, json!({ "listeners": null })).await;
+    assert_eq!(harness.get(STATEFUL_SET), set);
+    assert_eq!(
+        eviction_blocker(&harness),
+        "a rolling restart is in progress"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_budget_or_monitor_does_not_block_a_revert() {
+    for resource in ["poddisruptionbudgets", "podmonitors"] {
+        let harness = with_canary().await;
+        harness.crash_pod(CANARY);
+        forbid_writes(&harness, resource);
+        harness.delete(&format!("{resource}/events"));
+        edit(&harness, json!({ "listeners": null })).await;
+        harness.sync_stateful_set();
+        harness.wait_for_deletion(CANARY).await;
+        harness.wait_for_reason(CLUSTER, "Rejected").await;
     }
 }

@@ -7,10 +7,14 @@ use crate::cluster::context::ClusterReconciler;
 use crate::events::latest_warning;
 use crate::objects::{ClusterPlan, Kind, Manifest, image_check};
 use crate::workload::WorkloadPod;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use millrace_client::wire::features::MILLRACE_VERSION;
 use std::collections::BTreeMap;
+
+/// The time that a node autoscaler gets to make room for the pod.
+const SCHEDULING_GRACE: SignedDuration = SignedDuration::from_mins(5);
 
 impl ClusterReconciler {
     /// Starts the check of the requested image unless it has started, and returns its state.
@@ -50,7 +54,7 @@ impl ClusterReconciler {
             pruning: Pruning::AllExcept(&[]),
             watched: None,
         };
-        self.image_check_applier.sync(owner, &desired).await?;
+        self.applier.sync(owner, &desired).await?;
         Ok(())
     }
 }
@@ -62,6 +66,7 @@ fn owner(plan: &ClusterPlan<'_>) -> Owner {
 /// Returns `None` if the pod checks another image, or was evicted without a result.
 fn read_report(pod: Pod, image: &str) -> Option<ImageReport> {
     let report = output(&pod).map(parse);
+    let may_get_node = may_get_node(&pod);
     let pod = WorkloadPod::from(pod);
     if pod.revision != image || pod.is_terminating {
         return None;
@@ -69,8 +74,21 @@ fn read_report(pod: Pod, image: &str) -> Option<ImageReport> {
     if report.is_some() || pod.has_ended {
         return report;
     }
-    let problem = pod.describe_problem();
-    Some(problem.map_or(ImageReport::Pending, ImageReport::Failed))
+    Some(match pod.describe_problem() {
+        None => ImageReport::Pending,
+        Some(cause) if may_get_node => ImageReport::Unscheduled(cause),
+        Some(cause) => ImageReport::Failed(cause),
+    })
+}
+
+fn may_get_node(pod: &Pod) -> bool {
+    let has_node = pod
+        .spec
+        .as_ref()
+        .is_some_and(|spec| spec.node_name.is_some());
+    let created_at = pod.metadata.creation_timestamp.as_ref();
+    !has_node
+        && created_at.is_some_and(|at| Timestamp::now().duration_since(at.0) < SCHEDULING_GRACE)
 }
 
 /// Returns the message of a successful check. The pod's phase is not used, because an injected

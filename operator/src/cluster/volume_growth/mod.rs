@@ -28,6 +28,15 @@ pub struct DiskReport {
     polled_at: Instant,
 }
 
+impl DiskReport {
+    pub fn free_bytes(&self) -> BTreeMap<i32, u128> {
+        self.by_broker
+            .iter()
+            .map(|(id, disk)| (*id, disk.free_bytes))
+            .collect()
+    }
+}
+
 pub fn is_enabled(pool: &PlannedNodePool) -> bool {
     pool.spec.storage.max_size.is_some()
 }
