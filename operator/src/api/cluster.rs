@@ -380,6 +380,9 @@ pub struct KafkaClusterStatus {
     /// revisions without a soak.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable_revisions: Vec<String>,
+    /// Revisions that the last finished rollout has replaced. A return to them needs no soak.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previous_revisions: Vec<String>,
     /// The image, the feature level, and whether a rollback is possible. Unset until the brokers
     /// have reported their level.
     #[serde(default, skip_serializing_if = "Option::is_none")]

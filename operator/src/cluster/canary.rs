@@ -1,41 +1,45 @@
 //! Decides how far a new revision may spread. `roll.rs` then decides which restarts are safe.
 //!
-//! A revision is *stable* if it is in `status.stableRevisions`, which the operator records whenever
-//! all nodes are up to date and ready. Any other desired revision is *on trial*. It goes to one
+//! A desired revision is *on trial* unless it is one of the [`StableRevisions`]. It goes to one
 //! node, the *canary*, which must stay healthy for the soak time. The other nodes follow in
-//! batches, and each batch waits until all updated nodes are ready.
+//! batches, and each batch waits until all updated nodes are ready. A scale-up waits like a batch.
 //!
 //! A restart that brings a node no revision on trial is never held. That covers a reverted spec, a
 //! new address and a missing rack.
 //!
 //! Only the soak timer is in memory, so a restart of the operator repeats the soak.
 
+use super::restart_override::RestartOverride;
 use super::roll::PodStates;
-use crate::api::KafkaCluster;
-use crate::api::rollout::FORCE_RESTART_ANNOTATION;
+use super::stable_revisions::StableRevisions;
+use crate::api::cluster::RollStatus;
 use crate::objects::ClusterPlan;
 use crate::observed::{ClusterSnapshot, ObservedPod};
-use crate::secrets::short_hash;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// A smaller cluster grows at once, because its new replication defaults need the added brokers.
+const MIN_BROKERS_TO_HOLD_SCALE_UP: usize = 3;
+/// A first restart that is blocked for this long may need the added brokers, so they start.
+const BLOCKED_SCALE_UP_DELAY: Duration = Duration::from_secs(60);
 
 /// The limits on the next restarts. The default has no limits.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RolloutGate {
     pub stage: RolloutStage,
-    /// The outdated nodes that must keep their revision for now.
+    /// The nodes that must not get their desired revision yet.
     pub held: BTreeSet<i32>,
+    /// The unavailable nodes that the rollout does not wait for: new ones, and those declared dead.
+    pub skipped: BTreeSet<i32>,
     /// The maximum number of available nodes that may restart now.
     pub max_batch: Option<usize>,
     /// Whether the user has overridden the brokers' approval.
     pub is_forced: bool,
     /// The desired revisions of the node pools.
     pub revisions: BTreeSet<String>,
-    /// The next value of `status.stableRevisions`.
-    pub stable_revisions: Vec<String>,
+    /// The stable revisions for the next status.
+    pub stable: StableRevisions,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,12 +78,15 @@ pub struct SoakTimer {
     /// The UID of the canary's pod, and since when it has been healthy.
     healthy_since: Option<(String, Instant)>,
     is_complete: bool,
+    /// Since when the brokers have refused the restart of a first node.
+    blocked_since: Option<Instant>,
 }
 
 pub struct RolloutInputs<'a> {
     pub plan: &'a ClusterPlan<'a>,
     pub snapshot: &'a ClusterSnapshot,
     pub pod_states: &'a PodStates,
+    pub stable: StableRevisions,
     /// The nodes that serve, according to the latest answer from the brokers.
     pub serving: &'a BTreeSet<i32>,
     pub default_soak_seconds: u32,
@@ -94,20 +101,6 @@ struct TrialNodes<'a> {
     is_replacing: bool,
 }
 
-/// Identifies one rolling restart toward one set of revisions.
-pub fn roll_id(started_at: &Time, revisions: &BTreeSet<String>) -> String {
-    short_hash(&format!("{} {revisions:?}", started_at.0))
-}
-
-fn is_forced(cluster: &KafkaCluster, revisions: &BTreeSet<String>) -> bool {
-    let status = cluster.status.as_ref();
-    let Some(roll) = status.and_then(|status| status.roll.as_ref()) else {
-        return false;
-    };
-    let id = roll_id(&roll.started_at, revisions);
-    cluster.annotations().get(FORCE_RESTART_ANNOTATION) == Some(&id)
-}
-
 impl RolloutInputs<'_> {
     /// Advances the soak, and returns the limits on the next restarts.
     pub fn gate(&self, soak: &mut SoakTimer, now: Instant) -> RolloutGate {
@@ -118,39 +111,85 @@ impl RolloutInputs<'_> {
             soak.revisions.clone_from(&revisions);
         }
 
-        let trial = self.trial_nodes(&desired);
+        let forced = RestartOverride::of(self.plan.cluster, &revisions);
+        let mut skipped = self.pod_states.new.clone();
+        if let Some(forced) = &forced {
+            skipped.extend(&forced.dead_nodes & &self.pod_states.unavailable);
+        }
+        let down = self.pod_states.unavailable.difference(&skipped).count();
+
+        let mut on_trial = desired;
+        on_trial.retain(|_, revision| !self.stable.contains(revision));
+        let trial = self.trial_nodes(&on_trial, &skipped);
         let stage = self.stage(&trial, soak, now);
 
-        // A rollout that is reverted halfway leaves the stable revisions as they are.
-        let is_complete = trial.outdated.is_empty() && self.pod_states.unavailable.is_empty();
-        let stable_revisions = if is_complete {
-            revisions.iter().cloned().collect()
-        } else {
-            self.stable_revisions().to_vec()
-        };
+        let mut held = self.held_nodes(&trial, &stage);
+        if self.holds_scale_up(&stage, soak, now) {
+            held.extend(
+                on_trial
+                    .keys()
+                    .filter(|id| self.pod_states.new.contains(id)),
+            );
+        }
+
+        // A pool whose nodes are all skipped has not proven its revision.
+        let mut stable = self.stable.clone();
+        if trial.outdated.is_empty() && down == 0 {
+            let mut proven = revisions.clone();
+            proven.retain(|revision| stable.contains(revision));
+            proven.extend(trial.updated.iter().map(|pod| pod.revision.clone()));
+            stable.record(&proven);
+        }
 
         RolloutGate {
-            held: self.held_nodes(&trial, &stage),
-            max_batch: self.max_batch(&stage),
-            is_forced: is_forced(self.plan.cluster, &revisions),
+            held,
+            skipped,
+            max_batch: self.max_batch(&stage, down),
+            is_forced: forced.is_some(),
             stage,
             revisions,
-            stable_revisions,
+            stable,
         }
     }
 
-    fn stable_revisions(&self) -> &[String] {
-        let status = self.plan.cluster.status.as_ref();
-        status.map_or(&[], |status| &status.stable_revisions)
+    fn stored_roll(&self) -> Option<&RollStatus> {
+        self.plan.cluster.status.as_ref()?.roll.as_ref()
     }
 
-    fn trial_nodes(&self, desired: &BTreeMap<i32, String>) -> TrialNodes<'_> {
+    fn holds_scale_up(&self, stage: &RolloutStage, soak: &mut SoakTimer, now: Instant) -> bool {
+        let is_blocked = *stage == RolloutStage::FirstNode
+            && self
+                .stored_roll()
+                .is_some_and(|roll| !roll.blocked_by.is_empty());
+        let since = soak.blocked_since.filter(|_| is_blocked).unwrap_or(now);
+        soak.blocked_since = is_blocked.then_some(since);
+
+        let new = &self.pod_states.new;
+        let joined = self.plan.brokers().filter(|(id, _)| !new.contains(id));
+        *stage != RolloutStage::Open
+            && joined.count() >= MIN_BROKERS_TO_HOLD_SCALE_UP
+            && now - since < BLOCKED_SCALE_UP_DELAY
+    }
+
+    /// Returns whether the node got its volume during this rollout. It cannot be the canary,
+    /// because it does not show that the revision can read existing data.
+    fn has_started_empty(&self, pod: &ObservedPod) -> bool {
+        let mut claims = self.snapshot.claims.values();
+        let claim = claims.find(|claim| claim.id == Some(pod.id));
+        claim
+            .and_then(|claim| claim.created_at.as_ref())
+            .zip(self.stored_roll())
+            .is_some_and(|(created_at, roll)| *created_at > roll.started_at)
+    }
+
+    fn trial_nodes(
+        &self,
+        on_trial: &BTreeMap<i32, String>,
+        skipped: &BTreeSet<i32>,
+    ) -> TrialNodes<'_> {
         let pods = BTreeMap::from_iter(self.snapshot.pods.values().map(|pod| (pod.id, pod)));
         let mut trial = TrialNodes::default();
-        for (id, revision) in desired {
-            if self.stable_revisions().contains(revision) {
-                continue;
-            }
+        for (id, revision) in on_trial.iter().filter(|(id, _)| !skipped.contains(id)) {
             match pods.get(id).filter(|pod| !pod.is_terminating) {
                 Some(pod) if pod.revision == *revision => trial.updated.push(pod),
                 Some(pod) => trial.outdated.push(pod),
@@ -177,7 +216,8 @@ impl RolloutInputs<'_> {
         if trial.is_replacing || trial.updated.iter().any(|pod| !pod.is_ready) {
             return RolloutStage::Starting;
         }
-        let Some(canary) = trial.updated.first() else {
+        let mut updated = trial.updated.iter();
+        let Some(canary) = updated.find(|pod| !self.has_started_empty(pod)) else {
             return RolloutStage::FirstNode;
         };
 
@@ -210,7 +250,7 @@ impl RolloutInputs<'_> {
         // broker, because a dedicated controller gets no traffic from clients.
         let brokers = BTreeSet::from_iter(self.plan.brokers().map(|(id, _)| id));
         let rank = |pod: &ObservedPod| {
-            let is_abandoned = !self.stable_revisions().contains(&pod.revision);
+            let is_abandoned = !self.stable.contains(&pod.revision);
             let is_broker = brokers.contains(&pod.id);
             (trial.is_pool_untried(pod), is_abandoned, is_broker)
         };
@@ -233,8 +273,7 @@ impl RolloutInputs<'_> {
         held.map(|pod| pod.id).collect()
     }
 
-    fn max_batch(&self, stage: &RolloutStage) -> Option<usize> {
-        let down = self.pod_states.unavailable.len();
+    fn max_batch(&self, stage: &RolloutStage, down: usize) -> Option<usize> {
         let configured = self.plan.cluster.spec.rollout.max_unavailable;
         let remaining = configured.map(|max| (max.unsigned_abs() as usize).saturating_sub(down));
         match stage {

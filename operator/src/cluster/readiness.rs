@@ -65,6 +65,7 @@ impl StatusInputs<'_> {
                 .map(|cause| ConditionDetail::new("Waiting", cause)),
             self.deleted_claim_detail(),
             self.pods_detail(status.roll.as_ref()),
+            self.held_scale_up_detail(),
             self.restore_detail(false),
             lasting(false),
             self.scale_down_detail(false),
@@ -97,7 +98,7 @@ impl StatusInputs<'_> {
     /// Returns the advice that follows the list of offline partitions. A restart keeps the volumes,
     /// so it never calls for a remedy that can lose records.
     fn offline_remedy(&self, roll: Option<&RollStatus>) -> String {
-        let is_restarting = roll.is_some() && !self.pod_states.unavailable.is_empty();
+        let is_restarting = roll.is_some() && !self.pod_states.awaited().is_empty();
         if is_restarting || self.rollout_failure_detail().is_some() {
             return ". Brokers are restarting with their volumes. If they do not come back, revert \
                     the change (see docs/kubernetes/rollouts.md)"

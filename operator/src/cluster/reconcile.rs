@@ -72,7 +72,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
 
         let mut planned = self.plan_cluster(cluster).await?;
         let assessment = self.assess_brokers(&planned).await;
-        planned.plan.eviction_blocker = assessment.eviction_blocker;
+        assessment.complete_plan(&mut planned);
 
         let outcome = self.take_step(&planned, &assessment).await?;
         let status = self.report_step(&planned, &assessment, &outcome).await?;

@@ -24,6 +24,8 @@ pub struct PodStates {
     pub terminating: BTreeSet<i32>,
     /// The unavailable brokers that run, and that their kubelet reports as not ready.
     pub starting: BTreeSet<i32>,
+    /// The unavailable brokers that a scale-up adds. They have no volume, and have never joined.
+    pub new: BTreeSet<i32>,
     /// Whether any broker may be serving clients.
     pub any_may_serve: bool,
     /// The rack of each broker whose pod is annotated with one.
@@ -32,6 +34,11 @@ pub struct PodStates {
 }
 
 impl PodStates {
+    /// Returns the unavailable brokers that a rolling restart waits for.
+    pub fn awaited(&self) -> BTreeSet<i32> {
+        &self.unavailable - &self.gate.skipped
+    }
+
     /// Returns true if every broker is ready and runs the desired revision.
     pub fn is_rolled_out(&self) -> bool {
         self.outdated.is_empty() && self.outdated_stopped.is_empty() && self.unavailable.is_empty()
@@ -183,9 +190,9 @@ fn limit_batch(states: &PodStates, batch: &BTreeSet<i32>, order: &[i32]) -> BTre
 }
 
 /// Returns the broker to restart although no restart is approved, if the user has asked for that.
-/// The override never takes a second broker down.
+/// The override takes no ready broker down while it waits for another.
 pub fn forced_broker(states: &PodStates) -> Option<i32> {
-    let broker = if states.unavailable.is_empty() {
+    let broker = if states.awaited().is_empty() {
         states.outdated.first()
     } else {
         states.outdated.intersection(&states.starting).next()

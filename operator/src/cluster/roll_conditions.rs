@@ -19,6 +19,15 @@ impl StatusInputs<'_> {
         Some(ConditionDetail::new("RolloutFailed", message))
     }
 
+    pub fn held_scale_up_detail(&self) -> Option<ConditionDetail> {
+        let held = Vec::from_iter(&self.pod_states.new & &self.pod_states.gate.held);
+        let message = format!(
+            "the scale-up adds {} once the rollout continues or is reverted",
+            format_brokers(&held)
+        );
+        (!held.is_empty()).then(|| ConditionDetail::new("Waiting", message))
+    }
+
     /// Describes the progress of a rolling restart, unless it has failed.
     pub fn roll_detail(&self, roll: &RollStatus) -> Option<ConditionDetail> {
         let pending = format_brokers(&roll.pending);
@@ -45,8 +54,8 @@ impl StatusInputs<'_> {
         let mut message = format!("{} cannot restart yet", format_brokers(&roll.pending));
         message.extend(roll.blocked_by.first().map(blocker_suffix));
 
-        let forced_id = self.cluster.annotations().get(FORCE_RESTART_ANNOTATION);
-        if forced_id.is_some_and(|id| *id != roll.id) {
+        let annotations = self.cluster.annotations();
+        if annotations.contains_key(FORCE_RESTART_ANNOTATION) && !self.pod_states.gate.is_forced {
             message += &format!(
                 "; {FORCE_RESTART_ANNOTATION} is ignored, because it differs from status.roll.id"
             );

@@ -56,16 +56,15 @@ pub fn spreading_pools(
         let set = names::node_pool(&plan.name(), &pool.spec.name);
         let (new, returning): (Vec<_>, Vec<_>) = pool
             .ids()
+            .filter(|id| !plan.deferred_nodes.contains(id))
             .map(|id| format!("{set}-{id}"))
             .partition(|pod| must_spread(plan, pod, snapshot));
-        if new.is_empty() || returning.iter().any(|pod| stranded.contains(pod)) {
-            return false;
-        }
 
         // The template suits the pods that are about to be created. New nodes take precedence,
         // because a stranded pod can be repaired, and a volume in the wrong rack cannot.
         let is_due = |name: &String| snapshot.pods.get(name).is_none_or(|pod| pod.is_terminating);
-        new.iter().any(is_due) || !returning.iter().any(is_due)
+        let must_return = |name: &String| is_due(name) || stranded.contains(name);
+        new.iter().any(is_due) || (!new.is_empty() && !returning.iter().any(must_return))
     };
     let pools = plan.pools.iter().filter(is_spreading);
     pools.map(|pool| pool.spec.name.clone()).collect()

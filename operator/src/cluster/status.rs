@@ -1,8 +1,9 @@
 //! Builds a KafkaCluster's status: the current state, what the operator is waiting for, and what
 //! needs user action.
 
-use super::canary::{self, RolloutStage};
+use super::canary::RolloutStage;
 use super::observe::Observations;
+use super::restart_override::roll_id;
 use super::roll::{PodStates, RollAction};
 use super::upgrade::UpgradeProgress;
 use super::{fault_tolerance, tiered_status, volumes};
@@ -116,7 +117,8 @@ impl StatusInputs<'_> {
             super_users: self.super_users(),
             roll: self.roll(before.roll.as_ref(), at),
             upgrade: self.upgrade.status.clone(),
-            stable_revisions: self.pod_states.gate.stable_revisions.clone(),
+            stable_revisions: self.pod_states.gate.stable.current.clone(),
+            previous_revisions: self.pod_states.gate.stable.previous.clone(),
             scale_down: self.scale_down.cloned(),
             gateway: None,
             replicas: self.count(true),
@@ -157,10 +159,10 @@ impl StatusInputs<'_> {
         let PodStates {
             outdated,
             outdated_stopped,
-            unavailable,
             gate,
             ..
         } = self.pod_states;
+        let awaited = self.pod_states.awaited();
         let restarts = match self.roll_action {
             RollAction::Restart(batch) => batch.clone(),
             _ => BTreeSet::new(),
@@ -172,11 +174,11 @@ impl StatusInputs<'_> {
             .collect();
 
         let is_over = pending.is_empty() && restarts.is_empty();
-        if is_over && (before.is_none() || unavailable.is_empty()) {
+        if is_over && (before.is_none() || awaited.is_empty()) {
             return None;
         }
 
-        let batch: Vec<i32> = unavailable
+        let batch: Vec<i32> = awaited
             .union(&restarts)
             .copied()
             .filter(|id| !pending.contains(id))
@@ -196,7 +198,7 @@ impl StatusInputs<'_> {
         let now = conditions::whole_seconds(at);
         let started_at = before.map_or(now, |before| before.started_at.clone());
         Some(RollStatus {
-            id: canary::roll_id(&started_at, &gate.revisions),
+            id: roll_id(&started_at, &gate.revisions),
             phase,
             reason: Some("the brokers' configuration has changed".to_owned()),
             batch,

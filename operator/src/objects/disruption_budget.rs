@@ -13,7 +13,8 @@ pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
     }
     let name = plan.name();
     let mut fields = json!({ "spec": {
-        "maxUnavailable": 1,
+        // Kubernetes counts a pending pod as unavailable, although it has no replicas.
+        "maxUnavailable": 1 + plan.pending_pods,
         "selector": { "matchLabels": names::selector(&name) },
         // An unhealthy broker must not block a node drain.
         "unhealthyPodEvictionPolicy": "AlwaysAllow",

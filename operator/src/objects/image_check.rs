@@ -36,7 +36,8 @@ pub fn labels(cluster: &str) -> BTreeMap<String, String> {
 pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
     let labels = json!({ "labels": labels(&plan.name()) });
     let revision = WorkloadPod::revision_metadata(plan.requested_image());
-    let custom = json!(plan.cluster.spec.object_metadata.for_kind("Pod"));
+    let first_pool = plan.specified_pools().next();
+    let custom = json!(first_pool.map(|pool| pod::custom_metadata(plan, pool)));
     let metadata = [labels, revision].into_iter().fold(custom, merge_json);
     let template = json!({ "metadata": metadata, "spec": pod_spec(plan) });
 

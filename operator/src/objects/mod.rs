@@ -77,6 +77,10 @@ pub struct ClusterPlan<'a> {
     pub bucket_credentials: CredentialVariables,
     /// Why no broker may be evicted at the moment.
     pub eviction_blocker: Option<&'static str>,
+    /// The number of new nodes that are in a StatefulSet, but have no volume yet.
+    pub pending_pods: usize,
+    /// The new nodes that stay out of their StatefulSets while their revision is on trial.
+    pub deferred_nodes: BTreeSet<i32>,
 }
 
 #[derive(Clone, Debug, PartialEq)]

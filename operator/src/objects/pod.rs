@@ -7,7 +7,7 @@ use super::{
     services, settings, tiered_storage,
 };
 use crate::api::listener::Listener;
-use crate::api::template::{PodTemplate, Template};
+use crate::api::template::{Metadata, PodTemplate, Template};
 use crate::settings::UserIds;
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ pub fn template(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
     let empty = Template::default();
     let template = template.unwrap_or(&empty);
     let generated = json!({
-        "metadata": metadata(plan, pool, template.pod.as_ref()),
+        "metadata": metadata(plan, pool),
         "spec": pod_spec(plan, pool, template.pod.as_ref()),
     });
     match &template.pod_overrides {
@@ -60,14 +60,18 @@ pub fn template(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
     }
 }
 
-/// Returns the pod metadata. The operator's labels take precedence over the user's.
-fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, custom: Option<&PodTemplate>) -> Value {
-    let custom = custom
-        .and_then(|custom| custom.metadata.clone())
-        .unwrap_or_default();
-    let common = plan.cluster.spec.object_metadata.for_kind("Pod");
-    let custom = common.merge(custom);
+/// Returns the user's labels and annotations for the pods of a node pool.
+pub fn custom_metadata(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Metadata {
+    let spec = &plan.cluster.spec;
+    let template = pool.spec.template.as_ref().or(spec.template.as_ref());
+    let custom = template.and_then(|template| template.pod.as_ref()?.metadata.clone());
+    let common = spec.object_metadata.for_kind("Pod");
+    common.merge(custom.unwrap_or_default())
+}
 
+/// Returns the pod metadata. The operator's labels take precedence over the user's.
+fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
+    let custom = custom_metadata(plan, pool);
     let mut labels = custom.labels;
     labels.extend(names::labels(&plan.name()));
     labels.insert(names::NODE_POOL_LABEL.to_owned(), pool.spec.name.clone());

@@ -26,6 +26,9 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
     // The constraint comes and goes without a restart, so the revision does not cover it.
     let template = rack_spread::add_required(plan, pool, template);
 
+    let last_id = pool.ids().rfind(|id| !plan.deferred_nodes.contains(id));
+    let replicas = last_id.map_or(0, |id| id - pool.first_id + 1);
+
     let when_deleted = if plan.deletes_volumes(pool) {
         "Delete"
     } else {
@@ -34,7 +37,7 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
     let fields = json!({
         "metadata": { "labels": { (names::NODE_POOL_LABEL): pool.spec.name } },
         "spec": {
-            "replicas": pool.replicas,
+            "replicas": replicas,
             "serviceName": names::headless_service(&plan.name()),
             "podManagementPolicy": "Parallel",
             "updateStrategy": { "type": "OnDelete" },

@@ -49,6 +49,8 @@ pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
         inter_broker_tls: TlsMode::Required,
         bucket_credentials: Default::default(),
         eviction_blocker: None,
+        pending_pods: 0,
+        deferred_nodes: Default::default(),
     }
 }
 

@@ -47,6 +47,17 @@ async fn start_rollout(options: Value) -> Harness {
     harness
 }
 
+fn force(harness: &Harness, suffix: &str) {
+    let id = harness.get(CLUSTER)["status"]["roll"]["id"].take();
+    let value = format!("{}{suffix}", id.as_str().expect("a rolling restart"));
+    let metadata = json!({ "annotations": { "millrace.dev/force-restart": value } });
+    harness.patch(CLUSTER, json!({ "metadata": metadata }));
+}
+
+fn replicas(harness: &Harness) -> Value {
+    harness.get(STATEFUL_SET)["spec"]["replicas"].take()
+}
+
 /// Records a crash from which the container has already recovered.
 fn record_crash(harness: &Harness, pod: &str) {
     let mut status = harness.get(pod)["status"].take();
@@ -116,7 +127,10 @@ async fn corrected_image_goes_to_the_failed_node_first() {
     harness.sync_stateful_set();
     record_crash(&harness, CANARY);
     approve(&harness, &[2, 1, 0]);
+    let rollback_image = || harness.get(CLUSTER)["status"]["upgrade"]["rollbackImage"].take();
+    let working = rollback_image();
     change(&harness, json!({ "image": "millrace/broker:fixed" })).await;
+    assert_eq!(rollback_image(), working);
     assert_eq!(deleted(&harness), [0]);
 }
 
@@ -163,9 +177,7 @@ async fn override_restarts_one_node_at_a_time_and_expires_with_its_rollout() {
     start_pods(&harness).await;
     harness.wait_for_reason(CLUSTER, "RestartBlocked").await;
 
-    let id = harness.get(CLUSTER)["status"]["roll"]["id"].take();
-    let metadata = json!({ "annotations": { "millrace.dev/force-restart": id } });
-    harness.patch(CLUSTER, json!({ "metadata": metadata }));
+    force(&harness, "");
     for broker in 1..4 {
         start_pods(&harness).await;
         assert_eq!(deleted(&harness), [broker]);
@@ -182,4 +194,94 @@ async fn override_restarts_one_node_at_a_time_and_expires_with_its_rollout() {
     let message = harness.wait_for_reason(CLUSTER, "RestartBlocked").await;
     assert!(message.contains("force-restart is ignored"), "{message}");
     assert!(deleted(&harness).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn override_skips_only_the_dead_nodes_that_it_names() {
+    let mut harness = start_rollout(json!({})).await;
+    harness.allow_warning("without the brokers' approval");
+    approve(&harness, &[]);
+    harness.create_unschedulable_pod(CANARY);
+    force(&harness, "");
+    harness.run_for_secs(3).await;
+    assert!(deleted(&harness).is_empty());
+
+    force(&harness, ",0");
+    for broker in 1..4 {
+        start_pods(&harness).await;
+        assert_eq!(deleted(&harness), [broker]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn finished_rollout_is_reverted_without_a_trial_but_not_repeated_without_one() {
+    let harness = start_rollout(json!({})).await;
+    start_pods(&harness).await;
+    start_pods(&harness).await;
+    harness.wait_for_reason(CLUSTER, "Ready").await;
+
+    change(&harness, json!({ "image": null })).await;
+    assert_eq!(deleted(&harness), BROKERS);
+    start_pods(&harness).await;
+    change(&harness, json!({ "image": IMAGE })).await;
+    assert_eq!(deleted(&harness), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scale_up_waits_for_the_trial() {
+    let harness = start_rollout(json!({ "pauseAfterFirst": true })).await;
+    harness.patch_spec(CLUSTER, json!({ "replicas": 6 }));
+    start_pods(&harness).await;
+    assert_eq!(replicas(&harness), 4);
+    let message = harness.wait_for_reason(CLUSTER, "RolloutPaused").await;
+    assert!(message.contains("adds brokers 4, 5 once"), "{message}");
+
+    harness.patch_spec(CLUSTER, json!({ "rollout": { "pauseAfterFirst": false } }));
+    harness.run_for_secs(3).await;
+    assert_eq!(replicas(&harness), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocked_rollout_gets_its_new_broker_which_is_not_the_canary() {
+    let harness = Harness::with_broker();
+    harness.create_ready_cluster(json!({ "replicas": 4 })).await;
+    change(&harness, json!({ "image": IMAGE, "replicas": 5 })).await;
+    assert_eq!(replicas(&harness), 4);
+    harness.wait_for_reason(CLUSTER, "RestartBlocked").await;
+    harness
+        .wait_until("the scale-up", || replicas(&harness) == 5)
+        .await;
+
+    start_pods(&harness).await;
+    harness.set_creation_time("persistentvolumeclaims/data-events-broker-4", 1);
+    harness.run_for_secs(1).await;
+    approve(&harness, &BROKERS);
+    harness.run_for_secs(3).await;
+    assert_eq!(deleted(&harness), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pending_node_holds_drains_and_rollouts_only_if_it_has_registered() {
+    let harness = Harness::with_broker();
+    approve(&harness, &BROKERS);
+    harness.create_ready_cluster(json!({ "replicas": 4 })).await;
+    harness.patch_spec(CLUSTER, json!({ "replicas": 5 }));
+    let unbound = harness.get(STATEFUL_SET)["spec"]["volumeClaimTemplates"][0].take();
+    harness.run_for_secs(1).await;
+    harness.create_object("persistentvolumeclaims/data-events-broker-4", unbound);
+    harness.create_unschedulable_pod("pods/events-broker-4");
+    start_pods(&harness).await;
+    let budget = || harness.get("poddisruptionbudgets/events")["spec"]["maxUnavailable"].take();
+    assert_eq!(budget(), 0);
+
+    let mut impact = harness.admin.get("/restart-impact").await.expect("a body");
+    impact["unregistered"] = json!([4]);
+    harness.admin.set("/restart-impact", Ok(impact));
+    harness.wait_until("an open budget", || budget() == 2).await;
+
+    let edit = json!({ "image": IMAGE, "rollout": { "maxUnavailable": 1 } });
+    change(&harness, edit).await;
+    assert_eq!(deleted(&harness), [0]);
+    start_pods(&harness).await;
+    assert_eq!(deleted(&harness), [1]);
 }

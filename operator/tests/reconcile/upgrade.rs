@@ -33,7 +33,8 @@ async fn with_old_image() -> Harness {
     let approval = json!({ "restartable": [0], "restartableAlone": [0], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(approval));
     set_check(&harness, "old", supports_level(BASE_LEVEL));
-    let spec = json!({ "replicas": 1, "image": "old" });
+    let template = json!({ "pod": { "metadata": { "labels": { "team": "data" } } } });
+    let spec = json!({ "replicas": 1, "image": "old", "template": template });
     harness.create_ready_cluster(spec).await;
     harness
 }
@@ -188,6 +189,8 @@ async fn image_with_unknown_levels_reaches_no_broker_unless_the_check_is_skipped
         harness.patch_spec(CLUSTER, json!({ "image": image }));
         let message = harness.wait_for_reason(CLUSTER, reason).await;
         assert!(message.contains(cause), "{message}");
+        // The event is written after the status.
+        harness.run_for_secs(1).await;
         harness.assert_no_writes_for_secs(5).await;
         assert_eq!(harness.get(STATEFUL_SET), before);
         assert_eq!(harness.list("jobs").len(), 1);
@@ -206,4 +209,24 @@ async fn rollback_needs_neither_a_job_nor_a_running_broker() {
     set_check(&harness, "old", Value::Null);
     change_image(&harness, "old").await;
     harness.wait_for_reason(CLUSTER, "Ready").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn check_pod_has_the_labels_of_the_template_and_may_wait_for_a_node() {
+    let harness = with_old_image().await;
+    set_check(&harness, "new", Value::Null);
+    harness.patch_spec(CLUSTER, json!({ "image": "new" }));
+    harness.wait_for_reason(CLUSTER, "CheckingImage").await;
+    let mut pod = harness.get(&harness.list("jobs")[0])["spec"]["template"].take();
+    assert_eq!(pod["metadata"]["labels"]["team"], "data");
+
+    let condition = json!({ "type": "PodScheduled", "status": "False", "message": "no room" });
+    pod["status"] = json!({ "conditions": [condition] });
+    harness.create_object("pods/check", pod);
+    for (minutes, reason) in [(0, "CheckingImage"), (-6, "ImageCheckFailed")] {
+        harness.set_creation_time("pods/check", minutes);
+        harness.run_for_secs(3).await;
+        let message = harness.wait_for_reason(CLUSTER, reason).await;
+        assert!(message.contains("no room"), "{message}");
+    }
 }

@@ -30,13 +30,6 @@ async fn wait_for_template(harness: &Harness, is_hard: bool) {
     harness.patch(STATEFUL_SET, json!({ "status": status }));
 }
 
-fn create_unschedulable_pod(harness: &Harness, path: &str) {
-    let mut pod = harness.get(STATEFUL_SET)["spec"]["template"].take();
-    let condition = json!({ "type": "PodScheduled", "status": "False", "reason": "Unschedulable" });
-    pod["status"] = json!({ "conditions": [condition] });
-    harness.create_object(path, pod);
-}
-
 /// Puts a broker's pod on a new node with these labels.
 fn schedule(harness: &Harness, broker: i32, labels: Value) {
     let name = format!("host-{broker}");
@@ -102,15 +95,21 @@ async fn broker_returns_to_its_volume_while_a_new_one_waits_until_the_rule_is_re
     wait_for_template(&harness, false).await;
     harness.patch_spec(CLUSTER, json!({ "replicas": 4 }));
     wait_for_template(&harness, true).await;
-    create_unschedulable_pod(&harness, NEW_POD);
+    harness.create_unschedulable_pod(NEW_POD);
     let message = harness.wait_for_reason(CLUSTER, "BrokerDoesNotStart").await;
     assert!(message.contains("spec.rack.spread"), "{message}");
 
     // The pod is recreated before the operator can change the template.
     harness.delete(POD);
-    create_unschedulable_pod(&harness, POD);
+    harness.create_unschedulable_pod(POD);
     harness.run_for_secs(30).await;
     assert!(harness.exists(POD), "the template is not in effect yet");
+
+    // The pod of a new node gets the constraint even now.
+    harness.delete(NEW_POD);
+    wait_for_template(&harness, true).await;
+    harness.create_unschedulable_pod(NEW_POD);
+
     wait_for_template(&harness, false).await;
     harness.wait_for_deletion(POD).await;
     harness.run_for_secs(5).await;

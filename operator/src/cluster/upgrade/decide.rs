@@ -24,6 +24,8 @@ pub struct LevelRange {
 #[derive(Debug)]
 pub enum ImageReport {
     Pending,
+    /// The pod has no node for this reason, but an autoscaler may still add one.
+    Unscheduled(String),
     /// The check cannot run for this reason. Kubernetes keeps trying.
     Failed(String),
     Supports(LevelRange),
@@ -84,21 +86,26 @@ pub fn judge_image(
         );
         details.stalled = Some(ConditionDetail::new("ImageCheckFailed", message));
     } else {
-        if !matches!(report, Some(ImageReport::Pending)) {
-            accept_image(status, image);
-        }
         // An accepted image makes the pods outdated only in the next reconcile.
-        let message = format!("checking that image {image} supports feature level {level}");
+        let mut message = format!("checking that image {image} supports feature level {level}");
+        match report {
+            Some(ImageReport::Pending) => {}
+            Some(ImageReport::Unscheduled(cause)) => message += &format!(": {cause}"),
+            _ => accept_image(status, image),
+        }
         details.reconciling = Some(ConditionDetail::new("CheckingImage", message));
     }
     details
 }
 
 fn accept_image(status: &mut UpgradeStatus, image: &str) {
-    let is_rollback = status.rollback_image.as_deref() == Some(image);
     let previous = std::mem::replace(&mut status.image, image.to_owned());
-    status.rollback_image = (!is_rollback).then_some(previous);
-    status.supported_feature_level = None;
+    let was_rolled_out = status.supported_feature_level.take().is_some();
+    status.rollback_image = match status.rollback_image.take() {
+        Some(rollback) if rollback == image => None,
+        Some(rollback) if !was_rolled_out => Some(rollback),
+        _ => Some(previous),
+    };
 }
 
 /// Returns the highest supported level, if it is not finalized yet.

@@ -3,6 +3,7 @@
 
 use super::Harness;
 use super::store::Key;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 pub const CLUSTER: &str = "kafkaclusters/events";
@@ -74,6 +75,13 @@ impl Harness {
         applied.expect("the object exists");
     }
 
+    /// Dates an object this many minutes from now, because the wall clock cannot be advanced.
+    pub fn set_creation_time(&self, path: &str, minutes: i64) {
+        let time = Timestamp::now() + SignedDuration::from_mins(minutes);
+        let metadata = json!({ "creationTimestamp": format!("{time:.0}") });
+        self.patch(path, json!({ "metadata": metadata }));
+    }
+
     pub fn patch_spec(&self, path: &str, spec: Value) {
         self.patch(path, json!({ "spec": spec }));
     }
@@ -133,6 +141,15 @@ impl Harness {
             }],
         });
         pod["status"] = status;
+        self.create_object(path, pod);
+    }
+
+    /// Creates a broker's pod for which the scheduler finds no node.
+    pub fn create_unschedulable_pod(&self, path: &str) {
+        let mut pod = self.get(STATEFUL_SET)["spec"]["template"].take();
+        let condition =
+            json!({ "type": "PodScheduled", "status": "False", "reason": "Unschedulable" });
+        pod["status"] = json!({ "conditions": [condition] });
         self.create_object(path, pod);
     }
 
