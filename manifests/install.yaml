@@ -115,11 +115,15 @@ spec:
                   The CA that signs the certificates of KafkaUsers, and that listeners with `tls`
                   authentication trust. By default, the operator generates and rotates it.
                 properties:
+                  generateSecretOwnerReference:
+                    description: |-
+                      Whether the Secrets of a generated CA are deleted with the cluster. Defaults to true. If
+                      false, they remain, and a new cluster of the same name uses them.
+                    type: boolean
                   renewalDays:
                     description: |-
                       How many days before its expiry a generated CA is replaced, and how long it remains trusted
-                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
-                      `validityDays`.
+                      after any rotation.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -154,11 +158,12 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .secretName
-                  message: the other fields apply only to a generated CA; remove them,
-                    and rotate your own CA by updating its Secret
+                  message: validityDays, rotation and generateSecretOwnerReference
+                    apply only to a generated CA; remove them, and rotate your own
+                    CA by updating its Secret
                   reason: FieldValueForbidden
-                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays)
-                    || has(self.rotation) || has(self.trustPrevious))'
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.rotation)
+                    || has(self.generateSecretOwnerReference))'
                 - fieldPath: .renewalDays
                   message: must be at most half of validityDays, which defaults to
                     1825
@@ -171,11 +176,15 @@ spec:
                   The CA that signs the certificates of TLS listeners. By default, the operator generates and
                   rotates it.
                 properties:
+                  generateSecretOwnerReference:
+                    description: |-
+                      Whether the Secrets of a generated CA are deleted with the cluster. Defaults to true. If
+                      false, they remain, and a new cluster of the same name uses them.
+                    type: boolean
                   renewalDays:
                     description: |-
                       How many days before its expiry a generated CA is replaced, and how long it remains trusted
-                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
-                      `validityDays`.
+                      after any rotation.
                     format: int32
                     maximum: 2147483647
                     minimum: 1
@@ -210,11 +219,12 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .secretName
-                  message: the other fields apply only to a generated CA; remove them,
-                    and rotate your own CA by updating its Secret
+                  message: validityDays, rotation and generateSecretOwnerReference
+                    apply only to a generated CA; remove them, and rotate your own
+                    CA by updating its Secret
                   reason: FieldValueForbidden
-                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays)
-                    || has(self.rotation) || has(self.trustPrevious))'
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.rotation)
+                    || has(self.generateSecretOwnerReference))'
                 - fieldPath: .renewalDays
                   message: must be at most half of validityDays, which defaults to
                     1825
@@ -1140,6 +1150,67 @@ spec:
                       reason: FieldValueForbidden
                       rule: '![''oidc.issuer.url'',''oidc.client.id'',''oidc.client.secret''].exists(n,
                         n in self)'
+                  httpRoute:
+                    description: |-
+                      If set, the operator publishes the console and the REST API with an HTTPRoute of the
+                      Kubernetes Gateway API. If the pods serve HTTPS, it also creates a BackendTLSPolicy.
+                    properties:
+                      hostnames:
+                        description: The host names under which browsers reach the
+                          console.
+                        items:
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                      parentRefs:
+                        description: The Gateways that the route attaches to.
+                        items:
+                          description: A Gateway that a route attaches to.
+                          properties:
+                            group:
+                              description: API group of the kind. Can be omitted.
+                              enum:
+                              - gateway.networking.k8s.io
+                              type: string
+                            kind:
+                              description: '`Gateway`, the default, or `ListenerSet`.'
+                              enum:
+                              - Gateway
+                              - ListenerSet
+                              type: string
+                            name:
+                              description: Name of the Gateway.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            namespace:
+                              description: Namespace of the Gateway. Defaults to the
+                                cluster's.
+                              type: string
+                            port:
+                              description: Selects the Gateway's listeners by their
+                                port.
+                              format: int32
+                              maximum: 65535
+                              minimum: 1
+                              type: integer
+                            sectionName:
+                              description: Name of one of the Gateway's listeners.
+                                Defaults to all that allow the route.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 32
+                        minItems: 1
+                        type: array
+                    required:
+                    - hostnames
+                    - parentRefs
+                    type: object
                   image:
                     description: Gateway image. Defaults to the one that matches the
                       operator.
@@ -1147,8 +1218,8 @@ spec:
                   listener:
                     description: |-
                       Name of the listener that the gateway uses with each caller's credentials. It cannot have
-                      `tls` authentication. The default prefers `scram-sha-512`, then `oauth`, then no
-                      authentication, and among those an internal listener.
+                      `tls` authentication. The default prefers `scram-sha-512`, then `plain`, `scram-sha-256`,
+                      `oauth` and no authentication, and among those an internal listener.
                     maxLength: 15
                     minLength: 1
                     type: string
@@ -1311,6 +1382,99 @@ spec:
                     default: {}
                     description: Customization of the pods.
                     properties:
+                      objectMetadata:
+                        description: |-
+                          Labels and annotations for the objects that the operator creates. Later entries take
+                          precedence. A change that applies to pods restarts them.
+                        items:
+                          description: Labels and annotations for the objects of some
+                            or all kinds.
+                          properties:
+                            annotations:
+                              additionalProperties:
+                                type: string
+                              description: Annotations to add.
+                              maxProperties: 64
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'a key must be a name such as cost-center
+                                  or example.com/cost-center: an optional lowercase
+                                  domain, and at most 63 letters and digits, with
+                                  -, _ or . between them'
+                                messageExpression: '''%s: a key must be a name such
+                                  as cost-center or example.com/cost-center: an optional
+                                  lowercase domain, and at most 63 letters and digits,
+                                  with -, _ or . between them''.format([self.filter(k,
+                                  !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                                  && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                                reason: FieldValueInvalid
+                                rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                                  && !k.matches('^[-a-z0-9.]{254}')))
+                              - message: the prefix millrace.dev/ is reserved for
+                                  the operator; use your own domain
+                                reason: FieldValueForbidden
+                                rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                            kinds:
+                              description: The kinds of objects, such as `PersistentVolumeClaim`.
+                                Defaults to all, including pods.
+                              items:
+                                enum:
+                                - BackendTLSPolicy
+                                - Certificate
+                                - ConfigMap
+                                - Deployment
+                                - HTTPRoute
+                                - Job
+                                - KafkaUser
+                                - NetworkPolicy
+                                - PersistentVolumeClaim
+                                - Pod
+                                - PodDisruptionBudget
+                                - PodMonitor
+                                - Role
+                                - RoleBinding
+                                - Secret
+                                - Service
+                                - ServiceAccount
+                                - StatefulSet
+                                - TLSRoute
+                                type: string
+                              minItems: 1
+                              type: array
+                            labels:
+                              additionalProperties:
+                                maxLength: 63
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                                type: string
+                              description: Labels to add.
+                              maxProperties: 64
+                              type: object
+                              x-kubernetes-validations:
+                              - message: 'a key must be a name such as cost-center
+                                  or example.com/cost-center: an optional lowercase
+                                  domain, and at most 63 letters and digits, with
+                                  -, _ or . between them'
+                                messageExpression: '''%s: a key must be a name such
+                                  as cost-center or example.com/cost-center: an optional
+                                  lowercase domain, and at most 63 letters and digits,
+                                  with -, _ or . between them''.format([self.filter(k,
+                                  !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                                  && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                                reason: FieldValueInvalid
+                                rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                                  && !k.matches('^[-a-z0-9.]{254}')))
+                              - message: the prefix millrace.dev/ is reserved for
+                                  the operator; use your own domain
+                                reason: FieldValueForbidden
+                                rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                              - message: the operator sets app.kubernetes.io/name,
+                                  instance, component and managed-by; use another
+                                  label, such as app.kubernetes.io/part-of
+                                reason: FieldValueForbidden
+                                rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                          type: object
+                        maxItems: 20
+                        type: array
                       podOverrides:
                         description: |-
                           Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
@@ -1430,7 +1594,7 @@ spec:
                           type: string
                         maxSecondsWithoutReauthentication:
                           description: |-
-                            For `scram-sha-512` and `oauth`: the longest time before a client must authenticate again.
+                            For passwords and `oauth`: the longest time before a client must authenticate again.
                             By default, a session lasts until its token expires or its connection is closed.
                           format: int32
                           maximum: 2147483647
@@ -1458,11 +1622,14 @@ spec:
                           maxItems: 5
                           type: array
                         type:
-                          description: '`tls` for client certificates, `scram-sha-512`
-                            for passwords, or `oauth` for signed tokens.'
+                          description: |-
+                            `tls` for client certificates, `oauth` for signed tokens, or `scram-sha-512`,
+                            `scram-sha-256` or `plain` for passwords. `tls` and `plain` need an encrypted listener.
                           enum:
                           - tls
                           - scram-sha-512
+                          - scram-sha-256
+                          - plain
                           - oauth
                           type: string
                         userNameClaim:
@@ -1498,7 +1665,8 @@ spec:
                           || has(self.validIssuerUri) || has(self.audiences) || has(self.userNameClaim)
                           || has(self.tlsTrustedCertificates))
                       - fieldPath: .maxSecondsWithoutReauthentication
-                        message: 'needs type: scram-sha-512 or oauth'
+                        message: 'needs type: scram-sha-512, scram-sha-256, plain
+                          or oauth'
                         reason: FieldValueForbidden
                         rule: self.type != 'tls' || !has(self.maxSecondsWithoutReauthentication)
                     configuration:
@@ -1518,8 +1686,9 @@ spec:
                             reason: FieldValueInvalid
                             rule: self.matches('^[-A-Za-z0-9.]*([{]nodeId[}][-A-Za-z0-9.]*)+$')
                         advertisedPort:
-                          description: The port that each broker advertises, such
-                            as 443 behind a proxy that routes by host name.
+                          description: |-
+                            The port that each broker advertises, such as 443 behind a proxy that routes by host name.
+                            For `tlsRoute`, it is the port of the Gateway, and defaults to 443.
                           format: int32
                           maximum: 65535
                           minimum: 1
@@ -1658,6 +1827,32 @@ spec:
                           - Cluster
                           - Local
                           type: string
+                        issuerRef:
+                          description: |-
+                            A cert-manager issuer that signs this listener's certificate, in place of the cluster CA.
+                            The operator maintains a Certificate with the listener's addresses.
+                          properties:
+                            group:
+                              description: API group of an external issuer. Defaults
+                                to `cert-manager.io`.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            kind:
+                              description: |-
+                                Kind of the issuer, such as `ClusterIssuer`. Defaults to `Issuer`, which must be in the
+                                cluster's namespace.
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                            name:
+                              description: Name of the issuer.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
                         loadBalancerSourceRanges:
                           description: 'For `loadBalancer`: the CIDR ranges from which
                             clients may connect.'
@@ -1678,6 +1873,63 @@ spec:
                           maximum: 2147483647
                           minimum: 1
                           type: integer
+                        parentRefs:
+                          description: 'For `tlsRoute`: the Gateways that the routes
+                            attach to. They must pass TLS through.'
+                          items:
+                            description: A Gateway that a route attaches to.
+                            properties:
+                              group:
+                                description: API group of the kind. Can be omitted.
+                                enum:
+                                - gateway.networking.k8s.io
+                                type: string
+                              kind:
+                                description: '`Gateway`, the default, or `ListenerSet`.'
+                                enum:
+                                - Gateway
+                                - ListenerSet
+                                type: string
+                              name:
+                                description: Name of the Gateway.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              namespace:
+                                description: Namespace of the Gateway. Defaults to
+                                  the cluster's.
+                                type: string
+                              port:
+                                description: Selects the Gateway's listeners by their
+                                  port.
+                                format: int32
+                                maximum: 65535
+                                minimum: 1
+                                type: integer
+                              sectionName:
+                                description: Name of one of the Gateway's listeners.
+                                  Defaults to all that allow the route.
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          maxItems: 32
+                          minItems: 1
+                          type: array
+                        perBrokerAnnotationsTemplate:
+                          additionalProperties:
+                            type: string
+                          description: |-
+                            Annotations for each broker's Service and route, with the same placeholders as
+                            `perBrokerLabelsTemplate`.
+                          type: object
+                        perBrokerLabelsTemplate:
+                          additionalProperties:
+                            type: string
+                          description: |-
+                            Labels for each broker's Service and route. In a value, `{nodeId}` stands for the broker's
+                            ID, and `{nodePodName}` for the name of its pod.
+                          type: object
                         preferredNodePortAddressType:
                           description: |-
                             For `nodePort`: the type of node address to advertise. By default, it is the first that
@@ -1690,8 +1942,8 @@ spec:
                           - Hostname
                           type: string
                         serviceMetadata:
-                          description: Labels and annotations for all Services of
-                            the listener.
+                          description: Labels and annotations for all Services and
+                            routes of the listener.
                           properties:
                             annotations:
                               additionalProperties:
@@ -1794,18 +2046,17 @@ spec:
                       type: boolean
                     type:
                       default: internal
-                      description: |-
-                        How the listener is exposed. `internal`, the default, is for clients in the Kubernetes
-                        cluster. `nodePort`, `loadBalancer` and `clusterIP` create a Service of that type for each
-                        broker, and one for bootstrapping. Strimzi's spellings are accepted too.
+                      description: How the listener is exposed.
                       enum:
                       - internal
                       - nodePort
                       - loadBalancer
                       - clusterIP
+                      - tlsRoute
                       - nodeport
                       - loadbalancer
                       - cluster-ip
+                      - tlsroute
                       type: string
                   required:
                   - name
@@ -1818,12 +2069,24 @@ spec:
                     reason: FieldValueInvalid
                     rule: '!has(self.authentication) || self.authentication.type !=
                       ''tls'' || (has(self.tls) && self.tls)'
+                  - fieldPath: .authentication
+                    message: 'plain sends the password itself, and needs an encrypted
+                      listener; set tls: true'
+                    reason: FieldValueInvalid
+                    rule: '!has(self.authentication) || self.authentication.type !=
+                      ''plain'' || (has(self.tls) && self.tls)'
                   - fieldPath: .configuration
                     message: 'brokerCertChainAndKey needs an encrypted listener; set
                       tls: true'
                     reason: FieldValueForbidden
                     rule: '!has(self.configuration) || (has(self.tls) && self.tls)
                       || !(has(self.configuration.brokerCertChainAndKey))'
+                  - fieldPath: .configuration
+                    message: 'issuerRef needs tls: true, and cannot be combined with
+                      brokerCertChainAndKey'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || ((has(self.tls) && self.tls)
+                      && !has(self.configuration.brokerCertChainAndKey)) || !(has(self.configuration.issuerRef))'
                   - fieldPath: .configuration
                     message: 'preferredNodePortAddressType needs type: nodePort'
                     reason: FieldValueForbidden
@@ -1848,12 +2111,32 @@ spec:
                       || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.nodePort))
                       || (has(self.configuration.brokers) && self.configuration.brokers.exists(b,
                       has(b.nodePort))))'
+                  - fieldPath: .tls
+                    message: 'a Gateway routes by the server name in the TLS handshake;
+                      set tls: true'
+                    reason: FieldValueInvalid
+                    rule: '!(has(self.type) && self.type in [''tlsRoute'', ''tlsroute''])
+                      || (has(self.tls) && self.tls)'
+                  - fieldPath: .configuration
+                    message: type tlsRoute needs parentRefs, advertisedHostTemplate
+                      and bootstrap.advertisedHost
+                    reason: FieldValueInvalid
+                    rule: '!(has(self.type) && self.type in [''tlsRoute'', ''tlsroute''])
+                      || (has(self.configuration) && has(self.configuration.parentRefs)
+                      && has(self.configuration.advertisedHostTemplate) && has(self.configuration.bootstrap)
+                      && has(self.configuration.bootstrap.advertisedHost))'
+                  - fieldPath: .configuration
+                    message: 'parentRefs needs type: tlsRoute'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type
+                      in [''tlsRoute'', ''tlsroute'']) || !(has(self.configuration.parentRefs))'
                   - fieldPath: .configuration
                     message: 'an internal listener has no Services of its own to label
                       or annotate; use type: clusterIP, nodePort or loadBalancer'
                     reason: FieldValueForbidden
                     rule: '!has(self.configuration) || (has(self.type) && self.type
                       != ''internal'') || !(has(self.configuration.serviceMetadata)
+                      || has(self.configuration.perBrokerLabelsTemplate) || has(self.configuration.perBrokerAnnotationsTemplate)
                       || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.annotations))
                       || (has(self.configuration.brokers) && self.configuration.brokers.exists(b,
                       has(b.annotations))) || (has(self.configuration.bootstrap) &&
@@ -1907,11 +2190,111 @@ spec:
                       restricts the internal ports to the brokers and the operator. Defaults to true.
                     type: boolean
                 type: object
+              objectMetadata:
+                description: |-
+                  Labels and annotations for the objects of the cluster and its gateway, including volume
+                  claims. Later entries take precedence. A change that applies to pods restarts them.
+                items:
+                  description: Labels and annotations for the objects of some or all
+                    kinds.
+                  properties:
+                    annotations:
+                      additionalProperties:
+                        type: string
+                      description: Annotations to add.
+                      maxProperties: 64
+                      type: object
+                      x-kubernetes-validations:
+                      - message: 'a key must be a name such as cost-center or example.com/cost-center:
+                          an optional lowercase domain, and at most 63 letters and
+                          digits, with -, _ or . between them'
+                        messageExpression: '''%s: a key must be a name such as cost-center
+                          or example.com/cost-center: an optional lowercase domain,
+                          and at most 63 letters and digits, with -, _ or . between
+                          them''.format([self.filter(k, !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                          && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                        reason: FieldValueInvalid
+                        rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                          && !k.matches('^[-a-z0-9.]{254}')))
+                      - message: the prefix millrace.dev/ is reserved for the operator;
+                          use your own domain
+                        reason: FieldValueForbidden
+                        rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                    kinds:
+                      description: The kinds of objects, such as `PersistentVolumeClaim`.
+                        Defaults to all, including pods.
+                      items:
+                        enum:
+                        - BackendTLSPolicy
+                        - Certificate
+                        - ConfigMap
+                        - Deployment
+                        - HTTPRoute
+                        - Job
+                        - KafkaUser
+                        - NetworkPolicy
+                        - PersistentVolumeClaim
+                        - Pod
+                        - PodDisruptionBudget
+                        - PodMonitor
+                        - Role
+                        - RoleBinding
+                        - Secret
+                        - Service
+                        - ServiceAccount
+                        - StatefulSet
+                        - TLSRoute
+                        type: string
+                      minItems: 1
+                      type: array
+                    labels:
+                      additionalProperties:
+                        maxLength: 63
+                        pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                        type: string
+                      description: Labels to add.
+                      maxProperties: 64
+                      type: object
+                      x-kubernetes-validations:
+                      - message: 'a key must be a name such as cost-center or example.com/cost-center:
+                          an optional lowercase domain, and at most 63 letters and
+                          digits, with -, _ or . between them'
+                        messageExpression: '''%s: a key must be a name such as cost-center
+                          or example.com/cost-center: an optional lowercase domain,
+                          and at most 63 letters and digits, with -, _ or . between
+                          them''.format([self.filter(k, !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                          && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                        reason: FieldValueInvalid
+                        rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                          && !k.matches('^[-a-z0-9.]{254}')))
+                      - message: the prefix millrace.dev/ is reserved for the operator;
+                          use your own domain
+                        reason: FieldValueForbidden
+                        rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                      - message: the operator sets app.kubernetes.io/name, instance,
+                          component and managed-by; use another label, such as app.kubernetes.io/part-of
+                        reason: FieldValueForbidden
+                        rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                  type: object
+                maxItems: 20
+                type: array
               paused:
                 default: false
                 description: If true, the operator makes no changes to this cluster.
                   The brokers keep running.
                 type: boolean
+              podDisruptionBudget:
+                default:
+                  enabled: true
+                description: PodDisruptionBudget options.
+                properties:
+                  enabled:
+                    default: true
+                    description: |-
+                      Whether to create budgets for the brokers and the gateway. Without them, node drains can
+                      evict several brokers at once and take partitions offline. Defaults to true.
+                    type: boolean
+                type: object
               pools:
                 description: |-
                   Groups of brokers, each with its own size, storage and resources. Use instead of `replicas`
@@ -2012,6 +2395,13 @@ spec:
                           - Retain
                           - Delete
                           type: string
+                        maxSize:
+                          description: |-
+                            Size up to which the volumes grow by themselves, such as `1Ti`. All volumes of the node pool
+                            grow by half when one is 80% full. The StorageClass must allow expansion. If unset, the
+                            volumes grow only with `size`.
+                          maxLength: 32
+                          type: string
                         size:
                           default: 10Gi
                           description: Size of each volume, such as `100Gi`. Cannot
@@ -2031,6 +2421,13 @@ spec:
                         reason: FieldValueInvalid
                         rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi'))
                           >= 0
+                      - fieldPath: .maxSize
+                        message: must be a size that is not below storage.size, such
+                          as 1Ti
+                        reason: FieldValueInvalid
+                        rule: '!has(self.maxSize) || !isQuantity(self.size) || (isQuantity(self.maxSize)
+                          && quantity(self.maxSize).compareTo(quantity(self.size))
+                          >= 0)'
                     template:
                       description: Pod template for this pool. Replaces the cluster's
                         `template`.
@@ -2501,7 +2898,8 @@ spec:
                             topologySpreadConstraints:
                               description: |-
                                 How the pods are spread across nodes and zones. By default, they are spread evenly across
-                                racks.
+                                racks. `spec.rack.spread` applies in addition, unless a `DoNotSchedule` constraint here has
+                                the same key.
                               items:
                                 properties:
                                   labelSelector:
@@ -2573,6 +2971,12 @@ spec:
                       remove this one
                     reason: FieldValueForbidden
                     rule: self.roles == oldSelf.roles
+                  - fieldPath: .storage
+                    message: only the volumes of brokers grow by themselves; remove
+                      maxSize from this pool
+                    reason: FieldValueForbidden
+                    rule: '!has(self.storage) || !has(self.storage.maxSize) || ''broker''
+                      in self.roles'
                 maxItems: 10
                 minItems: 1
                 type: array
@@ -2583,6 +2987,16 @@ spec:
                 description: Rack awareness. If set, the replicas of each partition
                   are spread across racks or zones.
                 properties:
+                  spread:
+                    default: Required
+                    description: |-
+                      With `Required`, the default, a new broker or controller waits until it can be placed so
+                      that its pool is spread evenly across at least three racks. With `Preferred`, it starts in
+                      any rack that has room. Neither keeps a broker from returning to its volume.
+                    enum:
+                    - Required
+                    - Preferred
+                    type: string
                   topologyKey:
                     description: Node label whose value identifies the node's rack,
                       such as `topology.kubernetes.io/zone`.
@@ -2596,10 +3010,11 @@ spec:
                 - topologyKey
                 type: object
               replicas:
+                default: 3
                 description: |-
-                  Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
-                  the last brokers, and then deletes their pods and volumes. Cannot be set together with
-                  `pools`.
+                  Number of brokers. Can be changed with `kubectl scale` or an autoscaler. Lowering it drains
+                  the last brokers, and then deletes their pods and volumes. With `pools`, it is unused and
+                  must keep its default of 3.
                 format: int32
                 maximum: 1000
                 minimum: 1
@@ -2645,6 +3060,34 @@ spec:
                     ? quantity(''0'').add(self.requests[n]) : quantity(self.requests[n])).compareTo((self.limits[n]
                     != string(self.limits[n]) ? quantity(''0'').add(self.limits[n])
                     : quantity(self.limits[n]))) <= 0)'
+              rollout:
+                default:
+                  pauseAfterFirst: false
+                description: Pace at which a new image, pod template or static setting
+                  reaches the nodes.
+                properties:
+                  maxUnavailable:
+                    description: |-
+                      Maximum number of nodes that may be down at once, including nodes that are down for another
+                      reason. By default, as many nodes restart together as the brokers consider safe.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
+                  pauseAfterFirst:
+                    default: false
+                    description: If true, a rollout waits after its first node until
+                      this is set to false.
+                    type: boolean
+                  soakSeconds:
+                    description: |-
+                      How long the first updated node must stay healthy before the others follow. Defaults to 120,
+                      unless the operator was installed with another `rolloutSoakSeconds`.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                type: object
               storage:
                 description: |-
                   Persistent storage for each broker. Defaults to a 10Gi volume. Cannot be set together with
@@ -2658,6 +3101,13 @@ spec:
                     enum:
                     - Retain
                     - Delete
+                    type: string
+                  maxSize:
+                    description: |-
+                      Size up to which the volumes grow by themselves, such as `1Ti`. All volumes of the node pool
+                      grow by half when one is 80% full. The StorageClass must allow expansion. If unset, the
+                      volumes grow only with `size`.
+                    maxLength: 32
                     type: string
                   size:
                     default: 10Gi
@@ -2678,6 +3128,12 @@ spec:
                   reason: FieldValueInvalid
                   rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('100Mi'))
                     >= 0
+                - fieldPath: .maxSize
+                  message: must be a size that is not below storage.size, such as
+                    1Ti
+                  reason: FieldValueInvalid
+                  rule: '!has(self.maxSize) || !isQuantity(self.size) || (isQuantity(self.maxSize)
+                    && quantity(self.maxSize).compareTo(quantity(self.size)) >= 0)'
               template:
                 description: Pod template for brokers. A pool's own `template` takes
                   precedence.
@@ -3147,7 +3603,8 @@ spec:
                       topologySpreadConstraints:
                         description: |-
                           How the pods are spread across nodes and zones. By default, they are spread evenly across
-                          racks.
+                          racks. `spec.rack.spread` applies in addition, unless a `DoNotSchedule` constraint here has
+                          the same key.
                         items:
                           properties:
                             labelSelector:
@@ -3313,13 +3770,44 @@ spec:
                   rule: '!has(self.restoreFrom) || !has(self.restoreFrom.takeOver)
                     || !self.restoreFrom.takeOver || !has(self.restoreFrom.url) ||
                     self.restoreFrom.url == self.url'
+              upgrade:
+                default:
+                  skipImageCheck: false
+                description: |-
+                  When to finalize an upgrade. By default, the feature level is held after a change of the
+                  image, so that a rollback stays possible.
+                properties:
+                  featureLevel:
+                    description: |-
+                      Raises `millrace.version` to this level, once all nodes are updated and all partitions are
+                      healthy. This cannot be undone, and images that lack the level are refused afterward.
+                    format: int32
+                    maximum: 32767
+                    minimum: 1
+                    type: integer
+                  finalizeAfterSeconds:
+                    description: |-
+                      Raises `millrace.version` to the highest level of the image, even beyond `featureLevel`,
+                      once the cluster has been Ready for this many seconds without interruption.
+                    format: int32
+                    maximum: 31536000
+                    minimum: 0
+                    type: integer
+                  skipImageCheck:
+                    default: false
+                    description: |-
+                      If true, a new image is rolled out without first running a Job that reads its feature
+                      levels. Use it only if that Job cannot run.
+                    type: boolean
+                type: object
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicas
               message: cannot be set together with spec.pools; set spec.pools[].replicas
                 instead
               reason: FieldValueForbidden
-              rule: '!has(self.pools) || !has(self.replicas)'
+              rule: '!has(self.pools) || (has(self.replicas) ? self.replicas : 3)
+                == 3'
             - fieldPath: .listeners
               message: networkPolicyPeers has no effect without a NetworkPolicy; remove
                 it, or set networkPolicy.enabled to true
@@ -3469,6 +3957,12 @@ spec:
                       description: When the CA's certificate expires.
                       format: date-time
                       type: string
+                    previousServedUntil:
+                      description: |-
+                        For your own cluster CA: when the brokers stop presenting certificates from the replaced CA,
+                        at the latest. Clients must load the new `ca.crt` before then.
+                      format: date-time
+                      type: string
                     previousTrustedUntil:
                       description: Until when the most recently replaced CA remains
                         trusted.
@@ -3492,10 +3986,7 @@ spec:
                   if they are empty.
                 type: string
               conditions:
-                description: |-
-                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
-                  while true. `TieredStorageReady` is present with `spec.tieredStorage`, and `Restored` with
-                  its `restoreFrom`.
+                description: Current conditions.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -3713,6 +4204,12 @@ spec:
                   type: object
                 maxItems: 100
                 type: array
+              previousRevisions:
+                description: Revisions that the last finished rollout has replaced.
+                  A return to them needs no soak.
+                items:
+                  type: string
+                type: array
               replicas:
                 default: 0
                 description: Total number of brokers, excluding dedicated controllers.
@@ -3761,6 +4258,12 @@ spec:
                       - reason
                       type: object
                     type: array
+                  id:
+                    default: ""
+                    description: |-
+                      Identifies this rolling restart. Setting the annotation `millrace.dev/force-restart` to this
+                      value restarts blocked brokers one at a time, even if partitions become unavailable.
+                    type: string
                   pending:
                     description: IDs of the brokers waiting to restart.
                     items:
@@ -3774,6 +4277,9 @@ spec:
                     enum:
                     - Restarting
                     - Blocked
+                    - Soaking
+                    - Paused
+                    - Failed
                     type: string
                   reason:
                     description: Why the brokers are being restarted.
@@ -3823,6 +4329,13 @@ spec:
               selector:
                 description: Label selector for the broker pods.
                 type: string
+              stableRevisions:
+                description: |-
+                  Revisions of the pods when all nodes were last up to date and ready. Nodes return to these
+                  revisions without a soak.
+                items:
+                  type: string
+                type: array
               superUsers:
                 description: |-
                   Super users on the brokers' client listeners. A name that is removed from the spec remains
@@ -3830,6 +4343,44 @@ spec:
                 items:
                   type: string
                 type: array
+              upgrade:
+                description: |-
+                  The image, the feature level, and whether a rollback is possible. Unset until the brokers
+                  have reported their level.
+                properties:
+                  featureLevel:
+                    description: The finalized level of `millrace.version`.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
+                    type: integer
+                  finalizesAt:
+                    description: When `finalizeAfterSeconds` will raise the level,
+                      if the cluster stays Ready.
+                    format: date-time
+                    type: string
+                  image:
+                    description: The accepted image, which the nodes run or are being
+                      updated to.
+                    type: string
+                  refusedImage:
+                    description: The requested image, if it lacks the finalized level.
+                    type: string
+                  rollbackImage:
+                    description: The previous image. While this is set, a rollback
+                      to that image is possible.
+                    type: string
+                  supportedFeatureLevel:
+                    description: The highest level that `image` supports. Unset until
+                      all nodes run that image.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: -2147483648
+                    type: integer
+                required:
+                - featureLevel
+                - image
+                type: object
             type: object
         title: KafkaCluster
         type: object
@@ -4070,6 +4621,99 @@ spec:
               template:
                 description: Customization of the pods of a native connector.
                 properties:
+                  objectMetadata:
+                    description: |-
+                      Labels and annotations for the objects that the operator creates. Later entries take
+                      precedence. A change that applies to pods restarts them.
+                    items:
+                      description: Labels and annotations for the objects of some
+                        or all kinds.
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            type: string
+                          description: Annotations to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'a key must be a name such as cost-center or
+                              example.com/cost-center: an optional lowercase domain,
+                              and at most 63 letters and digits, with -, _ or . between
+                              them'
+                            messageExpression: '''%s: a key must be a name such as
+                              cost-center or example.com/cost-center: an optional
+                              lowercase domain, and at most 63 letters and digits,
+                              with -, _ or . between them''.format([self.filter(k,
+                              !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                              && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                            reason: FieldValueInvalid
+                            rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                              && !k.matches('^[-a-z0-9.]{254}')))
+                          - message: the prefix millrace.dev/ is reserved for the
+                              operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                        kinds:
+                          description: The kinds of objects, such as `PersistentVolumeClaim`.
+                            Defaults to all, including pods.
+                          items:
+                            enum:
+                            - BackendTLSPolicy
+                            - Certificate
+                            - ConfigMap
+                            - Deployment
+                            - HTTPRoute
+                            - Job
+                            - KafkaUser
+                            - NetworkPolicy
+                            - PersistentVolumeClaim
+                            - Pod
+                            - PodDisruptionBudget
+                            - PodMonitor
+                            - Role
+                            - RoleBinding
+                            - Secret
+                            - Service
+                            - ServiceAccount
+                            - StatefulSet
+                            - TLSRoute
+                            type: string
+                          minItems: 1
+                          type: array
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                            type: string
+                          description: Labels to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'a key must be a name such as cost-center or
+                              example.com/cost-center: an optional lowercase domain,
+                              and at most 63 letters and digits, with -, _ or . between
+                              them'
+                            messageExpression: '''%s: a key must be a name such as
+                              cost-center or example.com/cost-center: an optional
+                              lowercase domain, and at most 63 letters and digits,
+                              with -, _ or . between them''.format([self.filter(k,
+                              !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                              && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                            reason: FieldValueInvalid
+                            rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                              && !k.matches('^[-a-z0-9.]{254}')))
+                          - message: the prefix millrace.dev/ is reserved for the
+                              operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                          - message: the operator sets app.kubernetes.io/name, instance,
+                              component and managed-by; use another label, such as
+                              app.kubernetes.io/part-of
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                      type: object
+                    maxItems: 20
+                    type: array
                   podOverrides:
                     description: |-
                       Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
@@ -4421,6 +5065,99 @@ spec:
                 default: {}
                 description: Customization of the pods.
                 properties:
+                  objectMetadata:
+                    description: |-
+                      Labels and annotations for the objects that the operator creates. Later entries take
+                      precedence. A change that applies to pods restarts them.
+                    items:
+                      description: Labels and annotations for the objects of some
+                        or all kinds.
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            type: string
+                          description: Annotations to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'a key must be a name such as cost-center or
+                              example.com/cost-center: an optional lowercase domain,
+                              and at most 63 letters and digits, with -, _ or . between
+                              them'
+                            messageExpression: '''%s: a key must be a name such as
+                              cost-center or example.com/cost-center: an optional
+                              lowercase domain, and at most 63 letters and digits,
+                              with -, _ or . between them''.format([self.filter(k,
+                              !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                              && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                            reason: FieldValueInvalid
+                            rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                              && !k.matches('^[-a-z0-9.]{254}')))
+                          - message: the prefix millrace.dev/ is reserved for the
+                              operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                        kinds:
+                          description: The kinds of objects, such as `PersistentVolumeClaim`.
+                            Defaults to all, including pods.
+                          items:
+                            enum:
+                            - BackendTLSPolicy
+                            - Certificate
+                            - ConfigMap
+                            - Deployment
+                            - HTTPRoute
+                            - Job
+                            - KafkaUser
+                            - NetworkPolicy
+                            - PersistentVolumeClaim
+                            - Pod
+                            - PodDisruptionBudget
+                            - PodMonitor
+                            - Role
+                            - RoleBinding
+                            - Secret
+                            - Service
+                            - ServiceAccount
+                            - StatefulSet
+                            - TLSRoute
+                            type: string
+                          minItems: 1
+                          type: array
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                            type: string
+                          description: Labels to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'a key must be a name such as cost-center or
+                              example.com/cost-center: an optional lowercase domain,
+                              and at most 63 letters and digits, with -, _ or . between
+                              them'
+                            messageExpression: '''%s: a key must be a name such as
+                              cost-center or example.com/cost-center: an optional
+                              lowercase domain, and at most 63 letters and digits,
+                              with -, _ or . between them''.format([self.filter(k,
+                              !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                              && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                            reason: FieldValueInvalid
+                            rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                              && !k.matches('^[-a-z0-9.]{254}')))
+                          - message: the prefix millrace.dev/ is reserved for the
+                              operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                          - message: the operator sets app.kubernetes.io/name, instance,
+                              component and managed-by; use another label, such as
+                              app.kubernetes.io/part-of
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                      type: object
+                    maxItems: 20
+                    type: array
                   podOverrides:
                     description: |-
                       Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
@@ -4541,6 +5278,264 @@ spec:
       scale:
         specReplicasPath: .spec.replicas
         statusReplicasPath: .status.replicas
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: kafkaschemas.millrace.dev
+spec:
+  group: millrace.dev
+  names:
+    categories:
+    - kafka
+    kind: KafkaSchema
+    plural: kafkaschemas
+    singular: kafkaschema
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.subject
+      name: Subject
+      type: string
+    - jsonPath: .status.version
+      name: Version
+      type: integer
+    - jsonPath: .status.schemaId
+      name: ID
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: KafkaSchema is a subject in the schema registry of a KafkaCluster.
+          Deleting it keeps the subject and all its versions.
+        properties:
+          spec:
+            description: Desired schema and compatibility level of the subject. A
+              changed schema becomes a new version.
+            properties:
+              clusterRef:
+                description: The KafkaCluster, which needs `spec.gateway`. Cannot
+                  be updated once a schema is registered.
+                properties:
+                  name:
+                    description: Name of the KafkaCluster.
+                    maxLength: 63
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be the name of a KafkaCluster without a namespace;
+                        set the namespace in clusterRef.namespace
+                      reason: FieldValueInvalid
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  namespace:
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must grant access to this object's namespace.
+                    maxLength: 63
+                    type: string
+                required:
+                - name
+                type: object
+              compatibility:
+                description: |-
+                  The compatibility that the subject requires of new versions. If unset, the subject is reset
+                  to the registry's default, even if its level was set manually.
+                enum:
+                - NONE
+                - BACKWARD
+                - BACKWARD_TRANSITIVE
+                - FORWARD
+                - FORWARD_TRANSITIVE
+                - FULL
+                - FULL_TRANSITIVE
+                type: string
+              references:
+                description: The registered schemas that this schema refers to.
+                items:
+                  description: A version of another subject.
+                  properties:
+                    name:
+                      description: The full name of an Avro type, the path of a Protobuf
+                        import, or the URL in a `$ref`.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    subject:
+                      description: The subject that has the other schema.
+                      maxLength: 255
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a subject of the default context, without
+                          a leading colon
+                        reason: FieldValueInvalid
+                        rule: '!self.startsWith('':'')'
+                    version:
+                      description: The version of that subject.
+                      format: int32
+                      maximum: 2147483647
+                      minimum: 1
+                      type: integer
+                  required:
+                  - name
+                  - subject
+                  - version
+                  type: object
+                maxItems: 50
+                type: array
+              schema:
+                description: Text of the schema.
+                maxLength: 262144
+                minLength: 1
+                type: string
+              schemaType:
+                default: AVRO
+                description: Language of the schema. Defaults to `AVRO`.
+                enum:
+                - AVRO
+                - PROTOBUF
+                - JSON
+                type: string
+              subject:
+                description: |-
+                  Name of the subject, such as `orders-value` for the values of the topic `orders`. Defaults
+                  to `metadata.name`. Cannot be updated once a schema is registered.
+                maxLength: 255
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: must be a subject of the default context, without a leading
+                    colon
+                  reason: FieldValueInvalid
+                  rule: '!self.startsWith('':'')'
+            required:
+            - clusterRef
+            - schema
+            type: object
+          status:
+            description: Most recently observed status of the subject.
+            properties:
+              compatibility:
+                description: The compatibility level that applies to the subject.
+                enum:
+                - NONE
+                - BACKWARD
+                - BACKWARD_TRANSITIVE
+                - FORWARD
+                - FORWARD_TRANSITIVE
+                - FULL
+                - FULL_TRANSITIVE
+                type: string
+              conditions:
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              latestVersion:
+                description: |-
+                  The newest version of the subject. It is higher than `version` after the spec was reverted,
+                  or if a client has registered a schema.
+                format: int32
+                maximum: 2147483647
+                minimum: -2147483648
+                type: integer
+              observedGeneration:
+                description: The `metadata.generation` that this status describes.
+                format: int64
+                type: integer
+              schemaId:
+                description: ID of the last schema in the spec that the registry accepted.
+                  Records contain this ID.
+                format: int32
+                maximum: 2147483647
+                minimum: -2147483648
+                type: integer
+              subject:
+                description: Name of the subject in the registry.
+                type: string
+              version:
+                description: The version of the subject that has this schema.
+                format: int32
+                maximum: 2147483647
+                minimum: -2147483648
+                type: integer
+            type: object
+        required:
+        - spec
+        title: KafkaSchema
+        type: object
+        x-kubernetes-validations:
+        - fieldPath: .spec.subject
+          message: a subject cannot be renamed; create another KafkaSchema instead
+          reason: FieldValueForbidden
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.schemaId) || (has(self.spec.subject)
+            ? self.spec.subject : self.metadata.name) == (has(oldSelf.spec.subject)
+            ? oldSelf.spec.subject : oldSelf.metadata.name)'
+        - fieldPath: .spec.clusterRef
+          message: a subject cannot move to another cluster; create another KafkaSchema
+            instead
+          reason: FieldValueForbidden
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.schemaId) || self.spec.clusterRef
+            == oldSelf.spec.clusterRef'
+    selectableFields:
+    - jsonPath: .spec.subject
+    served: true
+    storage: true
+    subresources:
       status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -4759,6 +5754,99 @@ spec:
                 default: {}
                 description: Customization of the pods.
                 properties:
+                  objectMetadata:
+                    description: |-
+                      Labels and annotations for the objects that the operator creates. Later entries take
+                      precedence. A change that applies to pods restarts them.
+                    items:
+                      description: Labels and annotations for the objects of some
+                        or all kinds.
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            type: string
+                          description: Annotations to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'a key must be a name such as cost-center or
+                              example.com/cost-center: an optional lowercase domain,
+                              and at most 63 letters and digits, with -, _ or . between
+                              them'
+                            messageExpression: '''%s: a key must be a name such as
+                              cost-center or example.com/cost-center: an optional
+                              lowercase domain, and at most 63 letters and digits,
+                              with -, _ or . between them''.format([self.filter(k,
+                              !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                              && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                            reason: FieldValueInvalid
+                            rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                              && !k.matches('^[-a-z0-9.]{254}')))
+                          - message: the prefix millrace.dev/ is reserved for the
+                              operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                        kinds:
+                          description: The kinds of objects, such as `PersistentVolumeClaim`.
+                            Defaults to all, including pods.
+                          items:
+                            enum:
+                            - BackendTLSPolicy
+                            - Certificate
+                            - ConfigMap
+                            - Deployment
+                            - HTTPRoute
+                            - Job
+                            - KafkaUser
+                            - NetworkPolicy
+                            - PersistentVolumeClaim
+                            - Pod
+                            - PodDisruptionBudget
+                            - PodMonitor
+                            - Role
+                            - RoleBinding
+                            - Secret
+                            - Service
+                            - ServiceAccount
+                            - StatefulSet
+                            - TLSRoute
+                            type: string
+                          minItems: 1
+                          type: array
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
+                            type: string
+                          description: Labels to add.
+                          maxProperties: 64
+                          type: object
+                          x-kubernetes-validations:
+                          - message: 'a key must be a name such as cost-center or
+                              example.com/cost-center: an optional lowercase domain,
+                              and at most 63 letters and digits, with -, _ or . between
+                              them'
+                            messageExpression: '''%s: a key must be a name such as
+                              cost-center or example.com/cost-center: an optional
+                              lowercase domain, and at most 63 letters and digits,
+                              with -, _ or . between them''.format([self.filter(k,
+                              !(k.matches(''^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'')
+                              && !k.matches(''^[-a-z0-9.]{254}'')))])'
+                            reason: FieldValueInvalid
+                            rule: self.all(k, (k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
+                              && !k.matches('^[-a-z0-9.]{254}')))
+                          - message: the prefix millrace.dev/ is reserved for the
+                              operator; use your own domain
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k.startsWith(''millrace.dev/''))'
+                          - message: the operator sets app.kubernetes.io/name, instance,
+                              component and managed-by; use another label, such as
+                              app.kubernetes.io/part-of
+                            reason: FieldValueForbidden
+                            rule: '!self.exists(k, k in [''app.kubernetes.io/name'',''app.kubernetes.io/instance'',''app.kubernetes.io/component'',''app.kubernetes.io/managed-by''])'
+                      type: object
+                    maxItems: 20
+                    type: array
                   podOverrides:
                     description: |-
                       Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
@@ -5684,8 +6772,7 @@ spec:
                   password.
                 properties:
                   password:
-                    description: 'For `scram-sha-512`: your own password, in place
-                      of a generated one.'
+                    description: Your own password, in place of a generated one.
                     properties:
                       valueFrom:
                         description: Where to read the password.
@@ -5722,10 +6809,13 @@ spec:
                   type:
                     default: scram-sha-512
                     description: |-
-                      `scram-sha-512`, the default, creates a password, and `tls` a certificate for `CN=<name>`.
-                      With `tls-external` and `oauth`, another system issues the credentials.
+                      `scram-sha-512`, the default, `scram-sha-256` and `plain` create a password, and `tls` a
+                      certificate for `CN=<name>`. With `tls-external` and `oauth`, another system issues the
+                      credentials.
                     enum:
                     - scram-sha-512
+                    - scram-sha-256
+                    - plain
                     - tls
                     - tls-external
                     - oauth
@@ -5733,15 +6823,17 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .password
-                  message: 'needs type: scram-sha-512'
+                  message: 'needs type: scram-sha-512, scram-sha-256 or plain'
                   reason: FieldValueForbidden
-                  rule: '!has(self.password) || !has(self.type) || self.type == ''scram-sha-512'''
+                  rule: '!has(self.password) || !has(self.type) || self.type in [''scram-sha-512'',
+                    ''scram-sha-256'', ''plain'']'
                 - fieldPath: .rotation
                   message: applies only to credentials that the operator generates;
                     replace them at their source
                   reason: FieldValueForbidden
                   rule: '!has(self.rotation) || (!has(self.password) && (!has(self.type)
-                    || self.type in [''scram-sha-512'', ''tls'']))'
+                    || self.type in [''scram-sha-512'', ''scram-sha-256'', ''plain'',
+                    ''tls'']))'
               authorization:
                 description: The user's ACLs. ACLs of this user that are not listed
                   are deleted.
@@ -6059,7 +7151,7 @@ spec:
     subresources:
       status: {}
 ---
-# The custom resources and the objects created for them, in all namespaces or in watchNamespace.
+# The custom resources and the objects created for them, in all namespaces or in a watched one.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -6072,7 +7164,14 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 rules:
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters, kafkatopics, kafkausers, kafkastreams, kafkaconnects, kafkaconnectors]
+    resources:
+      - kafkaclusters
+      - kafkatopics
+      - kafkausers
+      - kafkaschemas
+      - kafkastreams
+      - kafkaconnects
+      - kafkaconnectors
     verbs: [get, list, watch]
   # Manages finalizers.
   - apiGroups: [millrace.dev]
@@ -6083,7 +7182,7 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # Each schema registry has its own KafkaUser.
+  # Each schema registry has its own KafkaUser, and one with which the operator logs in to it.
   - apiGroups: [millrace.dev]
     resources: [kafkausers]
     verbs: [create, delete]
@@ -6092,6 +7191,7 @@ rules:
       - kafkaclusters/status
       - kafkatopics/status
       - kafkausers/status
+      - kafkaschemas/status
       - kafkastreams/status
       - kafkaconnects/status
       - kafkaconnectors/status
@@ -6134,6 +7234,12 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, watch, create, patch, delete]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [tlsroutes, httproutes, backendtlspolicies]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [cert-manager.io]
+    resources: [certificates]
+    verbs: [get, list, create, patch, delete]
   # Deletes pods to restart brokers, and annotates pods with their rack and addresses.
   - apiGroups: [""]
     resources: [pods]
@@ -6316,6 +7422,7 @@ spec:
             - --connect-image=millrace/connect:0.1.0
             - --connect-jvm-image=millrace/connect-jvm:0.1.0
             - --gateway-image=millrace/gateway:0.1.0
+            - --rollout-soak-seconds=120
             - --identity=$(POD_NAME)
             - --lease-name=millrace
           env:
