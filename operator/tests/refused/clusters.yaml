@@ -210,8 +210,8 @@
 # says: client certificates need an encrypted listener; set tls: true
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: tls}}]}}
 ---
-# says: spec.listeners[0].authentication.type: Unsupported value: "plain"
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: plain}}]}}
+# says: spec.listeners[0].authentication.type: Unsupported value: "gssapi"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: gssapi}}]}}
 ---
 # says: brokerCertChainAndKey needs an encrypted listener; set tls: true
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {brokerCertChainAndKey: {secretName: public}}}]}}
@@ -376,6 +376,15 @@
 ---
 # says: parentRefs needs type: tlsRoute
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: clusterIP, configuration: {parentRefs: [{name: edge}], advertisedHostTemplate: "kafka-{nodeId}.test", bootstrap: {advertisedHost: kafka.test}}}]}}
+---
+# says: a key must be a name such as
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{labels: {cost center: x}}]}}
+---
+# says: a key must be a name such as
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{annotations: {example.com/team/name: x}}]}}
+---
+# says: should match
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{labels: {team: data platform}}]}}
 ---
 # says: the prefix millrace.dev/ is reserved
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {objectMetadata: [{annotations: {millrace.dev/cluster-id: other}}]}}
