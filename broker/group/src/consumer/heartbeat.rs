@@ -38,7 +38,7 @@ pub struct HeartbeatResult {
     pub member_id: Name,
     pub epoch: i32,
     pub heartbeat_interval_ms: u32,
-    /// Set if the assignment changed, or if the member is joining or sent a full heartbeat.
+    /// Set until the member confirms a change, and if it is joining or sent a full heartbeat.
     pub assignment: Option<Partitions>,
 }
 
@@ -135,9 +135,19 @@ impl ConsumerGroup {
         );
         self.reset_session_timer(ctx, id);
 
+        // librdkafka discards a response that takes longer than the heartbeat interval, and does
+        // not follow it with a full heartbeat. So a change is repeated until it is confirmed.
+        let is_joining = request.epoch == JOIN_EPOCH;
+        if let Some(member) = self.members.get_mut(id) {
+            member.has_unconfirmed_change |= assignment_changed && !is_joining;
+            if let Some(owned) = &request.owned {
+                member.has_unconfirmed_change &= *owned != member.current.assignment();
+            }
+        }
+
         let member = self.member(id)?;
         let include_assignment =
-            request.epoch == JOIN_EPOCH || request.is_full() || assignment_changed;
+            is_joining || request.is_full() || assignment_changed || member.has_unconfirmed_change;
         Ok(HeartbeatResult {
             member_id: id.clone(),
             epoch: member.current.epoch,
@@ -201,6 +211,7 @@ impl ConsumerGroup {
             id: id.clone(),
             metadata,
             current: CurrentAssignment::default(),
+            has_unconfirmed_change: false,
         };
         ctx.effects.records.push(member.record(&self.id));
         self.members.insert(id.clone(), member);

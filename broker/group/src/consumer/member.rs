@@ -11,6 +11,9 @@ pub struct Member {
     pub id: Name,
     pub metadata: MemberMetadata,
     pub current: CurrentAssignment,
+    /// Whether the member has yet to confirm a change of its assignment. This is not stored,
+    /// because a client sends a full heartbeat to a new coordinator.
+    pub has_unconfirmed_change: bool,
 }
 
 /// The metadata that a member reports about itself. Each field is kept until the member changes it.

@@ -75,6 +75,7 @@ impl ConsumerGroup {
                     id: member.id.clone(),
                     metadata: metadata_from_classic(member, subscription),
                     current: CurrentAssignment::default(),
+                    has_unconfirmed_change: false,
                 },
             );
 

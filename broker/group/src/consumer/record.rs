@@ -370,6 +370,7 @@ impl ConsumerGroup {
             id: id.clone(),
             metadata: MemberMetadata::default(),
             current: CurrentAssignment::default(),
+            has_unconfirmed_change: false,
         })
     }
 

@@ -1,6 +1,6 @@
 //! Consumer groups (KIP-848).
 
-use super::harness::check;
+use super::harness::{Harness, check};
 use expect_test::expect;
 
 #[test]
@@ -74,7 +74,7 @@ fn partitions_are_reassigned_only_after_revocation() {
             > beat g b 3
               b is in epoch 3, next heartbeat in 500 ms
             > beat g a 2 owns=t/0,t/1,t/2,t/3
-              a is in epoch 2
+              a is in epoch 2, assigned [t/0,1]
             > beat g a 2 owns=t/0,t/1
               a is in epoch 3
               + current assignment of a: epoch 3, previous 2, state 0, assigned 2, revoking 0
@@ -223,6 +223,32 @@ fn member_is_removed_on_session_expiry() {
 }
 
 #[test]
+fn changed_assignment_is_repeated_until_the_member_confirms_it() {
+    let mut harness = Harness::new();
+    harness.run(
+        "
+        topics t=2
+        beat g a 0 topics=t
+        advance 1000
+        beat g b 0 topics=t
+        ",
+    );
+    let mut gets_assignment = |heartbeat| harness.run(heartbeat).contains("assigned [t/");
+
+    // Member a misses the response that revokes a partition.
+    assert!(gets_assignment("beat g a 2"));
+    assert!(gets_assignment("beat g a 2"));
+    assert!(gets_assignment("beat g a 2 owns=t/0,t/1"));
+    assert!(!gets_assignment("beat g a 2 owns=t/0"));
+
+    // Member b misses the response that gives it the partition, in an unchanged epoch.
+    assert!(gets_assignment("beat g b 3"));
+    assert!(gets_assignment("beat g b 3"));
+    assert!(!gets_assignment("beat g b 3 owns=t/1"));
+    assert!(!gets_assignment("beat g b 3"));
+}
+
+#[test]
 fn member_recovers_from_a_lost_response() {
     check(
         "
@@ -257,7 +283,7 @@ fn member_recovers_from_a_lost_response() {
               + target assignment epoch Some(3)
               + current assignment of a: epoch 3, previous 2, state 0, assigned 3, revoking 0
             > beat g a 2 owns=t/0,t/1
-              a is in epoch 3
+              a is in epoch 3, assigned [t/0,1,2]
             > beat g a 2
               FencedMemberEpoch: Member epoch 2 is smaller than the current member epoch 3. Release all partitions and rejoin with epoch 0.
             > beat g a 4
@@ -428,7 +454,7 @@ fn pattern_subscription_tracks_topic_changes() {
               + target assignment epoch Some(4)
               + current assignment of a: epoch 3, previous 3, state 1, assigned 1, revoking 1
             > beat g a 3 owns=-
-              a is in epoch 4
+              a is in epoch 4, assigned [logs-b/0]
               + current assignment of a: epoch 4, previous 3, state 0, assigned 1, revoking 0
             > beat g a 4 pattern= topics=other
               a is in epoch 4, assigned [], next heartbeat in 500 ms

@@ -112,7 +112,7 @@ fn classic_group_upgrades_member_by_member_and_downgrades() {
               + member a deleted
               + group g epoch 3
             > beat g c 2
-              c is in epoch 2, next heartbeat in 500 ms
+              c is in epoch 2, assigned [t/1], next heartbeat in 500 ms
             > beat g c 3
               FencedMemberEpoch: Member epoch 3 is greater than the current member epoch 2. Release all partitions and rejoin with epoch 0.
             > leave g b
@@ -234,7 +234,7 @@ fn classic_member_stays_while_its_target_is_unreleased() {
               c is in epoch 2, assigned [t/0]
               + current assignment of c: epoch 2, previous 2, state 1, assigned 1, revoking 1
             > beat g c 2 owns=t/1
-              c is in epoch 2
+              c is in epoch 2, assigned [t/0]
             > heartbeat g a 3
               ok
             > advance 5000
