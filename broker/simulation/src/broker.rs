@@ -113,6 +113,8 @@ pub struct Broker {
     pub fail_after_ops: Option<(u64, u64)>,
     /// Whether its log or sealed data has been corrupted.
     pub is_corrupted: bool,
+    /// The segments of its log in which a bit has been flipped.
+    pub corrupt_segments: Vec<u64>,
     /// Whether syncs of its log fail.
     pub fails_syncs: bool,
     /// Whether its disk is full or nearly full.
@@ -145,6 +147,7 @@ impl Broker {
             running: None,
             fail_after_ops: None,
             is_corrupted: false,
+            corrupt_segments: Vec::new(),
             fails_syncs: false,
             is_full: false,
             paused_until: 0,

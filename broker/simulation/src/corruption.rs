@@ -39,6 +39,21 @@ impl World {
         self.brokers[broker].is_corrupted = true;
     }
 
+    /// Returns true if the broker has corruption that its startup cannot find. Column families and
+    /// the indexed segments of the log are verified only when they are read.
+    pub fn has_hidden_corruption(&self, broker: usize) -> bool {
+        let broker = &self.brokers[broker];
+        let is_in_indexed_segment = broker.running.as_ref().is_some_and(|running| {
+            let log = &running.log_dir.log;
+            let indexed = log.oldest_segment().unwrap_or(0)..log.replay_start();
+            broker
+                .corrupt_segments
+                .iter()
+                .any(|segment| indexed.contains(segment))
+        });
+        is_in_indexed_segment || broker.column_families.fake.has_corruption()
+    }
+
     /// Flips one bit in a part of the log that is known to be synced. Corruption in the last group
     /// commit would be indistinguishable from a torn write.
     fn flip_bit(&mut self, broker: usize) {
@@ -82,6 +97,7 @@ impl World {
             "broker {broker}: flipped bit {bit} at offset {offset} of {name}"
         ));
         disk.flip_bit(&name, offset, bit);
+        self.brokers[broker].corrupt_segments.push(segment);
         self.brokers[broker].is_corrupted = true;
     }
 }

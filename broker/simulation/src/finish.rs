@@ -63,13 +63,14 @@ impl World {
                     self.open(broker)?;
                 }
             }
-            // Startup read the entire log, so any remaining corruption in it is in data that is no
-            // longer needed. Sealed data is only verified when it is read.
-            if self.brokers[broker].column_families.fake.has_corruption() {
+            // Startup verified the replayed log, so any remaining corruption there is in data that
+            // is no longer needed.
+            if self.has_hidden_corruption(broker) {
                 self.trace_event(format!("broker {broker} has corrupt records"));
                 self.replace_volume(broker)?;
             }
             self.brokers[broker].is_corrupted = false;
+            self.brokers[broker].corrupt_segments.clear();
         }
         Ok(())
     }
