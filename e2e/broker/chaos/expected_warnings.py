@@ -33,6 +33,6 @@ DISK_FULL = (
     "disk is nearly full",
     "disk is full, using reserved space",
     "No space left on device",
-    # Sealing stops before it takes the space that a deletion needs.
-    "cannot seal records.*need more disk space",
+    # Sealing and compaction stop before they take the space that a deletion needs.
+    "cannot (seal records|compact).*need more disk space",
 )
