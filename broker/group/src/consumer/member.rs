@@ -11,8 +11,8 @@ pub struct Member {
     pub id: Name,
     pub metadata: MemberMetadata,
     pub current: CurrentAssignment,
-    /// Whether the member has yet to confirm a change of its assignment. This is not stored,
-    /// because a client sends a full heartbeat to a new coordinator.
+    /// Whether the member has yet to confirm a change of its assignment. This is not stored, so a
+    /// new coordinator repeats the assignment only for a full heartbeat, as Kafka's does.
     pub has_unconfirmed_change: bool,
 }
 

@@ -314,7 +314,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: 0a5bd5d445a83777
+        millrace.dev/revision: 6c5935244783970e
         millrace.dev/settings: |
           auto.create.topics.enable=false
           controller.listener.names=CONTROLLER
@@ -344,6 +344,7 @@ spec:
           replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
           transaction.state.log.min.isr=2
           transaction.state.log.replication.factor=3
+        millrace.dev/topology-key: topology.kubernetes.io/zone
         note: ours
       labels:
         app.kubernetes.io/component: broker
@@ -591,7 +592,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: 86dd4797d2d7f472
+        millrace.dev/revision: 79c9d41ca2679547
         millrace.dev/settings: |
           auto.create.topics.enable=false
           controller.listener.names=CONTROLLER
@@ -621,6 +622,7 @@ spec:
           replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
           transaction.state.log.min.isr=2
           transaction.state.log.replication.factor=3
+        millrace.dev/topology-key: topology.kubernetes.io/zone
         note: ours
       labels:
         app.kubernetes.io/component: broker

@@ -289,6 +289,12 @@ impl Harness {
 
 impl Drop for Harness {
     fn drop(&mut self) {
+        // The operator would otherwise keep running, and write to the log of a test's next harness.
+        self.stop.cancel();
+        if let Some(operator) = &self.operator {
+            operator.abort();
+        }
+
         let log = std::fs::read_to_string(self.log.path()).expect("the log is readable");
         println!("{log}");
         if std::thread::panicking() {
