@@ -47,7 +47,7 @@ pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
     let fields = json!({
         "metadata": { "labels": { (CLUSTER_LABEL): null, (names::COMPONENT_LABEL): COMPONENT } },
         "spec": {
-            // A Job that gives up deletes its pod, whose status has the cause of the failure.
+            // At its retry limit, a Job deletes its pod, whose status has the cause of the failure.
             "backoffLimit": i32::MAX,
             "ttlSecondsAfterFinished": FINISHED_TTL_SECONDS,
             "template": template,
