@@ -116,8 +116,8 @@ impl ClusterReconciler {
         let mut existing = evictions::existing_nodes(plan, snapshot);
         existing.retain(|id| !pod_states.new.contains(id));
         let states = evictions::without_waiting_changes(pod_states, plan, snapshot);
-        let is_rolling = !states.outdated.is_empty();
-        if !is_rolling && evictions::would_lose_address(pod_states, addresses, snapshot) {
+        let are_all_ready = states.unavailable.is_empty();
+        if are_all_ready && evictions::would_lose_address(pod_states, addresses, snapshot) {
             return Some("an evicted broker would lose its address on a listener");
         }
 

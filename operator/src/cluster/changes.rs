@@ -202,22 +202,30 @@ impl ClusterReconciler {
             });
         let dry_run = self.check_creations(namespace, &successors).await;
         can_start_pods &= dry_run.is_ok();
-        manifests.extend(tls_routes(&plan, snapshot));
 
         // The budget waits for no other object, and its rejection holds back none.
+        let budget = self.sync_kinds(state, &manifests, &[Kind::PodDisruptionBudget], true);
+        progress.absorb_sync(budget.await, rejections)?;
+
+        // The Services behind rejected routes stay as they are, because they may still be the load
+        // balancers that clients use.
+        let routes = tls_routes(&plan, snapshot);
+        let routed = self
+            .sync_kinds(state, &routes, &[Kind::TlsRoute], can_start_pods)
+            .await;
+        if routed.is_err() {
+            let has_route = |name: &str| routes.iter().any(|route| route.name == name);
+            manifests.retain(|object| object.kind != Kind::Service || !has_route(&object.name));
+        }
+        can_start_pods &= allows_pod_starts(&routed, snapshot);
+        let may_prune_services = can_start_pods && routed.is_ok();
+        progress.absorb_sync(routed, rejections)?;
+
         let sync = |kinds: &'static [Kind], may_prune| {
             self.sync_kinds(state, &manifests, kinds, may_prune)
         };
-        let budget = sync(&[Kind::PodDisruptionBudget], true).await;
-        progress.absorb_sync(budget, rejections)?;
-
-        // Brokers must not restart onto addresses that lead nowhere. Without StatefulSets, there
-        // is no working template to keep.
-        let exposed = sync(&[Kind::Service, Kind::TlsRoute], can_start_pods).await;
-        can_start_pods &= match &exposed {
-            Err(Error::Rejected { .. } | Error::Terminating { .. }) => snapshot.sets.is_empty(),
-            result => result.is_ok(),
-        };
+        let exposed = sync(&[Kind::Service], may_prune_services).await;
+        can_start_pods &= allows_pod_starts(&exposed, snapshot);
         progress.absorb_sync(exposed, rejections)?;
 
         let access = sync(&[Kind::ServiceAccount, Kind::NetworkPolicy], can_start_pods);
@@ -277,5 +285,14 @@ impl ClusterReconciler {
             check_creation(&self.client, namespace, manifest).await?;
         }
         Ok(())
+    }
+}
+
+/// Judges the result of applying the Services or routes. Brokers must not restart onto addresses
+/// that lead nowhere, but a cluster without StatefulSets has no working template to keep.
+fn allows_pod_starts(applied: &Result<bool, Error>, snapshot: &ClusterSnapshot) -> bool {
+    match applied {
+        Err(Error::Rejected { .. } | Error::Terminating { .. }) => snapshot.sets.is_empty(),
+        result => result.is_ok(),
     }
 }

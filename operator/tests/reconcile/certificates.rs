@@ -278,6 +278,8 @@ async fn brokers_move_to_new_names_only_after_one_certificate_has_them_all() {
         harness.patch_spec(CLUSTER, with_host_template(Some(template)));
         harness.run_for_secs(3).await;
         assert_eq!(harness.list("pods").len(), 3);
+        let reason = eviction_blocker(&harness).to_string();
+        assert!(reason.contains("would lose its address"), "{reason}");
     }
     let requested = names();
     assert!(!requested.contains("refused"), "{requested}");

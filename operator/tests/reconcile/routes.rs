@@ -120,6 +120,32 @@ async fn missing_crd_affects_only_clusters_with_routes_and_can_be_installed_late
 }
 
 #[tokio::test(start_paused = true)]
+async fn load_balancers_stay_while_the_routes_that_replace_them_are_rejected() {
+    const SERVICE: &str = "services/events-public-1";
+    let listener = json!({
+        "name": "public", "port": 9094, "type": "loadBalancer", "tls": true,
+        "configuration": {
+            "advertisedHostTemplate": "old-{nodeId}.test",
+            "bootstrap": { "advertisedHost": "kafka.test" },
+        },
+    });
+    let harness = with_drainable_cluster(json!({ "listeners": [listener] })).await;
+    harness.api.inject(|request| {
+        (request.key.resource == "tlsroutes").then_some(Fault::Reject(StatusCode::NOT_FOUND))
+    });
+    let is_load_balancer = || harness.get(SERVICE)["spec"]["type"] == "LoadBalancer";
+
+    harness.patch_spec(CLUSTER, routed("new-{nodeId}.test"));
+    harness.wait_for_reason(CLUSTER, "Rejected").await;
+    assert!(is_load_balancer());
+
+    harness.api.clear_faults();
+    harness
+        .wait_until("the new type", || !is_load_balancer())
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn console_route_is_reported_and_verifies_https_backends() {
     let harness = Harness::without_broker();
     let route = json!({ "parentRefs": [{ "name": "edge" }], "hostnames": ["console.test"] });
