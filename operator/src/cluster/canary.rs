@@ -1,11 +1,12 @@
 //! Decides how far a new revision may spread. `roll.rs` then decides which restarts are safe.
 //!
-//! A desired revision is *on trial* unless it is one of the [`StableRevisions`]. It goes to one
-//! node, the *canary*, which must stay healthy for the soak time. The other nodes follow in
+//! A desired revision is *on trial* unless it is one of the current [`StableRevisions`]. It goes to
+//! one node, the *canary*, which must stay healthy for the soak time. The other nodes follow in
 //! batches, and each batch waits until all updated nodes are ready. A scale-up waits like a batch.
 //!
-//! A restart that brings a node no revision on trial is never held. That covers a reverted spec, a
-//! new address and a missing rack.
+//! A restart that brings a node no revision on trial is never held. That covers a reverted trial, a
+//! new address and a missing rack. The rollback of a finished rollout is a trial, because the old
+//! image may be gone by then, but it neither soaks nor pauses.
 //!
 //! Only the soak timer is in memory, so a restart of the operator repeats the soak.
 
@@ -119,7 +120,7 @@ impl RolloutInputs<'_> {
         let down = self.pod_states.unavailable.difference(&skipped).count();
 
         let mut on_trial = desired;
-        on_trial.retain(|_, revision| !self.stable.contains(revision));
+        on_trial.retain(|_, revision| !self.stable.current.contains(revision));
         let trial = self.trial_nodes(&on_trial, &skipped);
         let stage = self.stage(&trial, soak, now);
 
@@ -136,7 +137,7 @@ impl RolloutInputs<'_> {
         let mut stable = self.stable.clone();
         if trial.outdated.is_empty() && down == 0 {
             let mut proven = revisions.clone();
-            proven.retain(|revision| stable.contains(revision));
+            proven.retain(|revision| stable.current.contains(revision));
             proven.extend(trial.updated.iter().map(|pod| pod.revision.clone()));
             stable.record(&proven);
         }
@@ -233,10 +234,16 @@ impl RolloutInputs<'_> {
             soak.is_complete |= now - since >= duration;
         }
 
-        if !soak.is_complete && !duration.is_zero() {
+        let StableRevisions { current, previous } = &self.stable;
+        let is_rollback = soak
+            .revisions
+            .iter()
+            .all(|revision| current.contains(revision) || previous.contains(revision));
+
+        if !is_rollback && !soak.is_complete && !duration.is_zero() {
             let canary = canary.id;
             RolloutStage::Soaking { canary, duration }
-        } else if options.pause_after_first {
+        } else if !is_rollback && options.pause_after_first {
             RolloutStage::Paused
         } else if trial.outdated.iter().any(|pod| trial.is_pool_untried(pod)) {
             RolloutStage::FirstNode
@@ -250,7 +257,7 @@ impl RolloutInputs<'_> {
         // broker, because a dedicated controller gets no traffic from clients.
         let brokers = BTreeSet::from_iter(self.plan.brokers().map(|(id, _)| id));
         let rank = |pod: &ObservedPod| {
-            let is_abandoned = !self.stable.contains(&pod.revision);
+            let is_abandoned = !self.stable.current.contains(&pod.revision);
             let is_broker = brokers.contains(&pod.id);
             (trial.is_pool_untried(pod), is_abandoned, is_broker)
         };

@@ -1,4 +1,4 @@
-//! Remembers the revisions that need no trial, because all nodes have been ready with them.
+//! Remembers the revisions that need no soak, because all nodes have been ready with them.
 
 use crate::api::KafkaCluster;
 use std::collections::BTreeSet;
@@ -19,12 +19,7 @@ impl StableRevisions {
         stored.unwrap_or_default()
     }
 
-    pub fn contains(&self, revision: &str) -> bool {
-        let mut all = self.current.iter().chain(&self.previous);
-        all.any(|stable| stable == revision)
-    }
-
-    /// Records the end of a rollout. A reverted revision is forgotten, so it would be tried again.
+    /// Records the end of a rollout. A reverted revision is forgotten, so it would soak again.
     pub fn record(&mut self, revisions: &BTreeSet<String>) {
         let mut replaced = std::mem::take(&mut self.current);
         replaced.retain(|revision| !revisions.contains(revision));

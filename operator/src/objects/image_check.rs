@@ -2,6 +2,7 @@
 //! mounts no volume, and lacks the labels by which Services and the operator find brokers.
 
 use super::{ClusterPlan, Kind, Manifest, merge_json, names, pod};
+use crate::api::template::Metadata;
 use crate::observed::CLUSTER_LABEL;
 use crate::secrets::short_hash;
 use crate::workload::WorkloadPod;
@@ -36,8 +37,7 @@ pub fn labels(cluster: &str) -> BTreeMap<String, String> {
 pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
     let labels = json!({ "labels": labels(&plan.name()) });
     let revision = WorkloadPod::revision_metadata(plan.requested_image());
-    let first_pool = plan.specified_pools().next();
-    let custom = json!(first_pool.map(|pool| pod::custom_metadata(plan, pool)));
+    let custom = json!(custom_metadata(plan));
     let metadata = [labels, revision].into_iter().fold(custom, merge_json);
     let template = json!({ "metadata": metadata, "spec": pod_spec(plan) });
 
@@ -54,6 +54,31 @@ pub fn build(plan: &ClusterPlan<'_>) -> Manifest {
         },
     });
     plan.manifest(Kind::Job, name, fields)
+}
+
+/// Returns the user's labels and annotations for the first pool, which a policy may require. Labels
+/// by which the brokers repel other pods are left out, because the brokers may occupy every node.
+fn custom_metadata(plan: &ClusterPlan<'_>) -> Option<Metadata> {
+    let pool = plan.specified_pools().next()?;
+    let mut metadata = pod::custom_metadata(plan, pool);
+
+    let broker = pod::template(plan, pool);
+    let anti_affinity = &broker["spec"]["affinity"]["podAntiAffinity"];
+    let terms = anti_affinity["requiredDuringSchedulingIgnoredDuringExecution"].as_array();
+    for term in terms.into_iter().flatten() {
+        let selector = &term["labelSelector"];
+        metadata.labels.retain(|key, _| !uses_label(selector, key));
+    }
+    Some(metadata)
+}
+
+fn uses_label(selector: &Value, key: &str) -> bool {
+    let mut expressions = selector["matchExpressions"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    selector["matchLabels"].get(key).is_some()
+        || expressions.any(|expression| expression["key"] == key)
 }
 
 fn pod_spec(plan: &ClusterPlan<'_>) -> Value {

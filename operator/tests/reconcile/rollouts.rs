@@ -214,17 +214,23 @@ async fn override_skips_only_the_dead_nodes_that_it_names() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn finished_rollout_is_reverted_without_a_trial_but_not_repeated_without_one() {
+async fn rollback_begins_with_one_node_and_only_its_repetition_soaks() {
     let harness = start_rollout(json!({})).await;
     start_pods(&harness).await;
     start_pods(&harness).await;
     harness.wait_for_reason(CLUSTER, "Ready").await;
 
-    change(&harness, json!({ "image": null })).await;
-    assert_eq!(deleted(&harness), BROKERS);
+    let options = json!({ "soakSeconds": 600, "pauseAfterFirst": true });
+    change(&harness, json!({ "image": null, "rollout": options })).await;
+    assert_eq!(deleted(&harness), [0]);
     start_pods(&harness).await;
+    assert_eq!(deleted(&harness), [1, 2, 3]);
+    start_pods(&harness).await;
+
     change(&harness, json!({ "image": IMAGE })).await;
     assert_eq!(deleted(&harness), [0]);
+    start_pods(&harness).await;
+    harness.wait_for_reason(CLUSTER, "Soaking").await;
 }
 
 #[tokio::test(start_paused = true)]

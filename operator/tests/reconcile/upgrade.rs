@@ -212,6 +212,21 @@ async fn rollback_needs_neither_a_job_nor_a_running_broker() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn check_pod_lacks_the_labels_that_the_brokers_repel() {
+    let harness = with_old_image().await;
+    set_check(&harness, "new", Value::Null);
+    let selector = json!({ "matchLabels": { "team": "data" } });
+    let term = json!({ "labelSelector": selector, "topologyKey": "kubernetes.io/hostname" });
+    let apart = json!({ "requiredDuringSchedulingIgnoredDuringExecution": [term] });
+    let template = json!({ "pod": { "affinity": { "podAntiAffinity": apart } } });
+    harness.patch_spec(CLUSTER, json!({ "image": "new", "template": template }));
+    harness.wait_for_reason(CLUSTER, "CheckingImage").await;
+
+    let pod = harness.get(&harness.list("jobs")[0])["spec"]["template"].take();
+    assert_eq!(pod["metadata"]["labels"]["team"], Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
 async fn check_pod_has_the_labels_of_the_template_and_may_wait_for_a_node() {
     let harness = with_old_image().await;
     set_check(&harness, "new", Value::Null);
