@@ -36,7 +36,9 @@ impl BrokerAssessment {
         let existing = BTreeSet::from_iter(evictions::existing_nodes(plan, snapshot));
 
         plan.eviction_blocker = self.eviction_blocker;
-        plan.pending_pods = new.intersection(&existing).count();
+        if !new.is_disjoint(&existing) {
+            plan.budgeted_nodes = &existing - new;
+        }
         plan.deferred_nodes = &(new & &gate.held) - &existing;
         plan.spreading_pools = spread::spreading_pools(plan, stranded, snapshot);
     }

@@ -9,7 +9,7 @@ use super::roll::{PodStates, RollAction};
 use super::{Error, claim_metadata, pod_annotations, volumes};
 use crate::apply::{DesiredObjects, Owner, Pruning, check_creation};
 use crate::object_key::ObjectKey;
-use crate::objects::{ClusterPlan, Kind, Manifest, names, tls_routes};
+use crate::objects::{ClusterPlan, Kind, Manifest, names, served_listeners};
 use crate::observed::ClusterSnapshot;
 
 /// The desired and the observed state of a cluster.
@@ -194,8 +194,9 @@ impl ClusterReconciler {
 
         // A StatefulSet that must be recreated stays as it is if its successor is invalid.
         let outdated = volumes::outdated_sets(&plan, snapshot);
+        let desired = served_listeners::manifests(&plan, snapshot);
         let (successors, mut manifests): (Vec<_>, Vec<_>) =
-            plan.manifests().into_iter().partition(|manifest| {
+            desired.into_iter().partition(|manifest| {
                 can_start_pods
                     && manifest.kind == Kind::StatefulSet
                     && outdated.contains(&&manifest.name)
@@ -209,7 +210,8 @@ impl ClusterReconciler {
 
         // The Services behind rejected routes stay as they are, because they may still be the load
         // balancers that clients use.
-        let routes = tls_routes(&plan, snapshot);
+        let routes =
+            Vec::from_iter(manifests.extract_if(.., |object| object.kind == Kind::TlsRoute));
         let routed = self
             .sync_kinds(state, &routes, &[Kind::TlsRoute], can_start_pods)
             .await;

@@ -87,7 +87,7 @@ impl ClusterReconciler {
             inter_broker_tls: TlsMode::next(cluster.spec.inter_broker.tls, tls_modes),
             bucket_credentials: bucket_credentials.describe(),
             eviction_blocker: None,
-            pending_pods: 0,
+            budgeted_nodes: BTreeSet::new(),
             deferred_nodes: BTreeSet::new(),
         };
         volumes::enforce_retention(&self.client, &plan, &snapshot).await?;

@@ -20,6 +20,7 @@ mod privileges;
 mod rack_spread;
 mod revision;
 mod security;
+pub mod served_listeners;
 mod service_account;
 mod services;
 mod settings;
@@ -77,8 +78,9 @@ pub struct ClusterPlan<'a> {
     pub bucket_credentials: CredentialVariables,
     /// Why no broker may be evicted at the moment.
     pub eviction_blocker: Option<&'static str>,
-    /// The number of new nodes that are in a StatefulSet, but have no volume yet.
-    pub pending_pods: usize,
+    /// The nodes that the disruption budget is limited to while a new node is pending. If it is
+    /// empty, the budget covers all pods.
+    pub budgeted_nodes: BTreeSet<i32>,
     /// The new nodes that stay out of their StatefulSets while their revision is on trial.
     pub deferred_nodes: BTreeSet<i32>,
 }

@@ -7,7 +7,7 @@ use crate::api::template::Metadata;
 use serde_json::{Value, json};
 
 /// Kubernetes sets this label on each pod of a StatefulSet.
-const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
+pub const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 pub fn build(plan: &ClusterPlan<'_>) -> Vec<Manifest> {
     let mut all = vec![headless(plan), bootstrap(plan)];
@@ -67,7 +67,7 @@ pub fn listener_label(listener: &Listener) -> Option<(String, String)> {
     (listener.kind != ListenerType::Internal).then_some((key, value))
 }
 
-fn listener_services(plan: &ClusterPlan<'_>, listener: &Listener) -> Vec<Manifest> {
+pub fn listener_services(plan: &ClusterPlan<'_>, listener: &Listener) -> Vec<Manifest> {
     let cluster = plan.name();
     let options = listener.configuration.bootstrap.as_ref();
     let options = options.map(|bootstrap| &bootstrap.service);

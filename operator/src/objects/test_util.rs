@@ -49,7 +49,7 @@ pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
         inter_broker_tls: TlsMode::Required,
         bucket_credentials: Default::default(),
         eviction_blocker: None,
-        pending_pods: 0,
+        budgeted_nodes: Default::default(),
         deferred_nodes: Default::default(),
     }
 }

@@ -3,6 +3,7 @@
 use super::CLUSTER_LABEL;
 use crate::api::template::Metadata;
 use crate::objects::names::NODE_POOL_LABEL;
+use crate::objects::served_listeners::LISTENERS_ANNOTATION;
 use crate::objects::{
     ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, Kind, REQUIRED_SPREAD_ANNOTATION,
     REVISION_ANNOTATION, SETTINGS_ANNOTATION, STORAGE_CLASS_ANNOTATION,
@@ -156,6 +157,8 @@ pub struct ObservedStatefulSet {
     pub deletes_claims: bool,
     /// The settings file of new pods.
     pub settings: String,
+    /// The listeners of new pods, as JSON.
+    pub listeners: Option<String>,
     /// Whether new pods get the operator's hard constraint on racks.
     pub requires_spread: bool,
     /// The revision of new pods.
@@ -166,6 +169,7 @@ pub struct ObservedStatefulSet {
 
 impl From<StatefulSet> for ObservedStatefulSet {
     fn from(set: StatefulSet) -> ObservedStatefulSet {
+        let listeners = set.annotations().get(LISTENERS_ANNOTATION).cloned();
         let template = set.spec.volume_claim_templates.first().cloned();
         // The selector is immutable. An edited label would look like a node pool that must be
         // drained.
@@ -185,6 +189,7 @@ impl From<StatefulSet> for ObservedStatefulSet {
             settings: annotations
                 .and_then(|all| all.get(SETTINGS_ANNOTATION).cloned())
                 .unwrap_or_default(),
+            listeners,
             revision: annotations
                 .and_then(|all| all.get(REVISION_ANNOTATION).cloned())
                 .unwrap_or_default(),

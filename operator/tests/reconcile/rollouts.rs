@@ -283,7 +283,8 @@ async fn pending_node_holds_drains_and_rollouts_only_if_it_has_registered() {
     let mut impact = harness.admin.get("/restart-impact").await.expect("a body");
     impact["unregistered"] = json!([4]);
     harness.admin.set("/restart-impact", Ok(impact));
-    harness.wait_until("an open budget", || budget() == 2).await;
+    let is_open = || harness.get("poddisruptionbudgets/events")["spec"]["minAvailable"] == 3;
+    harness.wait_until("an open budget", is_open).await;
 
     let edit = json!({ "image": IMAGE, "rollout": { "maxUnavailable": 1 } });
     change(&harness, edit).await;

@@ -192,3 +192,72 @@ async fn rejected_budget_or_monitor_does_not_block_a_revert() {
         harness.wait_for_reason(CLUSTER, "Rejected").await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn budget_covers_exactly_the_joined_nodes_while_others_are_pending() {
+    let harness = with_drainable_cluster(json!({})).await;
+    let budget = || harness.get(BUDGET)["spec"].take();
+    let mut impact = harness.admin.get("/restart-impact").await.expect("a body");
+    impact["unregistered"] = json!([3, 4, 5]);
+    harness.admin.set("/restart-impact", Ok(impact));
+
+    edit(&harness, json!({ "replicas": 6 })).await;
+    assert_eq!(budget()["minAvailable"], 2);
+    assert_eq!(budget()["maxUnavailable"], Value::Null);
+    let joined = json!([0, 1, 2].map(|id| format!("events-broker-{id}")));
+    assert_eq!(
+        budget()["selector"]["matchExpressions"][0]["values"],
+        joined
+    );
+
+    harness.delete("pods/events-broker-1");
+    harness.run_for_secs(1).await;
+    assert_eq!(budget()["maxUnavailable"], 0);
+    assert_eq!(budget()["minAvailable"], Value::Null);
+    assert_eq!(budget()["selector"]["matchExpressions"], Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn listener_stays_reachable_until_the_template_changes() {
+    for (kind, service) in [
+        ("clusterIP", "services/events-public-1"),
+        ("internal", "services/events-bootstrap"),
+    ] {
+        let mut spec = listener("public", kind);
+        let harness = with_drainable_cluster(spec.clone()).await;
+        let before = harness.get(service)["spec"].take();
+        let rule = || harness.get("networkpolicies/events")["spec"]["ingress"][3].take();
+
+        let peers = json!([{ "ipBlock": { "cidr": "203.0.113.0/24" } }]);
+        spec["listeners"][0] = json!({
+            "name": "public", "port": 9095, "type": kind, "tls": true, "networkPolicyPeers": peers,
+            "configuration": { "brokerCertChainAndKey": { "secretName": "missing" } },
+        });
+        edit(&harness, spec.clone()).await;
+        assert_eq!(harness.get(service)["spec"], before);
+        assert_eq!(rule()["ports"][0]["port"], 9094);
+        assert_eq!(rule()["from"], peers);
+
+        harness.delete(service);
+        harness.wait_for_object(service).await;
+        assert_eq!(harness.get(service)["spec"], before);
+
+        spec["listeners"][0]["configuration"] = json!({});
+        edit(&harness, spec).await;
+        assert_eq!(harness.get(service)["spec"]["ports"][0]["port"], 9095);
+        assert_eq!(rule()["ports"][0]["port"], 9095);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_load_balancer_does_not_expose_the_old_security_settings() {
+    let harness = with_drainable_cluster(listener("public", "clusterIP")).await;
+    let mut spec = listener("public", "loadBalancer");
+    spec["listeners"][0]["tls"] = json!(true);
+    edit(&harness, spec).await;
+
+    let service = harness.get("services/events-public-1")["spec"].take();
+    assert_eq!(service["type"], "LoadBalancer");
+    let selected = &service["selector"]["millrace.dev/listener-public"];
+    assert_eq!(selected, "9094.SSL.anonymous");
+}
