@@ -220,7 +220,8 @@ async fn check_pod_lacks_the_labels_that_the_brokers_repel() {
     let apart = json!({ "requiredDuringSchedulingIgnoredDuringExecution": [term] });
     let template = json!({ "pod": { "affinity": { "podAntiAffinity": apart } } });
     harness.patch_spec(CLUSTER, json!({ "image": "new", "template": template }));
-    harness.wait_for_reason(CLUSTER, "CheckingImage").await;
+    let has_job = || !harness.list("jobs").is_empty();
+    harness.wait_until("the check", has_job).await;
 
     let pod = harness.get(&harness.list("jobs")[0])["spec"]["template"].take();
     assert_eq!(pod["metadata"]["labels"]["team"], Value::Null);
