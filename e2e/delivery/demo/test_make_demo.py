@@ -33,7 +33,7 @@ def test_shop_continues_after_a_restart_and_after_losing_a_topic(tmp_path):
         demo.kill()
         demo.start()
         assert_shop_is_live(starts=2)
-        with logs.expecting("restarting the shop"):
+        with logs.expecting("restarting the shop", "topic or partition is unknown"):
             millracectl("-b", BROKER, "topic", "delete", "orders", "--yes")
             wait_until("the topic exists again", lambda: "orders" in topics(), interval_s=1)
             assert consume("orders", 1, "end")
