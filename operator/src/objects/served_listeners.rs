@@ -27,7 +27,7 @@ pub fn manifests(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec<Mani
     adjusted.extend(network_policy::build(&served_plan));
     adjusted.extend(tls_routes::build(&served_plan, snapshot));
 
-    // Only the spec decides which objects exist, so a removed listener can give up its node ports.
+    // Only the spec decides which objects exist, so a removed listener can release its node ports.
     let mut all = plan.manifests();
     all.extend(tls_routes::build(plan, snapshot));
     for manifest in &mut all {
@@ -44,7 +44,8 @@ pub fn manifests(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec<Mani
     all
 }
 
-/// Ignores a template that no pod has, so that a port whose Service is rejected can be reverted.
+/// Returns the listeners that a StatefulSet of brokers has recorded. A template that no pod has is
+/// ignored, so that a port whose Service is rejected can be reverted.
 fn recorded_listeners(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Option<Vec<Listener>> {
     let is_in_use = |revision: &str| snapshot.pods.values().any(|pod| pod.revision == revision);
     let (_, set) = plan
