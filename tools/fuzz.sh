@@ -20,6 +20,9 @@ if ((${#targets[@]} == 0)); then
     exit 1
 fi
 
+PREBUILT_ROCKSDB=$(tools/rocksdb.sh)
+export PREBUILT_ROCKSDB
+
 # cargo-fuzz passes -Zsanitizer. RUSTC_BOOTSTRAP enables it on the pinned stable toolchain, so no
 # nightly is needed.
 export RUSTC_BOOTSTRAP=1
