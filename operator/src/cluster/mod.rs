@@ -54,6 +54,7 @@ use crate::observed::{self, ObjectCache, TriggerQueue};
 use crate::runtime::ControllerRuntime;
 use crate::secrets;
 use crate::settings::ClusterSettings;
+use futures_util::StreamExt as _;
 use kube::api::{Api, ListParams};
 use kube::core::{DeserializeGuard, DynamicObject, PartialObjectMeta};
 use kube::runtime::reflector::store::Writer;
@@ -112,9 +113,20 @@ pub async fn run(
         () = observed.wait_until_synced() => {}
         () = runtime.stop.cancelled() => return,
     }
+
+    // Each change goes both to the controller and to the task that gives new pods their racks.
+    let rack_triggers = TriggerQueue::default();
+    let rack_changes = rack_triggers.clone().stream();
+    let changes = triggers
+        .clone()
+        .stream()
+        .inspect(move |key| rack_triggers.add(key.clone()));
+
+    let clusters = writer.as_reader();
     let context = Arc::new(context);
     tokio::select! {
-        () = run_controller(runtime, writer, triggers.clone().stream(), context.clone()) => {}
+        () = run_controller(runtime, writer, changes, context.clone()) => {}
+        () = racks::annotate_promptly(&context, &clusters, rack_changes) => {}
         () = context.poll_health(&triggers) => {}
     }
 }

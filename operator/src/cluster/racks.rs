@@ -4,16 +4,46 @@
 //! formatted first. If no operator was running at that time, the broker starts without a rack and
 //! is restarted once, as if its settings had changed.
 
-use super::{Error, pod_annotations, spread};
+use super::context::ClusterReconciler;
+use super::{Error, GuardedCluster, pod_annotations, spread};
 use crate::apply::delete;
 use crate::clients::{ClusterEndpoint, KafkaClients, brokers};
+use crate::dependent::find_cluster;
+use crate::object_key::ObjectKey;
 use crate::objects::RACK_ANNOTATION;
 use crate::observed::{ClusterSnapshot, ObservedPod};
+use futures_util::{Stream, StreamExt as _};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, ApiResource, Preconditions, PropagationPolicy};
 use kube::core::PartialObjectMeta;
+use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
 use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+/// How long the pods of one cluster may delay those of the others in [`annotate_promptly`].
+const ANNOTATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Annotates the pods of each cluster in `changes` without waiting for its next reconcile. A broker
+/// can start a second after its pod is scheduled, and a running reconcile can take longer than that.
+pub async fn annotate_promptly(
+    context: &ClusterReconciler,
+    clusters: &Store<GuardedCluster>,
+    changes: impl Stream<Item = ObjectKey>,
+) {
+    let mut changes = pin!(changes);
+    while let Some(key) = changes.next().await {
+        if find_cluster(clusters, &key).is_none() {
+            continue;
+        }
+
+        // After a failure, the reconcile for the same change tries again and reports the error.
+        let snapshot = context.observed.snapshot(&key);
+        let annotate = annotate_pods(&context.client, &key.namespace, &snapshot);
+        let _ = tokio::time::timeout(ANNOTATION_TIMEOUT, annotate).await;
+    }
+}
 
 /// Adds the rack annotation to scheduled pods that lack it. The annotation is empty if the node has
 /// no topology label.

@@ -1,8 +1,9 @@
 //! New nodes are spread across zones, every pod gets its rack, and the status says whether the
 //! cluster survives the loss of a node or a zone.
 
-use crate::harness::{CLUSTER, Harness, STATEFUL_SET};
+use crate::harness::{CLUSTER, Fault, Harness, STATEFUL_SET};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const POD: &str = "pods/events-broker-0";
 const NEW_POD: &str = "pods/events-broker-3";
@@ -137,6 +138,25 @@ async fn paused_cluster_gives_a_recreated_pod_its_rack() {
     schedule(&harness, 0, json!({ "zone": "a", "row": "7" }));
     let has_rack = || harness.get(POD)["metadata"]["annotations"]["millrace.dev/rack"] == "a";
     harness.wait_until("the rack", has_rack).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_reconcile_does_not_delay_the_rack() {
+    let harness = Harness::without_broker();
+    harness.create_ready_cluster(with_racks()).await;
+
+    // The reconcile of this edit waits for its status write.
+    let delay = Fault::Delay(Duration::from_secs(5));
+    harness
+        .api
+        .inject(move |request| request.is_status.then_some(delay));
+    harness.patch_spec(CLUSTER, json!({ "paused": true }));
+    harness.run_for_secs(1).await;
+
+    schedule(&harness, 0, json!({ "zone": "a" }));
+    harness.run_for_secs(1).await;
+    let annotations = harness.get(POD)["metadata"]["annotations"].take();
+    assert_eq!(annotations["millrace.dev/rack"], "a");
 }
 
 #[tokio::test(start_paused = true)]
