@@ -25,8 +25,9 @@ use std::time::Duration;
 /// How long the pods of one cluster may delay those of the others in [`annotate_promptly`].
 const ANNOTATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Annotates the pods of each cluster in `changes` without waiting for its next reconcile. A broker
-/// can start a second after its pod is scheduled, and a running reconcile can take longer than that.
+/// Adds the rack annotation to the pods of each cluster in `changes`, without waiting for its next
+/// reconcile. A broker can start a second after its pod is scheduled, and a running reconcile can
+/// take longer than that.
 pub async fn annotate_promptly(
     context: &ClusterReconciler,
     clusters: &Store<GuardedCluster>,
