@@ -1,76 +1,65 @@
 """Limits the write bandwidth of some processes with a cgroup, as a cloud volume would.
 
-A broker that never syncs would hide the limit in the page cache, and cgroup v1 does not limit the
-kernel's writeback threads. The benchmark therefore joins the cgroup, and keeps syncing the brokers'
-files itself. The cgroup's counter then shows whether the limit applied to all writes.
+A broker that never syncs would hide the limit in the page cache, so the benchmark keeps syncing the
+brokers' files. Only cgroup v2 charges the kernel's writeback to the group that dirtied the pages,
+so cgroup v1 is not supported.
 """
 
 import os
 import re
 import threading
+import time
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple
 
 from . import machine
 
 SYNC_INTERVAL_S = 0.2
-# The file system's journal is written outside the cgroup.
-MIN_LIMITED_FRACTION = 0.9
+# The kernel allows short bursts above the limit.
+MAX_RATE_PER_LIMIT = 1.1
+CGROUP_ROOT = Path("/sys/fs/cgroup")
 
 
 class DiskLimitError(Exception):
     """This machine cannot limit the disk's bandwidth."""
 
 
-class CgroupInterface(NamedTuple):
-    """The files and formats of one version of cgroups."""
-
-    root: Path
-    # The controller's name in /proc/PID/cgroup.
-    controller: str
-    limit_file: str
-    limit_prefix: str
-    counter_file: str
-    counter_pattern: str
-
-
-V1 = CgroupInterface(
-    root=Path("/sys/fs/cgroup/blkio"),
-    controller="blkio",
-    limit_file="blkio.throttle.write_bps_device",
-    limit_prefix="",
-    counter_file="blkio.throttle.io_service_bytes",
-    counter_pattern=r"Write (\d+)",
-)
-V2 = CgroupInterface(Path("/sys/fs/cgroup"), "", "io.max", "wbps=", "io.stat", r"wbytes=(\d+)")
+def can_limit_disk():
+    """Returns whether this process can create a cgroup whose limit includes its writeback."""
+    controllers = CGROUP_ROOT / "cgroup.subtree_control"
+    if not os.access(controllers, os.W_OK):
+        return False
+    return {"io", "memory"} <= set(controllers.read_text().split())
 
 
 @contextmanager
 def limited_disk(directory, pids, bytes_per_s):
     """Limits the processes during the block, which ends when `directory` is on disk. Needs root."""
-    interface = V1 if V1.root.exists() else V2
-    group = interface.root / f"millrace-bench-{os.getpid()}"
+    if not can_limit_disk():
+        raise DiskLimitError("a disk limit needs root and cgroup v2")
+
+    group = CGROUP_ROOT / f"millrace-bench-{os.getpid()}"
     with ExitStack() as cleanup:
         try:
-            limit = f"{_disk_number(directory)} {interface.limit_prefix}{bytes_per_s}"
             group.mkdir()
             cleanup.callback(group.rmdir)
-            (group / interface.limit_file).write_text(limit)
+            (group / "io.max").write_text(f"{_disk_number(directory)} wbps={bytes_per_s}")
             for pid in (*pids, os.getpid()):
-                previous = _group_of(pid, interface)
+                previous = _group_of(pid)
                 _move(pid, group)
                 cleanup.callback(_move, pid, previous)
         except OSError as error:
             raise DiskLimitError(f"cannot set up the cgroup: {error}") from error
+
+        started = time.monotonic()
         written = machine.device_written_bytes(directory)
         with _syncing(directory):
             yield
-        written = machine.device_written_bytes(directory) - written
-        counters = (group / interface.counter_file).read_text()
-        limited = sum(map(int, re.findall(interface.counter_pattern, counters)))
-        if limited < MIN_LIMITED_FRACTION * written:
-            raise DiskLimitError(f"the limit applied to only {limited} of {written} bytes")
+
+        # The device's own counter also includes any writes that escaped the limit.
+        rate = (machine.device_written_bytes(directory) - written) / (time.monotonic() - started)
+        if rate > MAX_RATE_PER_LIMIT * bytes_per_s:
+            raise DiskLimitError(f"the disk wrote {rate:.0f} B/s with a limit of {bytes_per_s}")
 
 
 def _disk_number(directory):
@@ -80,9 +69,9 @@ def _disk_number(directory):
     return (disk / "dev").read_text().strip()
 
 
-def _group_of(pid, interface):
+def _group_of(pid):
     groups = Path(f"/proc/{pid}/cgroup").read_text()
-    return interface.root / re.search(rf"^\d+:{interface.controller}:/(.*)", groups, re.M)[1]
+    return CGROUP_ROOT / re.search(r"^0::/(.*)", groups, re.M)[1]
 
 
 def _move(pid, group):
