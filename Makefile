@@ -20,7 +20,6 @@ flag = $(if $(filter-out 0,$($1)),$2)
 # PROGRAMS=directory selects existing programs and skips their build.
 programs_in = PROGRAMS="$(abspath $(or $(PROGRAMS),$(TARGET)/$1))"
 LOCAL_PROGRAMS := $(call programs_in,$(or $(call flag,RELEASE,release),debug))
-RELEASE_PROGRAMS := $(call programs_in,release)
 DIST_PROGRAMS := $(call programs_in,dist)
 
 # The quick build has no optimization and, where possible, a prebuilt RocksDB. With --examples, the
@@ -188,16 +187,11 @@ verify: ## Run every suite that has not passed on these sources (SUITES='gateway
 ##@ Benchmarks (need Java and Maven; see docs/performance/benchmark.md)
 
 # `bench/run.sh --help` lists the benchmarks.
-BENCH ?= production
+BENCH ?= standard
 
 .PHONY: bench
-bench: build-dist ## Run a benchmark, by default three brokers against Apache Kafka (BENCH=..., ARGS=...)
-	$(DIST_PROGRAMS) bench/run.sh $(BENCH) $(ARGS)
-
-.PHONY: bench-quick
-bench-quick: override RELEASE = 1
-bench-quick: tools ## Run three cases and report regressions against docs/performance (3 minutes)
-	$(RELEASE_PROGRAMS) bench/run.sh broker --rounds 2 --cases produce-rust consume-rust produce-one
+bench: build-dist ## Compare with Apache Kafka (LONG=1), or run another benchmark (BENCH=..., ARGS=...)
+	$(DIST_PROGRAMS) bench/run.sh $(BENCH) $(call flag,LONG,--long) $(ARGS)
 
 .PHONY: bench-engine
 bench-engine: deps ## Compare the replica engine, in process, with a plain file (ARGS=--help)

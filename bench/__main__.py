@@ -13,7 +13,7 @@ from .common.options import WORK
 from .common.run import Run, log
 
 COMMANDS = (
-    "production broker groups replicated failover scale many_brokers move tiered write_once "
+    "standard compare groups replicated failover scale many_brokers move tiered write_once "
     "transactions security sql connect gateway report"
 ).split()
 

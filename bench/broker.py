@@ -1,6 +1,6 @@
-"""Compares one Millrace broker with one Apache Kafka broker in the steady state.
+"""The cases with one broker of each system in the steady state.
 
-Millrace seals records while it accepts new ones, and Kafka's JVM is warm. Both brokers start once
+Millrace seals records while it accepts new ones, and Kafka's JVM is warm. All brokers start once
 and alternate in every case. docs/performance/benchmark.md explains the cases and the measurements.
 """
 
@@ -11,22 +11,12 @@ from typing import NamedTuple
 
 from .clients import programs
 from .common import machine
-from .common.options import OUT, comparison, option, rounds
-from .common.run import alternate, log, pids
+from .common.run import alternate, pids
 from .common.startup import TimedCluster
-from .common.topics import SYNC_EACH_WRITE, SYNCED_KAFKA, Topics
-from .pages.results import publish
+from .common.topics import KAFKA_PROMPT_DELETION, SYNC_EACH_WRITE, SYNCED_KAFKA, Topics
 
 CASES = """produce-java consume-java produce-rust consume-rust produce-one consume-one
     produce-small consume-old consume-disk latency-ack latency-e2e""".split()
-OPTIONS = [
-    *comparison(kafka_heap="1G"),
-    rounds(5),
-    option("--cases", CASES, "the cases to run; a consumer of new records also runs its producer"),
-    option("--scale", 1.0, "multiplies sizes and durations; below 1, there is no steady state"),
-    option("--touch-mib", 0, "memory to touch and free before each measurement"),
-    OUT,
-]
 
 
 class Workload(NamedTuple):
@@ -48,13 +38,12 @@ SYNCED_WORKLOAD = Workload(records=100_000)
 # These write 3.2 GiB, which is more than three log budgets. The one-partition topics supply the
 # tens of thousands of requests that Kafka's JVM needs to compile its request path.
 WARM_UP = ["one"] * 2 + ["rust"] * 5 + ["java"]
+# Without a JVM, the warm-up only has to fill the log and leave one old topic.
+MILLRACE_WARM_UP = ["rust"] * 5
 # A topic is old once this much more was written to its broker. This is the default of
 # millrace.log.limit.bytes, so an old topic is sealed. Millrace does not seal the records of deleted
 # topics, so deleting a newer topic would hide the cost of sealing it.
 OLD_AFTER_BYTES = 1536 << 20
-# By default, Kafka removes a deleted topic's files a minute later, during another measurement.
-SETTINGS = {"kafka": {"log.segment.delete.delay.ms": 1000, "log.initial.task.delay.ms": 1000}}
-DELETED_FILES = {"kafka": "*-delete", "millrace": "families/trash/*"}
 # The duration of a latency measurement, and of the client's warm-up before it.
 LATENCY_MS = 3000
 # The C1 compiler finishes within the warm-up, and this young generation needs no collection.
@@ -63,7 +52,7 @@ LATENCY_JVM = """-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms384M -Xmx384M -Xmn
 
 
 class Broker:
-    """The measurements on one broker. `all_pids` includes the broker that runs beside it."""
+    """The measurements on one broker. `all_pids` includes the brokers that run beside it."""
 
     def __init__(self, run, name, cluster, all_pids):
         self.name, self.topics = name, Topics(cluster)
@@ -76,7 +65,7 @@ class Broker:
         client, partitions, records, size, properties = workload
         records = self._scaled(records)
         self.topics.create(topic, partitions, self._topic_config)
-        result = self._prepare()
+        result = self._prepare(records * size)
         cpu_s, written = machine.cpu_s(self.pid), machine.device_written_bytes(self.data)
         summary = programs.produce(self._cluster, topic, records, size, properties, client=client)
         if self._run.round:
@@ -89,7 +78,7 @@ class Broker:
 
     def consume(self, topic, workload):
         records = self._scaled(workload.records)
-        result = self._prepare()
+        result = self._prepare(records * workload.size)
         cpu_s = machine.cpu_s(self.pid)
         result["mib"] = round(programs.consume(self._cluster, topic, records, workload.client), 2)
         return result | {"cpu": self._cpu_s_per_gb(cpu_s, records * workload.size)}
@@ -98,7 +87,7 @@ class Broker:
         machine.sync(self.data)
         # Millrace's shared log stays cached. It holds none of an old topic's records, and evicting
         # it would slow down the producers of the next round.
-        for directory in self.data.glob("families" if self.name == "millrace" else f"{topic}-*"):
+        for directory in self.data.glob(f"{topic}-*" if self.name == "kafka" else "families"):
             machine.drop_page_cache(directory)
         return self.consume(topic, workload)
 
@@ -114,11 +103,11 @@ class Broker:
         values = map(float, line[1].split())
         return result | dict(zip(("mean-us", "p50-us", "p99-us", "p999-us"), values))
 
-    def _prepare(self):
-        """Lets both brokers finish earlier work, except in the warm-up, and measures the load."""
+    def _prepare(self, page_cache_bytes=0):
+        """Lets all brokers finish earlier work, except in the warm-up, and measures the load."""
         if self._run.round:
             machine.wait_until_idle(self.data, self._all_pids)
-            machine.touch_memory(self._run.options.touch_mib)
+            machine.touch_memory(page_cache_bytes)
         return {"load": machine.load_average()}
 
     def _scaled(self, value):
@@ -134,20 +123,20 @@ class Comparison:
     The topics of synced Kafka and of the latency cases are small, and are never counted or deleted.
     """
 
-    def __init__(self, run, clusters):
+    def __init__(self, run, clusters, has_synced_kafka):
         self._run, self._pids = run, pids(*clusters.values())
         self._brokers = [Broker(run, name, clusters[name], self._pids) for name in clusters]
         kafka = clusters.get("kafka")
-        self._synced = [Broker(run, SYNCED_KAFKA, kafka, self._pids)] if kafka else []
+        self._synced = [Broker(run, SYNCED_KAFKA, kafka, self._pids)] if has_synced_kafka else []
         # The unscaled bytes produced so far, and their count after each topic that still exists.
         self._produced_bytes, self._topic_ends = 0, {}
 
-    def warm_up(self):
-        for number, name in enumerate(WARM_UP):
+    def warm_up(self, workloads):
+        for number, name in enumerate(workloads):
             self._write_topic(name, f"{name}-0-{number}", should_consume=True)
 
-    def run_round(self):
-        cases, number = self._run.options.cases, self._run.round
+    def run_round(self, cases):
+        number = self._run.round
         self._delete_old_topics()
         for name in WORKLOADS:
             if f"produce-{name}" in cases or f"consume-{name}" in cases:
@@ -169,7 +158,7 @@ class Comparison:
             try:
                 self._run.record(case, broker.name, method(broker, *arguments))
             except programs.ClientError as error:
-                log(f"{broker.name}, {case}: not measured: {error}")
+                self._run.record_failure(case, broker.name, error)
 
     def _write_topic(self, name, topic, should_consume):
         workload = WORKLOADS[name]
@@ -189,40 +178,42 @@ class Comparison:
 
     def _delete_old_topics(self):
         """Bounds the disk usage. One old topic remains for the consumers of old records."""
-
-        def are_files_removed():
-            files = [broker.data.glob(DELETED_FILES[broker.name]) for broker in self._brokers]
-            return not any(map(any, files))
-
         if not (topics := set(self._old_topics()) - {self._old_bulk_topic()}):
             return
         for topic in topics:
             del self._topic_ends[topic]
             for broker in self._brokers:
                 broker.topics.delete(topic)
-        machine.wait_until_idle(self._run.directory, self._pids)
-        machine.wait_at_most(90, "the deleted topics have no files", are_files_removed, 0.2)
-        machine.sync(self._run.directory)
+
+        for broker in self._brokers:
+            broker.topics.wait_until_files_are_removed()
         if self._run.options.scale >= 1:
-            machine.wait_for_fast_syncs(self._run.directory)
+            machine.wait_for_fast_syncs(self._run.directory, timeout_s=10)
 
 
-def main(run):
-    clusters = {}
+def measure(run, systems, cases):
+    """Runs those of `cases` that are in CASES. Synced Kafka uses the warm broker of Kafka."""
+    if set(cases).isdisjoint(CASES):
+        return
+
     with ExitStack() as cleanup:
-        for system in run.options.systems:
+        run.round = 1
+        clusters = {}
+        for name in (system for system in systems if system != SYNCED_KAFKA):
             machine.wait_until_idle(run.directory, pids(*clusters.values()))
-            starting = run.cluster(system, settings=SETTINGS.get(system), kind=TimedCluster)
-            clusters[system] = cluster = cleanup.enter_context(starting)
-            run.record("start", system, {"ms": cluster.startup_ms})
+            settings = KAFKA_PROMPT_DELETION if name == "kafka" else None
+            starting = run.cluster(name, settings=settings, kind=TimedCluster)
+            clusters[name] = cluster = cleanup.enter_context(starting)
+            run.record("start", name, {"ms": cluster.startup_ms})
             time.sleep(2)
-            run.record("memory-fresh", system, {"rss": machine.memory_mib(*pids(cluster))})
-        benchmark = Comparison(run, clusters)
+            run.record("memory-fresh", name, {"rss": machine.memory_mib(*pids(cluster))})
+
         run.round = 0
-        benchmark.warm_up()
-        for _ in range(run.options.rounds):
-            run.round += 1
-            benchmark.run_round()
-        for system, cluster in clusters.items():
-            run.record("memory-peak", system, {"rss": machine.memory_mib(*pids(cluster), "VmHWM")})
-    publish(run, page="")
+        benchmark = Comparison(run, clusters, has_synced_kafka=SYNCED_KAFKA in systems)
+        benchmark.warm_up(WARM_UP if "kafka" in systems else MILLRACE_WARM_UP)
+
+        for run.round in range(1, run.options.rounds + 1):
+            benchmark.run_round(cases)
+
+        for name, cluster in clusters.items():
+            run.record("memory-peak", name, {"rss": machine.memory_mib(*pids(cluster), "VmHWM")})

@@ -10,13 +10,14 @@ To judge a change, compare two builds with: --baseline DIRECTORY
 
 import tempfile
 import time
+from pathlib import Path
 
 from harness.metrics import metric
 
 from .clients import programs
 from .common import machine
-from .common.options import BASELINE_OPTION, option, rounds
-from .common.run import BASELINE, pids
+from .common.options import option, rounds
+from .common.run import pids
 from .common.tables import spread, table
 from .common.topics import UNLIMITED_RETENTION, Topics
 
@@ -34,7 +35,7 @@ TOPIC_CONFIGS = {
     "long-lived": UNLIMITED_RETENTION,
 }
 OPTIONS = [
-    BASELINE_OPTION,
+    ("--baseline", {"type": Path, "help": "also measure the binaries in this directory"}),
     rounds(1),
     option("--cases", [*TOPIC_CONFIGS, "restart"], "the cases to run"),
     option("--gib", 6.0, "the records that each case writes, after 2 GiB of warm-up"),
@@ -102,7 +103,9 @@ def measure_restart(run, system):
 
 
 def main(run):
-    systems = ["millrace", *([BASELINE] if run.options.baseline else [])]
+    if run.options.baseline:
+        run.builds["baseline"] = run.options.baseline
+    systems = ["millrace", *run.builds]
     for case in run.options.cases:
         for system in run.rounds(systems):
             if case == "restart":

@@ -64,6 +64,11 @@ def idle_s():
     return (int(fields[4]) + int(fields[5])) / os.sysconf("SC_CLK_TCK")
 
 
+def steal_s():
+    """Returns the total time for which the cores had work, but the hypervisor did not run them."""
+    return int(Path("/proc/stat").read_text().split()[8]) / os.sysconf("SC_CLK_TCK")
+
+
 def cpu_percentages(pids, seconds):
     """Measures for `seconds`, and returns each process's CPU use as a percentage of one core."""
     started, before_s = time.monotonic(), [cpu_s(pid) for pid in pids]
@@ -86,9 +91,10 @@ def memory_mib(pid, field="VmRSS"):
     return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
 
 
-def touch_memory(mib):
+def touch_memory(size_bytes):
     """Uses and frees memory, so that its next use is fast even if a hypervisor had reclaimed it."""
-    _touched = b"x" * (mib << 20)
+    free_bytes = os.sysconf("SC_AVPHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    _touched = b"x" * min(size_bytes, free_bytes // 2)
 
 
 def disk_read_bytes(pid):
@@ -162,7 +168,7 @@ def wait_for_no_writes(directory):
     wait_at_most(60, "the disk receives no writes", is_quiet)
 
 
-def wait_for_fast_syncs(directory):
+def wait_for_fast_syncs(directory, timeout_s=30):
     """Waits out the seconds for which some disks are slow after gigabytes are deleted."""
 
     def is_fast():
@@ -174,4 +180,4 @@ def wait_for_fast_syncs(directory):
         return slowest_s < MAX_SYNC_S
 
     with tempfile.NamedTemporaryFile(dir=directory) as file:
-        wait_at_most(30, "the disk syncs quickly", is_fast)
+        wait_at_most(timeout_s, "the disk syncs quickly", is_fast)

@@ -25,12 +25,9 @@ def comparison(kafka_heap):
     ]
 
 
+SCALE = option("--scale", 1.0, "multiplies the numbers of records; a trial can use 0.01")
 WORK = "--work", {"type": Path, "help": "run in this directory on a disk, and keep the logs"}
 OUT = "--out", {"type": Path, "help": "store the results and their page in this directory"}
-BASELINE_OPTION = (
-    "--baseline",
-    {"type": Path, "help": "also measure the binaries in this directory"},
-)
 NAMESPACES = (
     "--namespaces",
     {"action": "store_true", "help": "give each broker a network namespace (needs root)"},

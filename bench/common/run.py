@@ -1,6 +1,7 @@
 """One run of a benchmark: its options, work directory, clusters and results."""
 
 import itertools
+import math
 import shutil
 import sys
 import time
@@ -23,8 +24,6 @@ MILLRACE_SETTINGS = {
 # The options with which kafka-server-start.sh runs the JVM, apart from the heap size.
 KAFKA_JVM_OPTIONS = """-XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35
     -XX:+ExplicitGCInvokesConcurrent -Djava.awt.headless=true""".split()
-# The system name of another build of Millrace, whose directory is in the option --baseline.
-BASELINE = "baseline"
 
 
 def log(text):
@@ -43,11 +42,15 @@ class Run:
         self.round = 1
         # Maps (case, system, measure) to {round: values}.
         self.samples = defaultdict(dict)
+        # Maps system names to directories with other builds of Millrace than the one in PROGRAMS.
+        self.builds = {}
+        # Sentences that a reader of the results must see, for example about failed measurements.
+        self.notes = []
         self._cluster_numbers = itertools.count(1)
 
-    def rounds(self, items):
+    def rounds(self, items, max_rounds=math.inf):
         """Yields each item once in each round, in alternating order."""
-        for number in range(1, self.options.rounds + 1):
+        for number in range(1, min(self.options.rounds, max_rounds) + 1):
             self.round = number
             yield from alternate(items, number)
 
@@ -67,12 +70,12 @@ class Run:
             heap = [f"-Xmx{self.options.kafka_heap}", f"-Xms{self.options.kafka_heap}"]
             system = Kafka(server_options=[*heap, *KAFKA_JVM_OPTIONS])
         else:
-            system = Millrace(self.options.baseline if system_name == BASELINE else None)
+            system = Millrace(self.builds.get(system_name))
             settings = MILLRACE_SETTINGS | (settings or {})
             if serves_metrics:
                 # The harness then gives each node a port.
                 del settings["millrace.metrics.listener"]
-        directory = self.directory / f"{next(self._cluster_numbers)}-{system_name}"
+        directory = self.directory / f"{next(self._cluster_numbers)}-{system.name}"
         node_settings = node_settings or (_multi_broker_settings if nodes > 1 else None)
         arguments = {"nodes": nodes, "settings": settings, "node_settings": node_settings}
         with ExitStack() as cleanup:
@@ -95,6 +98,10 @@ class Run:
             for measure, value in measures.items():
                 self.samples[case, system, measure].setdefault(self.round, []).append(value)
                 print(self.round, system, case, measure, value, sep="\t", file=file)
+
+    def record_failure(self, case, system, error):
+        log(f"round {self.round}, {system}, {case}: not measured: {error}")
+        self.notes.append(f"The case `{case}` failed on {system} in round {self.round}.")
 
     def values(self, case, system, measure):
         return list(itertools.chain(*self.by_round(case, system, measure, list).values()))

@@ -4,17 +4,29 @@ import json
 from contextlib import suppress
 
 from confluent_kafka import KafkaException, TopicPartition
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    OffsetSpec,
+)
 from harness import wait_until
 from harness.admin import Admin
 from harness.clients import create_topic
 from harness.wire_admin import WireAdmin
+
+from . import machine
+from .run import pids
 
 REQUEST_TIMEOUT_S, IN_SYNC_TIMEOUT_S = 10, 600
 # The system name in the results of Kafka topics that sync each write before they acknowledge it.
 SYNCED_KAFKA = "kafka-synced"
 SYNC_EACH_WRITE = {"flush.messages": "1"}
 UNLIMITED_RETENTION = {"retention.ms": "-1"}
+# By default, Kafka removes a deleted topic's files a minute later, during another measurement.
+KAFKA_PROMPT_DELETION = {"log.segment.delete.delay.ms": 1000, "log.initial.task.delay.ms": 1000}
+DELETED_FILES = {"kafka": "*-delete", "millrace": "families/trash/*"}
 
 
 class Topics:
@@ -35,6 +47,29 @@ class Topics:
 
     def delete(self, name):
         self.client.delete_topics([name])[name].result()
+
+    def wait_until_files_are_removed(self):
+        """Waits until the brokers have freed the disk space of the deleted topics."""
+        cluster = self._cluster
+        pattern = DELETED_FILES[cluster.system.name]
+        directories = [node.settings["log.dirs"] for node in cluster.nodes.values()]
+
+        def are_removed():
+            return not any(any(directory.glob(pattern)) for directory in directories)
+
+        machine.wait_until_idle(cluster.directory, pids(cluster))
+        machine.wait_at_most(90, "the deleted topics have no files", are_removed, 0.2)
+        machine.sync(cluster.directory)
+
+    def set_synced(self, name, is_synced):
+        """Switches a Kafka topic between syncing each write and the default."""
+        operation = AlterConfigOpType.SET if is_synced else AlterConfigOpType.DELETE
+        entries = [
+            ConfigEntry(key, value if is_synced else None, incremental_operation=operation)
+            for key, value in SYNC_EACH_WRITE.items()
+        ]
+        resource = ConfigResource("topic", name, incremental_configs=entries)
+        self.client.incremental_alter_configs([resource])[resource].result()
 
     def record_count(self, name, partitions):
         """Sums the end offsets, which include uncommitted records and transaction markers."""

@@ -3,16 +3,20 @@
 SYSTEMS = {
     "kafka": "Kafka",
     "kafka-synced": "Kafka, synced",
-    "baseline": "Baseline",
     "millrace": "Millrace",
+    "millrace-tiered": "Millrace, tiered",
 }
+# The columns of ratios, as (numerator, denominator).
+RATIOS = (("millrace", "kafka"), ("millrace", "kafka-synced"), ("millrace-tiered", "kafka"))
 CASES = {
     # Three brokers with TLS (production.py).
     "peak": "highest rate",
     "peak-slow-disk": "highest rate with limited disk bandwidth",
+    "peak-small": "highest rate with one record per batch",
     "steady": "3,000 records/s",
     "single": "300 records/s, without lingering",
     "light": "100 records/s, without lingering",
+    "memory-cluster": "peak of the largest of three brokers",
     # One broker (broker.py).
     "produce-java": "Java client, 1 KiB, 100 partitions",
     "produce-rust": "our client, 1 KiB, 100 partitions",
@@ -63,6 +67,7 @@ CASES = {
 }
 # Each section is (case name prefix, measure, title).
 SECTIONS = (
+    ("", "machine-cpu-us", "Machine CPU without the client, µs per record"),
     ("peak", "mib", "Produced and consumed by both groups, MiB/s before compression"),
     ("", "cpu-us", "Broker CPU, µs per record"),
     ("", "e2e-p50", "Latency until consumed, median, ms"),
@@ -71,6 +76,7 @@ SECTIONS = (
     ("", "replica-written", "Written to the device, bytes per compressed byte and replica"),
     ("", "batch-records", "Records per batch"),
     ("", "client-cpu-us", "Client CPU, µs per record"),
+    ("", "steal-us", "Steal time, µs per record"),
     ("", "idle", "Idle time of the cores, percent"),
     ("", "compiler", "JIT compilers, percent of the broker CPU"),
     ("produce", "mib", "Producing, MiB/s"),
@@ -91,25 +97,29 @@ SECTIONS = (
 )
 # The sections with a chart. On the cluster page, every comparison has one.
 CHARTS = {"peak-mib", "produce-mib", "produce-cpu", "consume-mib", "consume-cpu", "latency-p99-us"}
-# The rows of the table of ratios by round, as (case, measure, label).
-JAVA_RATIOS = (
-    ("produce-java", "mib", "produce throughput"),
-    ("produce-java", "cpu", "broker CPU for producing"),
-    ("consume-java", "mib", "consume throughput"),
-    ("consume-java", "cpu", "broker CPU for consuming"),
+# The rows of the first table, as (case, measure, label). `make bench` runs their cases.
+SUMMARY = (
+    ("peak", "machine-cpu-us", "Three brokers, highest rate: machine CPU less client, µs/record"),
+    ("peak", "mib", "Three brokers, highest rate: MiB/s"),
+    ("single", "cpu-us", "Three brokers, 300 records/s: broker CPU, µs/record"),
+    ("single", "e2e-p99", "Three brokers, 300 records/s: p99 until consumed, ms"),
+    ("light", "e2e-p99", "Three brokers, 100 records/s: p99 until consumed, ms"),
+    ("memory-cluster", "rss", "Three brokers: peak memory of the largest, MiB"),
+    ("produce-java", "mib", "One broker, Java producer, 100 partitions, while sealing: MiB/s"),
+    ("consume-java", "mib", "One broker, Java consumer: MiB/s"),
+    ("consume-java", "cpu", "One broker, Java consumer, recent records: broker CPU, s/GB"),
+    ("consume-rust", "cpu", "One broker, our consumer, recent records: broker CPU, s/GB"),
+    ("consume-old", "cpu", "One broker, our consumer, old records: broker CPU, s/GB"),
+    ("memory-peak", "rss", "One broker: peak memory, MiB"),
 )
 # Maps each directory in docs/performance to (title, the benchmark's command, the cluster setup).
 PAGES = {
-    "production": (
-        "A production workload compared with Apache Kafka",
-        "make bench",
-        "three brokers each (three replicas, `acks=all`, TLS, lz4, records of 1 KiB with keys, "
-        "30 partitions, two consumer groups; CPU is the total of all three)",
-    ),
     "": (
-        "One broker compared with Apache Kafka",
-        "make bench BENCH=broker",
-        "one broker each in the steady state",
+        "Millrace compared with Apache Kafka",
+        "make bench LONG=1",
+        "first with three brokers each (three replicas, `acks=all`, TLS, lz4, records of 1 KiB "
+        "with keys, 30 partitions, two consumer groups; CPU is the total of all three), and from "
+        "the section Producing on with one broker each",
     ),
     "cluster": (
         "Three-broker clusters compared with Apache Kafka",

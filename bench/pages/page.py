@@ -2,11 +2,10 @@
 
 import json
 from pathlib import Path
-from statistics import median
 
-from ..common.tables import format_number, ratios, spread, table
+from ..common.tables import ratios, spread, table
 from .chart import bar_chart
-from .labels import CASES, CHARTS, JAVA_RATIOS, PAGES, SECTIONS, SYSTEMS
+from .labels import CASES, CHARTS, PAGES, RATIOS, SECTIONS, SUMMARY, SYSTEMS
 
 
 def section_results(figures, prefix, measure):
@@ -20,27 +19,28 @@ def section_results(figures, prefix, measure):
     return cases
 
 
-def millrace_to(system, by_system):
-    return ratios(by_system.get("millrace", {}), by_system.get(system, {}))
+def summary_results(figures):
+    """Returns {label: {system: {round: value}}} for the rows of SUMMARY that were measured."""
+    return {
+        label: by_system
+        for case, measure, label in SUMMARY
+        if (by_system := section_results(figures, case, measure).get(case))
+    }
 
 
-def section_table(cases):
-    systems = [system for system in SYSTEMS if any(system in case for case in cases.values())]
-    others = [system for system in systems if system != "millrace"]
+def comparison_table(results):
+    """Renders {label: {system: {round: value}}} with a column for each system and each ratio."""
+    systems = [system for system in SYSTEMS if any(system in row for row in results.values())]
+    pairs = [(ours, theirs) for ours, theirs in RATIOS if ours in systems and theirs in systems]
+
     rows = []
-    for case, by_system in cases.items():
-        columns = [by_system.get(system, {}) for system in systems]
-        columns += [millrace_to(system, by_system) for system in others]
-        rows.append([CASES[case], *(spread(column.values()) for column in columns)])
-    ratio_titles = [f"Millrace to {SYSTEMS[system]}" for system in others]
+    for label, row in results.items():
+        columns = [row.get(system, {}) for system in systems]
+        columns += [ratios(row.get(ours, {}), row.get(theirs, {})) for ours, theirs in pairs]
+        rows.append([label, *(spread(column.values()) for column in columns)])
+
+    ratio_titles = [f"{SYSTEMS[ours]} to {SYSTEMS[theirs]}" for ours, theirs in pairs]
     return table(["", *map(SYSTEMS.get, systems), *ratio_titles], rows)
-
-
-def java_rows(figures, rounds):
-    for case, measure, label in JAVA_RATIOS:
-        if ratio := millrace_to("kafka", section_results(figures, case, measure).get(case, {})):
-            cells = [format_number(ratio[number]) if number in ratio else "-" for number in rounds]
-            yield label, *cells, format_number(median(ratio.values()))
 
 
 def sections(data):
@@ -55,8 +55,7 @@ def sections(data):
 
 def paragraphs(data, has_charts):
     results = [result for case in data["figures"].values() for result in case.values()]
-    numbers = {number for result in results for by_round in result.values() for number in by_round}
-    rounds = sorted(numbers, key=int)
+    rounds = {number for result in results for by_round in result.values() for number in by_round}
     loads = [load for result in results for load in result.get("load", {}).values()]
     _, _, setup = PAGES[data["page"]]
     if "note" in data:
@@ -65,17 +64,16 @@ def paragraphs(data, has_charts):
         f"Apache Kafka {data['kafka']} (heap {data['kafka_heap']}) and "
         f"Millrace {data['millrace']}, {setup},\n"
         f"on the same machine as the clients: {data['cores']} cores, {data['memory_gib']} GiB.\n"
-        f"Rounds: {len(rounds)}, on {data['date']}, load average {spread(loads)}. Values are "
-        "medians with ranges. Ratios are computed per round, and their median is shown."
+        f"Rounds: up to {len(rounds)}, on {data['date']}, load average {spread(loads)}. Values "
+        "are medians with ranges. Ratios are computed per round, and their median is shown."
     )
-    if rows := list(java_rows(data["figures"], rounds)):
-        header = ["Millrace to Kafka", *(f"round {number}" for number in rounds), "median"]
-        yield f"## Apache Kafka's Java tools, by round\n\n{table(header, rows)}"
+    if summary := summary_results(data["figures"]):
+        yield f"## Summary\n\n{comparison_table(summary)}"
     for title, cases, chart in sections(data):
         yield f"## {title}"
         if has_charts and chart:
             yield f"![{title}]({chart})"
-        yield section_table(cases)
+        yield comparison_table({CASES[case]: by_system for case, by_system in cases.items()})
 
 
 def write_page(directory):

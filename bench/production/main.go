@@ -1,4 +1,4 @@
-// The client of the benchmark `production`: one franz-go producer and two consumer groups that
+// The client of bench/production.py: one franz-go producer and two consumer groups that
 // read the end of the same topic.
 //
 // The program reads one command from each line of its input, and replies with one line:
@@ -38,6 +38,7 @@ var (
 	partitions = flag.Int("partitions", 0, "the number of its partitions")
 	valueBytes = flag.Int("value-bytes", 1024, "the size of each record's value")
 	linger     = flag.Duration("linger", 0, "how long the producer waits to fill a batch")
+	batchLimit = flag.Int("max-batch-bytes", 1_000_012, "the largest batch, before compression")
 )
 
 type result struct {
@@ -86,6 +87,7 @@ func (load *workload) join() {
 		kgo.DefaultProduceTopic(*topic),
 		kgo.ProducerBatchCompression(kgo.Lz4Compression()),
 		kgo.ProducerLinger(*linger),
+		kgo.ProducerBatchMaxBytes(int32(*batchLimit)),
 		kgo.WithHooks(&load.counter),
 	)
 	for number := range groupCount {
@@ -127,12 +129,16 @@ func (load *workload) send(records, rate int) result {
 	for _, receipt := range receipts {
 		<-receipt.complete
 	}
+	elapsed := now() - started
+
+	// The client's CPU time must include this sort, or it would be charged to the brokers.
+	latencyMs := percentilesMs(receipts)
 	return result{
-		Seconds:    (now() - started).Seconds(),
+		Seconds:    elapsed.Seconds(),
 		CPUSeconds: (cpuTime() - cpuBefore).Seconds(),
 		Batches:    load.counter.batches.Load() - batches,
 		BatchBytes: load.counter.bytes.Load() - batchBytes,
-		LatencyMs:  percentilesMs(receipts),
+		LatencyMs:  latencyMs,
 	}
 }
 
