@@ -147,6 +147,11 @@ impl MemoryPlan {
         (self.total_bytes / 16).clamp(32 << 20, 1 << 30)
     }
 
+    /// Returns the limit on payload buffers that wait to be reused, which belong to no holder.
+    pub fn max_idle_buffer_bytes(self) -> usize {
+        self.total_bytes / 16
+    }
+
     /// Returns a holder's usage, with its share as the limit.
     pub fn usage(self, holder: MemoryHolder, used_bytes: usize) -> MemoryUsage {
         MemoryUsage {

@@ -1,11 +1,12 @@
-//! Kafka's wire and file formats. This crate is stateless, does no I/O except in
-//! [`meta_properties`], and depends on no other Millrace crate.
+//! Kafka's wire and file formats. This crate has no state except in [`buffer`], does no I/O except
+//! in [`meta_properties`], and depends on no other Millrace crate.
 //!
 //! - [`batch`]: record batches (message format v2): headers, splitting and in-place updates.
 //! - [`record`]: the records inside an uncompressed batch.
 //! - [`control`]: the keys and values of control records.
 //! - [`compression`]: the four codecs. Decompression always has a size limit.
 //! - [`builder`]: builds record batches.
+//! - [`buffer`]: reusable buffers for batches and frames.
 //! - [`frame`]: framing and headers. See also [`ApiKey`] and [`ErrorCode`].
 //! - [`messages`]: every request and response, used with [`decode_request`] and
 //!   [`encode_response`]. `build.rs` generates the code from `schema/kafka-4.4.txt`, which
@@ -27,6 +28,7 @@
 
 mod api_key;
 pub mod batch;
+pub mod buffer;
 pub mod builder;
 pub mod check;
 mod codec;

@@ -11,6 +11,7 @@ use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_storage::log_dir::LogDirOptions;
+use millrace_wire::buffer;
 use rustix::process::{Resource, getrlimit};
 use std::num::NonZero;
 use std::sync::Arc;
@@ -28,6 +29,8 @@ pub(super) async fn open_engine(
     identity: &BrokerIdentity,
     cluster: &Cluster,
 ) -> Result<Arc<Engine>, ServerError> {
+    buffer::set_max_idle_bytes(memory::plan(config).max_idle_buffer_bytes());
+
     let mut options = engine_options(config);
     let max_bytes = max_open_log_bytes(config, &options.log_dir);
     if options.log_dir.log_budget_bytes > max_bytes {
