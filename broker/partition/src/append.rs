@@ -8,14 +8,15 @@ use super::command::{Append, AppendOrigin, PartitionRejection};
 use super::config::TopicConfig;
 use super::producer::ProducerRejection;
 use super::verification::TransactionGuard;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_wire::Batch;
 use millrace_wire::batch::{self, BatchMut, split};
+use millrace_wire::buffer::PooledBuffer;
 
 impl Append {
     /// Validates `batches` as sent by a client, using only the checks that need no partition state.
-    /// The bytes are copied unless this is the only reference to them.
+    /// The bytes are copied into the buffer that becomes the raft entry.
     pub fn new(
         batches: Bytes,
         now_ms: i64,
@@ -56,7 +57,7 @@ impl Append {
             // Copy here, while the bytes are in the CPU cache, and not on the raft worker, which
             // many partitions share. The copy also keeps a small batch from pinning its whole request
             // frame in the tail cache.
-            batches: Bytes::copy_from_slice(&batches),
+            batches: PooledBuffer::from(&batches[..]),
             effects,
             records: next.0,
             max_timestamp_ms,
@@ -159,16 +160,14 @@ fn from_wire_error(position: usize, rejection: batch::ProducedBatchError) -> Par
 }
 
 /// Writes consecutive offsets starting at `base_offset`, the leader epoch and the optional log
-/// append time into validated batches. Works in place if `batches` is the only reference to its
-/// bytes.
+/// append time into validated batches.
 pub(super) fn assign(
-    batches: Bytes,
+    mut batches: PooledBuffer,
     base_offset: Offset,
     leader_epoch: i32,
     log_append_time_ms: Option<i64>,
 ) -> Result<Bytes, batch::Error> {
-    let mut bytes = BytesMut::from(batches);
-    let mut rest = &mut bytes[..];
+    let mut rest = &mut batches[..];
     let mut next = base_offset.0;
     while !rest.is_empty() {
         let (mut batch, after) = BatchMut::split_first(rest)?;
@@ -180,5 +179,5 @@ pub(super) fn assign(
         next = batch.header().next_offset();
         rest = after;
     }
-    Ok(bytes.freeze())
+    Ok(batches.freeze())
 }

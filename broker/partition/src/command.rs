@@ -4,10 +4,10 @@ use super::batch_effect::BatchEffect;
 use super::producer::ProducerRejection;
 use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
-use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_limits::Holder;
 use millrace_tiered::Manifest;
+use millrace_wire::buffer::PooledBuffer;
 use millrace_wire::features::MillraceVersion;
 use std::any::Any;
 use std::sync::Arc;
@@ -50,9 +50,8 @@ pub enum TieredCommand {
 /// that the raft worker, which serves many partitions, does not have to.
 #[derive(Clone, Debug)]
 pub struct Append {
-    /// One or more valid v2 record batches. Offsets are assigned in place if this is the only
-    /// reference to the bytes.
-    pub(super) batches: Bytes,
+    /// One or more valid v2 record batches. Offsets are assigned in place.
+    pub(super) batches: PooledBuffer,
     /// The effect of each batch on producer state, with offsets counted from 0.
     pub(super) effects: Vec<BatchEffect>,
     pub(super) records: i64,

@@ -3,6 +3,7 @@
 
 use bytes::{Buf as _, Bytes};
 use millrace_common::varint;
+use millrace_wire::buffer::PooledBuffer;
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{field}: {problem}")]
@@ -96,6 +97,6 @@ pub(super) fn share_or_copy(frame: &Bytes, part: &[u8]) -> Bytes {
     if part.len() >= frame.len() / 2 && !part.is_empty() {
         frame.slice_ref(part)
     } else {
-        Bytes::copy_from_slice(part)
+        PooledBuffer::from(part).freeze()
     }
 }

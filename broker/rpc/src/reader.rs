@@ -6,19 +6,20 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{BufMut as _, Bytes};
+use millrace_wire::buffer::PooledBuffer;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::cursor::DecodeError;
 use super::frame::{FrameKind, HEADER_BYTES, OVERHEAD_BYTES};
 use super::mac::{FrameMac, MAC_BYTES};
 
-/// Size of the read buffer. Frames up to a quarter of it are read several at a time, and larger
-/// frames get their own buffer.
+/// Size of the read buffer. Frames up to half of it are read several at a time, and larger frames
+/// get their own buffer.
 const BUFFER_BYTES: usize = 64 << 10;
-const SMALL_FRAME_BYTES: usize = BUFFER_BYTES / 4;
-/// Initial allocation for a large frame, doubled whenever it fills up.
-const INITIAL_LARGE_FRAME_BYTES: usize = 256 << 10;
+const SMALL_FRAME_BYTES: usize = BUFFER_BYTES / 2;
+/// The largest initial allocation for a frame. It is doubled whenever it fills up.
+const INITIAL_LARGE_FRAME_BYTES: usize = 2 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
@@ -50,7 +51,9 @@ pub struct FrameReader<R> {
     source: R,
     frame_mac: FrameMac,
     max_frame_bytes: usize,
-    buffer: BytesMut,
+    buffer: PooledBuffer,
+    /// The bytes at the start of `buffer` whose frames have been returned.
+    consumed: usize,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -59,7 +62,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             source,
             frame_mac,
             max_frame_bytes,
-            buffer: BytesMut::new(),
+            buffer: PooledBuffer::default(),
+            consumed: 0,
         }
     }
 
@@ -71,17 +75,21 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     ) -> Result<Option<IncomingFrame>, ReadError> {
         loop {
             let needed = match self.frame_bytes()? {
-                Some(bytes) if self.buffer.len() >= bytes => return self.take(bytes).map(Some),
+                Some(bytes) if self.unread().len() >= bytes => return self.take(bytes).map(Some),
                 Some(bytes) => bytes,
                 None => HEADER_BYTES,
             };
+
+            self.buffer.drain(..self.consumed);
+            self.consumed = 0;
             if !self.buffer.is_empty() {
                 on_partial_frame();
             }
+
             let read = poll_fn(|context| {
                 let polled = pin!(self.read(needed)).poll(context);
                 if polled.is_pending() && self.buffer.is_empty() {
-                    self.buffer = BytesMut::new();
+                    self.buffer = PooledBuffer::default();
                 }
                 polled
             });
@@ -100,9 +108,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.buffer.capacity()
     }
 
+    fn unread(&self) -> &[u8] {
+        &self.buffer[self.consumed..]
+    }
+
     /// Returns the total size of the first buffered frame, once its length prefix has arrived.
     fn frame_bytes(&self) -> Result<Option<usize>, ReadError> {
-        let Some(length) = self.buffer.first_chunk::<4>() else {
+        let Some(length) = self.unread().first_chunk::<4>() else {
             return Ok(None);
         };
         let bytes = (u32::from_be_bytes(*length) as usize).saturating_add(4);
@@ -121,27 +133,20 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     async fn read(&mut self, needed: usize) -> Result<usize, ReadError> {
         let buffered = self.buffer.len();
-        let spare = self.buffer.capacity() - buffered;
+        let max_capacity = INITIAL_LARGE_FRAME_BYTES.max((buffered + 1).next_power_of_two());
+        self.buffer
+            .grow_to(needed.clamp(BUFFER_BYTES, max_capacity));
         if needed <= SMALL_FRAME_BYTES {
-            if spare < SMALL_FRAME_BYTES {
-                self.buffer.reserve(BUFFER_BYTES - buffered);
-            }
-            return Ok(self.source.read_buf(&mut self.buffer).await?);
+            return Ok(self.source.read_buf(&mut *self.buffer).await?);
         }
-        if spare == 0 {
-            self.buffer.reserve(
-                buffered
-                    .max(INITIAL_LARGE_FRAME_BYTES)
-                    .min(needed - buffered),
-            );
-        }
+
         // Do not read past the end of a large frame, so that it can take over the buffer.
-        let mut limited = (&mut self.buffer).limit(needed - buffered);
+        let mut limited = (&mut *self.buffer).limit(needed - buffered);
         Ok(self.source.read_buf(&mut limited).await?)
     }
 
     fn take(&mut self, bytes: usize) -> Result<IncomingFrame, ReadError> {
-        let frame = &self.buffer[..bytes];
+        let frame = &self.buffer[self.consumed..][..bytes];
         let (signed, mac) = frame.split_at(bytes - MAC_BYTES);
         if !self.frame_mac.verify([signed], mac) {
             return Err(ReadError::InvalidMac);
@@ -152,9 +157,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let frame = std::mem::take(&mut self.buffer);
             frame.freeze().slice(HEADER_BYTES..bytes - MAC_BYTES)
         } else {
-            let body = Bytes::copy_from_slice(&frame[HEADER_BYTES..bytes - MAC_BYTES]);
-            self.buffer.advance(bytes);
-            body
+            self.consumed += bytes;
+            PooledBuffer::from(&frame[HEADER_BYTES..bytes - MAC_BYTES]).freeze()
         };
         Ok(IncomingFrame { kind, body })
     }

@@ -2,8 +2,9 @@
 //! reserved as bytes arrive, not based on the announced length.
 
 use super::pace::{RequiredPace, SlowTransfer, Transfer};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use millrace_limits::{Holder, MemoryBudget, Reservation};
+use millrace_wire::buffer::PooledBuffer;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -107,12 +108,14 @@ pub async fn read_body(
 ) -> Result<(Bytes, Reservation), ReadFrameError> {
     if arrived >= bytes.min(FULL_RESERVATION_THRESHOLD_BYTES) {
         let reservation = budget.reserve(holder, bytes).await;
-        let mut frame = BytesMut::with_capacity(bytes);
+        let mut frame = PooledBuffer::with_capacity(bytes);
         fill(socket, &mut frame, bytes, Some(&reservation)).await?;
         return Ok((frame.freeze(), reservation));
     }
+
+    // The reservation grows in several steps, but the buffer is replaced at most once.
+    let mut frame = PooledBuffer::with_capacity(bytes.min(FULL_RESERVATION_THRESHOLD_BYTES));
     let mut reserved = bytes.min(UNRESERVED_BYTES);
-    let mut frame = BytesMut::with_capacity(reserved);
     fill(socket, &mut frame, reserved, None).await?;
     let mut reservation = budget.reserve(holder, reserved).await;
     while reserved < bytes {
@@ -124,7 +127,7 @@ pub async fn read_body(
         // To avoid deadlock, release the reservation before waiting for a larger one.
         drop(reservation);
         reservation = budget.reserve(holder, reserved).await;
-        frame.reserve(reserved - frame.len());
+        frame.grow_to(reserved);
         fill(socket, &mut frame, reserved, Some(&reservation)).await?;
     }
     Ok((frame.freeze(), reservation))
@@ -134,7 +137,7 @@ pub async fn read_body(
 /// meantime.
 async fn fill(
     socket: &mut (impl AsyncRead + Unpin),
-    frame: &mut BytesMut,
+    frame: &mut Vec<u8>,
     bytes: usize,
     holding: Option<&Reservation>,
 ) -> Result<(), ReadFrameError> {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
 use millrace_common::ports::PreparedCommand;
+use millrace_wire::buffer::PooledBuffer;
 
 /// An append that has been positioned at `header.base_offset`.
 pub(super) struct PlacedAppend {
@@ -99,13 +100,12 @@ impl Partition {
         }
     }
 
-    /// Writes offsets into the batches and returns the bytes to store and the result. Works in
-    /// place if `batches` is the only reference to its bytes.
+    /// Writes offsets into the batches and returns the bytes to store and the result.
     pub(super) fn assign(
         &self,
         tail: &UncommittedTail,
         placed: &PlacedAppend,
-        batches: Bytes,
+        batches: PooledBuffer,
         log_append_time_ms: Option<i64>,
     ) -> Result<(Bytes, Output), PartitionRejection> {
         let header = &placed.header;

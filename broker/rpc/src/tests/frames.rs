@@ -99,6 +99,18 @@ proptest! {
     }
 }
 
+#[tokio::test]
+async fn frame_that_outgrows_its_first_buffers_is_read() {
+    let lengths = [10, 5 << 20, 10];
+    let bytes = encode_frames(&notifications(&lengths)).concat();
+    let mut reader = FrameReader::new(&bytes[..], FrameMac::new(KEY), bytes.len());
+    for length in lengths {
+        let frame = reader.next(|| {}).await.expect("a valid MAC");
+        let (_, body) = read_notification(&frame.expect("a frame").body).expect("a notification");
+        assert_eq!(body.len(), length);
+    }
+}
+
 #[test]
 fn any_modified_byte_is_detected() {
     let frames = encode_frames(&notifications(&[10, 30, 5]));
