@@ -9,6 +9,10 @@ from .cases import Case, closes_connections, differential
 from .errors import codes
 from .transactions import READ_UNCOMMITTED, read, wait_for_coordinators
 
+# An lz4 frame with one record, whose value is 20 zeros. The first eight come from a match with an
+# offset of zero, which the format forbids but liblz4 reads.
+LZ4_WITH_OFFSET_ZERO = bytes.fromhex("04224d18 604082 17000000 64 340000000128 0000 d0") + bytes(17)
+
 
 @closes_connections("with acks=0 were rejected: UNKNOWN_TOPIC_OR_PARTITION")
 @differential
@@ -55,6 +59,8 @@ def test_produce(broker):
         for kind, codec in ((2, "snappy"), (3, "lz4"), (4, "zstd")):
             records = batch([b"x"], attributes=kind, payload=b"no codec's work at all")
             yield case(f"invalid {codec} data", records)
+        records = batch([bytes(20)], attributes=3, payload=LZ4_WITH_OFFSET_ZERO)
+        yield case("an lz4 match with an offset of zero", records, "NONE")
         records = batch([b"x"], attributes=1, count=9)
         yield case("a gzip batch whose record count is too high", records)
         records = batch([b"x", b"y"], attributes=1, count=1)

@@ -195,7 +195,7 @@ fn validate_inline(
             .then(|| batch.validate_produced_records(&policy.rules)),
         Ok(codec) => {
             // The output limit already bounds the memory of these two decoders: zstd decompresses
-            // straight into the output, and lz4's block buffer is no larger than that limit.
+            // straight into the output, and lz4's block buffer barely exceeds that limit.
             let has_small_decoder = matches!(codec, Compression::Zstd | Compression::Lz4)
                 || decoder_memory_bytes(codec, &payload) <= MAX_INLINE_DECODER_BYTES;
             if payload.len() > MAX_INLINE_COMPRESSED_BYTES || !has_small_decoder {

@@ -1,6 +1,6 @@
-//! Reads the LZ4 frame format, and decompresses its blocks with `lz4_flex`.
+//! Reads the LZ4 frame format, and decompresses its blocks with liblz4.
 //!
-//! That crate's own frame decoder zeroes a buffer of the frame's maximum block size, which some
+//! That library's own frame decoder allocates buffers of the frame's maximum block size, which some
 //! clients set to 4 MiB even for a single record. This reader sizes its buffer by the input.
 //!
 //! ```text
@@ -11,9 +11,12 @@
 //!
 //! Integers are little-endian, and checksums are xxHash32. As in the Java clients, the input must
 //! be exactly one frame, and its blocks must not refer to each other.
+//!
+//! Kafka's broker and Java consumers also call liblz4, with a buffer of the maximum block size. A
+//! smaller buffer only makes it stricter, so Kafka reads every block that this reader accepts.
 
 use super::decoder::CodecError;
-use lz4_flex::block::{DecompressError, decompress_into};
+use lz4::block::decompress_to_buffer;
 use std::hash::Hasher as _;
 use twox_hash::XxHash32;
 
@@ -31,6 +34,9 @@ const UNCOMPRESSED: u32 = 1 << 31;
 const MAX_RATIO: usize = 255;
 /// The buffer starts at this multiple of a block's length, and grows by it while it is too small.
 const GROWTH_FACTOR: usize = 4;
+/// The buffer may exceed the output limit by this much. liblz4 is stricter near the end of its
+/// buffer, and a block that has passed validation must also be readable with an exact limit.
+const MARGIN_BYTES: usize = 128;
 
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
@@ -154,9 +160,10 @@ impl<'a> Reader<'a> {
 
     /// Decompresses a block into the buffer, and returns its size.
     fn decompress(&mut self, block: &[u8], remaining: usize) -> Result<usize, CodecError> {
+        let limit_bytes = remaining.saturating_add(MARGIN_BYTES);
         let max_bytes = self
             .max_block_bytes
-            .min(remaining)
+            .min(limit_bytes)
             .min(block.len() * MAX_RATIO);
         let mut bytes = block.len();
         loop {
@@ -166,12 +173,14 @@ impl<'a> Reader<'a> {
             if self.buffer.len() < bytes {
                 self.buffer = vec![0; bytes];
             }
-            match decompress_into(block, &mut self.buffer[..bytes]) {
-                Err(DecompressError::OutputTooSmall { .. }) if bytes < max_bytes => {}
-                Err(DecompressError::OutputTooSmall { .. }) if bytes == remaining => {
-                    return Err(CodecError::TooLarge);
-                }
-                result => return result.map_err(|error| CodecError::Malformed(error.to_string())),
+
+            // liblz4 reports a buffer that is too small and a malformed block with the same error.
+            match decompress_to_buffer(block, Some(bytes as i32), &mut self.buffer) {
+                Ok(written) if written <= remaining => return Ok(written),
+                Ok(_) => return Err(CodecError::TooLarge),
+                Err(_) if bytes < max_bytes => {}
+                Err(_) if bytes == limit_bytes => return Err(CodecError::TooLarge),
+                Err(_) => return Err(malformed("a block cannot be decompressed")),
             }
         }
     }
@@ -206,8 +215,9 @@ impl<'a> Reader<'a> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::compression::{Compression, decompress};
+    use crate::compression::{Compression, Error, decompress};
     use bytes::Bytes;
+    use lz4_flex::block::DecompressError;
     use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
     use proptest::prelude::*;
     use std::io::{Read as _, Write as _};
@@ -276,6 +286,56 @@ mod tests {
         assert!(read(&[1, 0, 0, 0, 0]).is_err());
     }
 
+    /// Returns a frame with one compressed block.
+    fn frame_of(block: &[u8]) -> Bytes {
+        let frame = encode(FrameInfo::new(), &[b"records".to_vec()]);
+        let length = (block.len() as u32).to_le_bytes();
+        [&frame[..7], &length[..], block, &[0; 4][..]]
+            .concat()
+            .into()
+    }
+
+    /// Decodes a frame with `lz4_flex`, which shares no code with liblz4. Its only tolerated error
+    /// is a match offset of zero, which Kafka accepts.
+    fn decode_independently(frame: &[u8]) -> Vec<u8> {
+        let mut content = Vec::new();
+        if let Err(error) = FrameDecoder::new(frame).read_to_end(&mut content) {
+            let error = lz4_flex::frame::Error::from(error);
+            let lz4_flex::frame::Error::DecompressionError(DecompressError::OffsetZero) = error
+            else {
+                panic!("lz4_flex rejects the frame: {error}");
+            };
+
+            content.clear();
+            let mut decoder = lz4::Decoder::new(frame).unwrap();
+            decoder.read_to_end(&mut content).unwrap();
+        }
+        content
+    }
+
+    #[test]
+    fn match_with_offset_zero_yields_zeros_as_in_kafka() {
+        let frame = frame_of(b"\x14a\x00\x00\x50bcdef");
+        let read = decompress(Compression::Lz4, &frame, 1 << 20).unwrap();
+        assert_eq!(read, "a\0\0\0\0\0\0\0\0bcdef");
+        assert_eq!(read, decode_independently(&frame));
+    }
+
+    #[test]
+    fn short_block_that_ends_with_a_match_is_malformed() {
+        let read = decompress(Compression::Lz4, &frame_of(b"\x10a\x01\x00\x00"), 1 << 20);
+        assert!(matches!(read, Err(Error::Malformed { .. })));
+    }
+
+    #[test]
+    fn block_with_a_late_match_is_also_read_with_an_exact_limit() {
+        let frame = frame_of(b"\x10a\x01\x00\x50bcdef");
+        for limit_bytes in [1 << 20, 10] {
+            let read = decompress(Compression::Lz4, &frame, limit_bytes);
+            assert_eq!(read.unwrap(), "aaaaabcdef");
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
@@ -286,13 +346,11 @@ mod tests {
         }
 
         #[test]
-        fn damaged_frame_is_accepted_only_if_lz4_flex_agrees((mut frame, _) in any_frame(), at: prop::sample::Index, bit in 0..8u8) {
+        fn damaged_frame_is_accepted_only_if_another_decoder_agrees((mut frame, _) in any_frame(), at: prop::sample::Index, bit in 0..8u8) {
             let at = at.index(frame.len());
             frame[at] ^= 1 << bit;
             if let Ok(read) = decompress(Compression::Lz4, &Bytes::copy_from_slice(&frame), usize::MAX) {
-                let mut expected = Vec::new();
-                FrameDecoder::new(&frame[..]).read_to_end(&mut expected).unwrap();
-                prop_assert!(read == expected);
+                prop_assert!(read == decode_independently(&frame));
             }
         }
     }
