@@ -4,6 +4,7 @@
 //! The scan accepts exactly the same input as [`crate::record::Records`].
 
 use crate::batch::{BatchHeader, RecordsError};
+use crate::buffer::PooledBuffer;
 use crate::compression::Decoder;
 use crate::record::{self, RecordErrorKind};
 use crate::varint;
@@ -240,7 +241,7 @@ impl ByteSource for SliceSource<'_> {
 /// A records section that is decompressed while it is read.
 pub(crate) struct DecompressingSource<'a> {
     decoder: Decoder<'a>,
-    buffer: Box<[u8]>,
+    buffer: PooledBuffer,
     /// Invariant: `at <= end <= buffer.len()`.
     at: usize,
     end: usize,
@@ -252,7 +253,7 @@ impl<'a> DecompressingSource<'a> {
     pub(crate) fn new(decoder: Decoder<'a>) -> DecompressingSource<'a> {
         DecompressingSource {
             decoder,
-            buffer: vec![0; BUFFER_BYTES].into(),
+            buffer: PooledBuffer::for_overwrite(BUFFER_BYTES),
             at: 0,
             end: 0,
             consumed: 0,

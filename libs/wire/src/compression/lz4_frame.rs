@@ -16,6 +16,7 @@
 //! smaller buffer only makes it stricter, so Kafka reads every block that this reader accepts.
 
 use super::decoder::CodecError;
+use crate::buffer::PooledBuffer;
 use lz4::block::decompress_to_buffer;
 use std::hash::Hasher as _;
 use twox_hash::XxHash32;
@@ -46,7 +47,7 @@ pub(super) struct Reader<'a> {
     output_bytes: u64,
     hasher: XxHash32,
     has_ended: bool,
-    buffer: Vec<u8>,
+    buffer: PooledBuffer,
     /// The part of `buffer` that has not been returned yet.
     unread: std::ops::Range<usize>,
 }
@@ -96,7 +97,7 @@ impl<'a> Reader<'a> {
             output_bytes: 0,
             hasher: XxHash32::with_seed(0),
             has_ended: false,
-            buffer: Vec::new(),
+            buffer: PooledBuffer::default(),
             unread: 0..0,
         })
     }
@@ -143,7 +144,7 @@ impl<'a> Reader<'a> {
         } else if block.len() > remaining {
             return Err(CodecError::TooLarge);
         } else {
-            block.clone_into(&mut self.buffer);
+            self.buffer = PooledBuffer::from(block);
             block.len()
         };
         // Java clients take an empty block for the end mark, and would miss the records after it.
@@ -171,7 +172,7 @@ impl<'a> Reader<'a> {
                 .max(self.buffer.len())
                 .min(max_bytes);
             if self.buffer.len() < bytes {
-                self.buffer = vec![0; bytes];
+                self.buffer = PooledBuffer::for_overwrite(bytes);
             }
 
             // liblz4 reports a buffer that is too small and a malformed block with the same error.
@@ -333,6 +334,21 @@ mod tests {
         for limit_bytes in [1 << 20, 10] {
             let read = decompress(Compression::Lz4, &frame, limit_bytes);
             assert_eq!(read.unwrap(), "aaaaabcdef");
+        }
+    }
+
+    #[test]
+    fn match_with_offset_zero_does_not_reveal_the_reused_buffer() {
+        // Short and long blocks take different loops in liblz4.
+        let matches = b"\x14a\x00\x00\x1fa\x00\x00\x40";
+        for count in [1, 20] {
+            let frame = frame_of(&[&matches.repeat(count)[..], &b"\x50bcdef"[..]].concat());
+            let mut reader = Reader::new(&frame).ok().unwrap();
+            reader.buffer = PooledBuffer::from(&[b'S'; 4000][..]);
+
+            let mut out = [0; 4000];
+            assert!(reader.read(&mut out, usize::MAX).is_ok());
+            assert!(!out.contains(&b'S'));
         }
     }
 
