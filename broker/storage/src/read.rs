@@ -8,12 +8,13 @@ use super::log;
 use super::log_dir::{GroupStorage, LogDir, RunStore};
 use super::rows::SealedRun;
 use super::seal::MAX_SEAL_BATCH_BYTES;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::{
     BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, RecordsError, headers, split,
 };
+use millrace_wire::buffer::PooledBuffer;
 
 /// Bounds the retries when an entry is sealed, or its run is replaced, between lookup and read.
 const MAX_ATTEMPTS: usize = 16;
@@ -383,7 +384,7 @@ struct BatchCollector {
     range: ReadRange,
     /// Data from a single cached entry is shared instead of copied.
     shared: Bytes,
-    copied: BytesMut,
+    copied: PooledBuffer,
     expected: usize,
 }
 
@@ -392,7 +393,7 @@ impl BatchCollector {
         BatchCollector {
             range,
             shared: Bytes::new(),
-            copied: BytesMut::new(),
+            copied: PooledBuffer::default(),
             expected: 0,
         }
     }
@@ -455,7 +456,7 @@ impl BatchCollector {
         if self.copied.is_empty() {
             let shared = std::mem::take(&mut self.shared);
             let needed = shared.len() + range.len();
-            self.copied = BytesMut::with_capacity(self.expected.max(needed));
+            self.copied = PooledBuffer::with_capacity(self.expected.max(needed));
             self.copied.extend_from_slice(&shared);
         }
         self.copied.extend_from_slice(&entry.data()[range]);
@@ -467,7 +468,9 @@ impl BatchCollector {
             true => self.shared,
             // Shrink a mostly empty buffer. It may be held for a long time, and memory accounting
             // counts its length, not its capacity.
-            false if copied.len() < copied.capacity() / 2 => Bytes::copy_from_slice(&copied),
+            false if copied.len() < copied.capacity() / 2 => {
+                PooledBuffer::from(&copied[..]).freeze()
+            }
             false => copied.freeze(),
         }
     }

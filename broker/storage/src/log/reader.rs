@@ -5,8 +5,9 @@ use super::format::{self, RecordError};
 use super::recovery::scan_block_headers;
 use super::segment::{LiveSegments, Segment};
 use super::{Error, Position, Record, RecordLocation};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use millrace_common::ports::{Index, RaftGroupId};
+use millrace_wire::buffer::PooledBuffer;
 use raft::eraftpb::Entry;
 use rustix::io::Errno;
 use std::sync::Arc;
@@ -116,13 +117,13 @@ impl LogReader {
         index: Index,
     ) -> Option<Entry> {
         let segment = self.segment(location).ok()?;
-        let mut bytes = vec![0; location.len as usize];
+        let mut bytes = PooledBuffer::for_overwrite(location.len as usize);
         let offset = u64::from(location.position.offset);
         segment
             .file
             .read_cached_at(&mut bytes, offset)
             .then_some(())?;
-        self.entry(&segment, location, &bytes.into(), 0, group, index)
+        self.entry(&segment, location, &bytes.freeze(), 0, group, index)
             .ok()
     }
 
@@ -141,19 +142,15 @@ impl LogReader {
         group: RaftGroupId,
         visit: &mut dyn FnMut(Bytes) -> bool,
     ) -> Result<(), Error> {
-        let mut buffer = BytesMut::new();
         let mut rest = entries;
         while let Some((_, first)) = rest.first() {
             let segment = self.segment(*first)?;
             let start = u64::from(first.position.offset);
             let (count, end) = adjacent(rest);
-            let len = (end - start) as usize;
-            if buffer.len() < len {
-                buffer.resize(len, 0);
-            }
+            let mut buffer = PooledBuffer::for_overwrite((end - start) as usize);
 
             let (together, remaining) = rest.split_at(count);
-            if let Err(error) = self.fill(&segment, start, &mut buffer[..len]) {
+            if let Err(error) = self.fill(&segment, start, &mut buffer) {
                 if count == 1 {
                     return Err(error);
                 }
@@ -175,8 +172,6 @@ impl LogReader {
                     return Ok(());
                 }
             }
-            // Reuse the buffer, unless the visitor kept a reference to it.
-            buffer = bytes.try_into_mut().unwrap_or_default();
             rest = remaining;
         }
         Ok(())
@@ -190,9 +185,9 @@ impl LogReader {
     }
 
     fn bytes(&self, segment: &Segment, offset: u64, len: u32) -> Result<Bytes, Error> {
-        let mut bytes = vec![0; len as usize];
+        let mut bytes = PooledBuffer::for_overwrite(len as usize);
         self.fill(segment, offset, &mut bytes)?;
-        Ok(Bytes::from(bytes))
+        Ok(bytes.freeze())
     }
 
     fn fill(&self, segment: &Segment, offset: u64, bytes: &mut [u8]) -> Result<(), Error> {
