@@ -29,6 +29,12 @@ impl Default for FramePart {
     }
 }
 
+impl std::fmt::Debug for FramePart {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "FramePart({} bytes)", self.remaining_bytes())
+    }
+}
+
 /// One or more complete response frames.
 #[derive(Default)]
 pub struct ResponseFrame(VecDeque<FramePart>);

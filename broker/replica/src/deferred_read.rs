@@ -27,7 +27,7 @@ impl DeferredRead {
         self.planned.remaining_bytes() as usize
     }
 
-    /// Returns the offset after the last batch.
+    /// Returns the offset after the last batch, or after a gap that compaction has left there.
     pub fn end_offset(&self) -> Offset {
         self.planned.end_offset()
     }
@@ -39,10 +39,11 @@ impl DeferredRead {
     }
 
     /// Reads all remaining batches from wherever they are now. Blocks on disk I/O.
-    pub fn read_rest(self) -> Result<Vec<Bytes>, DeferredReadError> {
+    pub fn read_rest(mut self) -> Result<Vec<Bytes>, DeferredReadError> {
+        let mut parts = Vec::from_iter(std::iter::from_fn(|| self.planned.read_blocking()));
+
         let mut from = self.planned.position();
         let mut remaining = self.planned.remaining_bytes();
-        let mut parts = Vec::new();
         while from < self.end_offset() {
             let records = self.handle.read(from, self.isolation, remaining)?;
             remaining = match remaining.checked_sub(records.len() as u64) {

@@ -18,6 +18,8 @@ use millrace_partition::{
 };
 use millrace_raft::RaftError;
 use millrace_storage as storage;
+use millrace_storage::log_dir::LogDir;
+use millrace_storage::planned_read::PlannedRead;
 use millrace_storage::read::{self, ReadRange};
 use millrace_storage::{aborted, planned_read, retention};
 use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, RecordsError};
@@ -289,6 +291,27 @@ impl PartitionHandle {
         isolation: FetchIsolation,
         max_bytes: u64,
     ) -> Option<DeferredRead> {
+        self.defer(from, isolation, max_bytes, planned_read::plan)
+    }
+
+    /// Like [`PartitionHandle::defer_read`], for sealed records. Blocks until they are in the page
+    /// cache.
+    pub fn defer_sealed_read(
+        &self,
+        from: Offset,
+        isolation: FetchIsolation,
+        max_bytes: u64,
+    ) -> Option<DeferredRead> {
+        self.defer(from, isolation, max_bytes, planned_read::plan_sealed)
+    }
+
+    fn defer(
+        &self,
+        from: Offset,
+        isolation: FetchIsolation,
+        max_bytes: u64,
+        plan: fn(&LogDir, RaftGroupId, ReadRange) -> Result<Option<PlannedRead>, storage::Error>,
+    ) -> Option<DeferredRead> {
         // A deferred read cannot report an error for its partition alone.
         if self.shared.corruption.get().is_some() {
             return None;
@@ -297,7 +320,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let planned = self
             .shared
-            .read_storage(|log_dir| planned_read::plan(log_dir, group, range));
+            .read_storage(|log_dir| plan(log_dir, group, range));
         Some(DeferredRead {
             planned: planned.ok()??,
             handle: self.clone(),

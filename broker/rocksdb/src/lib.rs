@@ -19,6 +19,7 @@ mod inspect;
 mod model;
 mod packed;
 mod purge;
+mod record_files;
 mod settings;
 mod sst;
 #[cfg(test)]
@@ -34,21 +35,28 @@ use millrace_storage::column_families::{
     ColumnFamilies, ColumnFamily, Error, MIN_FREE_BYTES_FOR_ROWS, PACKED_FAMILIES, RECORD_FAMILIES,
     RowChange,
 };
+use millrace_storage::planned_read::ExtentReader;
 use packed::PackedFamily;
 use parking_lot::{Mutex, MutexGuard};
-use rocksdb::{Cache, ColumnFamilyDescriptor, LiveFile, WriteBatch};
+use record_files::RecordFiles;
+use rocksdb::{Cache, ColumnFamilyDescriptor, WriteBatch};
+use sst::SstReader;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use trash::Trash;
+
+/// Each extent reader holds a file descriptor until its response is sent. Beyond this many, reads
+/// go through RocksDB.
+const MAX_EXTENT_READERS: usize = 256;
 
 /// The column families of one log directory. RocksDB's lock file ensures that only one process has
 /// them open.
 pub struct RocksColumnFamilies {
     /// Declared first, so that its thread stops before the database releases the lock file.
     trash: Trash,
-    /// A cached list of the main database's SST files, cleared on ingest. Listing them again for
-    /// each partition of a deleted topic would be slow.
-    live_files: Mutex<Option<Vec<LiveFile>>>,
+    record_files: Mutex<RecordFiles>,
+    /// Each extent reader holds a reference to this token.
+    reader_token: Arc<()>,
     main: Database,
     packed: Vec<PackedFamily>,
     block_cache: Cache,
@@ -95,7 +103,8 @@ impl RocksColumnFamilies {
             .map_err(|error| main.io_error(format!("cannot start a thread: {error}")))?;
         Ok(RocksColumnFamilies {
             trash,
-            live_files: Mutex::default(),
+            record_files: Mutex::default(),
+            reader_token: Arc::default(),
             main,
             packed,
             block_cache: cache.clone(),
@@ -124,29 +133,6 @@ impl RocksColumnFamilies {
     /// Returns the size of dropped files whose space has not been reclaimed yet.
     pub fn trash_bytes(&self) -> u64 {
         self.trash.bytes()
-    }
-
-    /// Returns the names and sizes of the SST files entirely within `from <= key < to`. Some may
-    /// already be deleted.
-    fn tables_within(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Vec<(String, u64)> {
-        let mut live_files = self.live_files.lock();
-        let family = name(family);
-        let tables =
-            live_files.get_or_insert_with(|| self.main.db.live_files().unwrap_or_default());
-        tables
-            .iter()
-            .filter(|table| {
-                table.column_family_name == family
-                    && table.start_key.as_deref() >= Some(from)
-                    && table.end_key.as_deref() < Some(to)
-            })
-            .map(|table| {
-                (
-                    table.name.trim_start_matches('/').to_owned(),
-                    table.size as u64,
-                )
-            })
-            .collect()
     }
 
     fn packed(&self, family: u8) -> Result<&PackedFamily, Error> {
@@ -195,16 +181,32 @@ impl RocksColumnFamilies {
         self.main.check_free_space(MIN_FREE_BYTES_FOR_ROWS)?;
         let _guard = self.family_lock(n);
         self.main.ingest_table(cf, &table, false)?;
-        *self.live_files.lock() = None;
+        self.record_files.lock().note_new_files();
         Ok(table.bytes)
     }
 
     fn drop_records(&self, family: u8, from: &[u8], to: &[u8]) -> Result<(), Error> {
         let cf = self.main.cf(&name(ColumnFamily::Records(family)))?;
         let _guard = self.family_lock(family);
-        let tables = self.tables_within(ColumnFamily::Records(family), from, to);
+        let tables = self
+            .record_files
+            .lock()
+            .within(&self.main.db, family, from, to);
+        let dropped = self.drop_tables(cf, &tables, from, to);
+        self.record_files.lock().forget(family, from, to);
+        dropped
+    }
+
+    /// Unlinks `tables`, and deletes the rows that other files have in `from <= key < to`.
+    fn drop_tables(
+        &self,
+        cf: &rocksdb::ColumnFamily,
+        tables: &[(String, u64)],
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<(), Error> {
         self.trash
-            .defer_deletion(&tables, || self.main.unlink_files(cf, from, to))?;
+            .defer_deletion(tables, || self.main.unlink_files(cf, from, to))?;
         // If a partly covered file is corrupt, fail here, before a compaction reads it.
         if self.main.is_empty(cf, from, to)? {
             return Ok(());
@@ -278,6 +280,31 @@ impl ColumnFamilies for RocksColumnFamilies {
         self.read(family, |database, cf| {
             database.last_at_or_before(cf, from, at)
         })
+    }
+
+    fn open_extents(
+        &self,
+        family: ColumnFamily,
+        from: &[u8],
+        select: &mut dyn FnMut(&[u8], u64) -> bool,
+    ) -> Option<Box<dyn ExtentReader>> {
+        // The files of the other column families overlap, and hold rows behind tombstones.
+        let ColumnFamily::Records(number) = family else {
+            return None;
+        };
+        let token = self.reader_token.clone();
+        let readers = Arc::strong_count(&token) - 1;
+        if readers > MAX_EXTENT_READERS {
+            return None;
+        }
+
+        let db = &self.main.db;
+        let file = self.record_files.lock().containing(db, number, from)?;
+        let reader = SstReader::open(&db.path().join(file), from, select, token)?;
+        if !reader.is_dense() {
+            return None;
+        }
+        Some(Box::new(reader))
     }
 
     fn drop_range(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {

@@ -5,6 +5,7 @@
 //! manifest, consist of IDs and offsets.
 
 use super::packed::PackedFamily;
+use super::record_files::RecordFiles;
 use super::{RocksColumnFamilies, name};
 use millrace_storage::column_families::{ColumnFamily, Error, RECORD_FAMILIES};
 
@@ -37,7 +38,7 @@ impl RocksColumnFamilies {
                 let _guard = self.family_lock(number);
                 main.db
                     .compact_range_cf(cf, file.start_key.as_deref(), file.end_key.as_deref());
-                *self.live_files.lock() = None;
+                *self.record_files.lock() = RecordFiles::default();
             }
         }
         main.check_writable()

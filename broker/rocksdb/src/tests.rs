@@ -146,6 +146,68 @@ fn scan_completes_when_its_file_is_dropped_concurrently() {
     assert_eq!(rows, 32);
 }
 
+fn open_extents(families: &RocksColumnFamilies, from: &str) -> Option<Box<dyn ExtentReader>> {
+    families.open_extents(RECORDS, from.as_bytes(), &mut |_, _| true)
+}
+
+#[test]
+fn extent_reader_keeps_its_dropped_file_and_later_readers_get_the_new_one() {
+    let (dir, families, _) = two_runs(0);
+    let mut old = open_extents(&families, "a0000").unwrap();
+    families.drop_range(RECORDS, b"a", b"b").unwrap();
+    assert!(open_extents(&families, "a0000").is_none());
+
+    let mut rows = run("a", 1).map(|(key, _)| (key, Bytes::from("new".repeat(100))));
+    families.ingest(RECORDS, &mut rows).unwrap();
+    let mut new = open_extents(&families, "a0000").unwrap();
+    assert_eq!(new.read_blocking().unwrap(), "new".repeat(100));
+
+    let expected = run("a", 16).map(|(_, value)| value);
+    assert!(std::iter::from_fn(|| old.read_blocking()).eq(expected));
+    assert!(families.trash_bytes() > 0);
+    drop(old);
+    await_empty_trash(&dir, &families);
+}
+
+#[test]
+fn extent_reader_stops_at_a_corrupt_block() {
+    let (_dir, families, tables) = two_runs(0);
+    let mut reader = open_extents(&families, "a0001").unwrap();
+    flip_bit(&tables[0], 3 * ROW_BYTES as u64);
+    assert!(reader.read_blocking().is_some());
+    assert!(reader.read_cached().is_none());
+    assert!(reader.read_blocking().is_none());
+}
+
+#[test]
+fn rewritten_files_and_small_rows_have_no_extents() {
+    let (_dir, families, _) = two_runs(0);
+    families.drop_range(RECORDS, b"a0004", b"a0008").unwrap();
+    let mut small = run("c", 100).map(|(key, value)| (key, value.slice(..100)));
+    families.ingest(RECORDS, &mut small).unwrap();
+    assert!(open_extents(&families, "a0000").is_none());
+    assert!(open_extents(&families, "c0000").is_none());
+}
+
+#[test]
+fn small_part_of_a_block_is_not_read_by_extent() {
+    let (_dir, families, _) = two_runs(0);
+    let mut rows = run("c", 10).map(|(key, value)| (key, value.slice(..1000)));
+    families.ingest(RECORDS, &mut rows).unwrap();
+    assert!(open_extents(&families, "c0001").is_some());
+    assert!(open_extents(&families, "c0009").is_none());
+}
+
+#[test]
+fn extent_readers_are_limited() {
+    let (_dir, families, _) = two_runs(0);
+    let open = || open_extents(&families, "a0015");
+    let mut readers = Vec::from_iter((0..MAX_EXTENT_READERS).map(|_| open().unwrap()));
+    assert!(open().is_none());
+    readers.pop();
+    assert!(open().is_some());
+}
+
 #[test]
 fn low_disk_space_is_reclaimed_immediately() {
     let (dir, families, tables) = two_runs(u64::MAX);

@@ -6,10 +6,11 @@
 //! RocksDB's `SstFileManager`.)
 //!
 //! **Invariant:** a file is truncated only when the trash holds its last link. RocksDB keeps its
-//! own link while the manifest or a reader needs the file.
+//! own link while the manifest or an iterator needs the file. An extent reader holds a shared lock
+//! instead, and a locked file stays in the trash.
 
 use parking_lot::Mutex;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -28,6 +29,9 @@ const STEP_INTERVAL: Duration = Duration::from_millis(2);
 /// Steps are made larger if emptying the trash would take more than this many, which is one
 /// minute's worth.
 const MAX_STEPS: u64 = 30_000;
+
+/// The time until a file that a reader has locked is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Trash {
     shared: Arc<Shared>,
@@ -128,12 +132,16 @@ impl Shared {
             // The step size never shrinks within a pass. Otherwise deletion would slow down as the
             // trash empties.
             let mut step_bytes = MIN_STEP_BYTES;
+            let mut has_locked_files = false;
             for (entry, bytes) in self.list() {
                 if self.is_stopping() {
                     return;
                 }
                 step_bytes = step_bytes.max(self.bytes.load(Ordering::Relaxed) / MAX_STEPS);
                 match self.delete_gradually(&entry, step_bytes) {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        has_locked_files = true;
+                    }
                     Err(error) if error.kind() != io::ErrorKind::NotFound => {
                         tracing::warn!(
                             file = %entry.path().display(),
@@ -144,7 +152,12 @@ impl Shared {
                     _ => _ = self.bytes.fetch_sub(bytes, Ordering::Relaxed),
                 }
             }
-            thread::park();
+
+            if has_locked_files {
+                thread::park_timeout(RETRY_INTERVAL);
+            } else {
+                thread::park();
+            }
         }
     }
 
@@ -167,6 +180,10 @@ impl Shared {
 
     fn delete_gradually(&self, entry: &fs::DirEntry, step_bytes: u64) -> io::Result<()> {
         let file = File::options().write(true).open(entry.path())?;
+        if let Err(TryLockError::WouldBlock) = file.try_lock() {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+
         let found = file.metadata()?;
         // Another link may belong to a backup. Also check the database directory, because not all
         // file systems report link counts.

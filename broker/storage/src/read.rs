@@ -271,11 +271,7 @@ fn read_sealed(
     let mut collector = BatchCollector::new(range);
     let mut from = range.from;
     loop {
-        let run = {
-            let sealed = group.sealed.lock();
-            let at = sealed.runs.partition_point(|run| run.next_offset <= from);
-            sealed.runs.get(at).copied()
-        };
+        let run = group.sealed.lock().first_run_from(from);
         if let Some(run) = run.filter(|run| run.base_offset > from) {
             // Compaction never leaves a gap between runs, so the records in it still exist.
             if !collector.is_empty() {

@@ -13,7 +13,7 @@ use millrace_common::ids::Offset;
 use millrace_limits::MEDIUM_CLASS_BYTES;
 use millrace_partition::{FetchIsolation, Positions, aborted};
 use millrace_remote::{CachedBlock, RemoteRead};
-use millrace_replica::{ReadError, next_offset};
+use millrace_replica::next_offset;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
@@ -269,6 +269,7 @@ async fn read_partition(
                 from: offset,
                 mark: limits.mark,
                 max_bytes,
+                may_defer: progress.is_oversubscribed,
             };
             match read_records(ctx, &replica, range, progress, &mut data).await {
                 Ok((read, is_truncated)) => {
@@ -393,20 +394,21 @@ async fn read(
         max_bytes,
         ..
     } = range;
-    let fitting = move |records: Bytes| {
-        if records.len() as u64 > max_bytes && !progress.is_first {
+    let fitting = move |records: FramePart| {
+        let bytes = records.remaining_bytes() as u64;
+        if bytes > max_bytes && !progress.is_first {
             FetchedRecords {
                 records: FramePart::default(),
-                discarded_bytes: records.len() as u64,
+                discarded_bytes: bytes,
             }
         } else {
-            FramePart::Ready(records).into()
+            records.into()
         }
     };
 
     let prefetch = ctx.caller.read_ahead.take(range);
     if let Some(records) = replica.handle.read_cached(from, mark, max_bytes) {
-        return Ok(fitting(records));
+        return Ok(fitting(FramePart::Ready(records)));
     }
 
     // Do not defer for a consumer that is far behind on a few partitions. Prefetching overlaps the
@@ -424,9 +426,7 @@ async fn read(
     let handle = replica.handle.clone();
     // The reading thread drops a batch that does not fit, so that it takes memory only briefly.
     let records = ctx
-        .read_from_disk(move || -> Result<_, ReadError> {
-            handle.read(from, mark, max_bytes).map(fitting)
-        })
+        .read_from_disk(move || range.load(&handle).map(fitting))
         .await
         .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
     Ok(records)

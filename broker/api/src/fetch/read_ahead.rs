@@ -7,12 +7,12 @@
 //! Records below a read limit such as the high watermark never change, so a prefetched result stays
 //! valid. Whether the client may read them is checked when it fetches.
 
-use bytes::Bytes;
+use crate::FramePart;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_limits::Reservation;
 use millrace_partition::FetchIsolation;
-use millrace_replica::PartitionHandle;
+use millrace_replica::{PartitionHandle, ReadError};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,21 @@ pub struct ReadRange {
     pub from: Offset,
     pub mark: FetchIsolation,
     pub max_bytes: u64,
+    /// Whether sealed records may stay in the page cache until the response is sent.
+    pub may_defer: bool,
+}
+
+impl ReadRange {
+    /// Reads the records, or prepares their deferred read. Blocks on disk I/O.
+    pub fn load(self, handle: &PartitionHandle) -> Result<FramePart, ReadError> {
+        if self.may_defer
+            && let Some(records) = handle.defer_sealed_read(self.from, self.mark, self.max_bytes)
+        {
+            return Ok(FramePart::Deferred(Box::new(records)));
+        }
+        let records = handle.read(self.from, self.mark, self.max_bytes)?;
+        Ok(FramePart::Ready(records))
+    }
 }
 
 /// One client's prefetched reads.
@@ -49,7 +64,7 @@ struct Prefetches {
 struct Prefetch {
     range: ReadRange,
     started: Instant,
-    task: JoinHandle<Option<(Bytes, Reservation)>>,
+    task: JoinHandle<Option<(FramePart, Reservation)>>,
 }
 
 impl ReadAhead {
@@ -74,9 +89,9 @@ impl ReadAhead {
         let handle = handle.clone();
         let task = tokio::task::spawn_blocking(move || {
             // Errors are ignored here. The on-demand read will hit them again and report them.
-            let records = handle.read(range.from, range.mark, range.max_bytes);
+            let records = range.load(&handle);
             // A single batch can exceed the reserved memory. Drop it in that case.
-            let fits = |records: &Bytes| records.len() as u64 <= range.max_bytes;
+            let fits = |records: &FramePart| records.remaining_bytes() as u64 <= range.max_bytes;
             records
                 .ok()
                 .filter(fits)
@@ -118,7 +133,7 @@ impl ReadAhead {
 
     /// Removes the partition's prefetch. The future returns its records if they start at the
     /// requested offset and fit its size limit.
-    pub fn take(&self, range: ReadRange) -> impl Future<Output = Option<Bytes>> + use<> {
+    pub fn take(&self, range: ReadRange) -> impl Future<Output = Option<FramePart>> + use<> {
         let prefetches = &mut self.0.lock().prefetches;
         let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
         let index = prefetches.iter().position(is_same_partition);
@@ -132,7 +147,7 @@ impl ReadAhead {
             .filter(is_usable);
         async move {
             let (records, _) = prefetch?.task.await.ok()??;
-            (!records.is_empty()).then_some(records)
+            (records.remaining_bytes() > 0).then_some(records)
         }
     }
 }

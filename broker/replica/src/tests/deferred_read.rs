@@ -9,9 +9,10 @@ use millrace_partition::{FetchIsolation, TopicConfig};
 use std::path::Path;
 
 const MAX_BYTES: u64 = 35_000;
+const MAX_SEALED_BYTES: u64 = 120_000;
 
-/// Appends a batch of 10 kB for each key, and defers a read of the first three.
-fn defer(dir: &Path, keys: [&str; 5]) -> (Engine, PartitionHandle, DeferredRead) {
+/// Opens a compacted partition, and appends a batch of about `bytes` for each key.
+fn filled(dir: &Path, keys: [&str; 5], bytes: usize) -> (Engine, PartitionHandle) {
     let config = TopicConfig {
         cleanup_policy: CleanupPolicy::Compact,
         min_cleanable_dirty_ratio: 0.0,
@@ -19,8 +20,14 @@ fn defer(dir: &Path, keys: [&str; 5]) -> (Engine, PartitionHandle, DeferredRead)
     };
     let (engine, handle) = open_with_leader(&options(&[dir]), &config);
     for key in keys {
-        append(&handle, batch(key, &[&key.repeat(10_000)])).expect("append");
+        append(&handle, batch(key, &[&key.repeat(bytes)])).expect("append");
     }
+    (engine, handle)
+}
+
+/// Appends a batch of 10 kB for each key, and defers a read of the first three.
+fn defer(dir: &Path, keys: [&str; 5]) -> (Engine, PartitionHandle, DeferredRead) {
+    let (engine, handle) = filled(dir, keys, 10_000);
     let deferred = handle
         .defer_read(Offset(0), FetchIsolation::HighWatermark, MAX_BYTES)
         .expect("the batches are large and cached");
@@ -60,4 +67,67 @@ fn read_of_deleted_records_fails() {
         deferred.read_rest(),
         Err(DeferredReadError::Read(ReadError::OffsetOutOfRange { .. }))
     ));
+}
+
+#[test]
+fn sealed_read_has_the_size_and_bytes_of_a_direct_read() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (engine, handle) = filled(dir.path(), ["a", "b", "c", "d", "e"], 35_000);
+    engine.seal_all();
+
+    let isolation = FetchIsolation::HighWatermark;
+    for (from, end) in [(0, 3), (1, 4), (4, 5)] {
+        let expected = handle
+            .read(Offset(from), isolation, MAX_SEALED_BYTES)
+            .expect("read");
+        let deferred = handle.defer_sealed_read(Offset(from), isolation, MAX_SEALED_BYTES);
+        let mut deferred = deferred.expect("the run has extents");
+        assert_eq!(deferred.end_offset(), Offset(end));
+        assert_eq!(deferred.remaining_bytes(), expected.len());
+
+        let mut parts = Vec::from_iter(deferred.read_cached());
+        parts.extend(deferred.read_rest().expect("read"));
+        assert!(parts.concat() == expected);
+    }
+    assert!(
+        handle
+            .defer_sealed_read(Offset(0), isolation, 100)
+            .is_none()
+    );
+}
+
+#[test]
+fn sealed_read_is_deferred_only_from_the_start_of_an_entry() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (engine, handle) = open_with_leader(&options(&[dir.path()]), &TopicConfig::default());
+    for _ in 0..3 {
+        append(&handle, batch("key", &[&"x".repeat(30_000), "y"])).expect("append");
+    }
+    engine.seal_all();
+
+    let isolation = FetchIsolation::HighWatermark;
+    let defer_from = |from| handle.defer_sealed_read(Offset(from), isolation, MAX_SEALED_BYTES);
+    assert!(defer_from(1).is_none());
+    assert!(defer_from(2).is_some());
+}
+
+#[test]
+fn sealed_read_completes_after_its_run_is_compacted() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (engine, handle) = filled(dir.path(), ["a", "b", "c", "d", "b"], 35_000);
+    engine.seal_all();
+
+    let isolation = FetchIsolation::HighWatermark;
+    let read = || {
+        handle
+            .read(Offset(0), isolation, MAX_SEALED_BYTES)
+            .expect("read")
+    };
+    let expected = read();
+    let deferred = handle.defer_sealed_read(Offset(0), isolation, MAX_SEALED_BYTES);
+
+    engine.run_compaction();
+    assert!(read() != expected);
+    let parts = deferred.expect("the run has extents").read_rest();
+    assert!(parts.expect("read").concat() == expected);
 }

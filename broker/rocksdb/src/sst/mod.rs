@@ -2,27 +2,34 @@
 //!
 //! RocksDB's `SstFileWriter` copies each value twice and then writes it through the page cache, and
 //! the `rocksdb` crate cannot change that. This writer copies a value once, into a buffer that the
-//! disk reads directly. RocksDB does all reading. See docs/design/sealing.md.
+//! disk reads directly. See docs/design/sealing.md.
 //!
 //! The files use a subset of the block-based table format, version 6: no compression, no filters,
 //! no shared key prefixes, and only values with sequence number 0.
 //!
 //! ```text
-//! file     data blocks | index block | properties block | zeros | metaindex block | footer
+//! file     data blocks | index block | properties block | extents block | zeros |
+//!          metaindex block | footer
 //! block    rows | offset of each row 4 | row count 4 | compression 1 | checksum 4
 //! row      shared key length v = 0 | key length v | value length v | key | value
 //! ```
 //!
 //! Fixed-size integers are little-endian, and `v` is a varint. Each index row maps a data block's
-//! last key to the block's offset and size. The metaindex does the same for the other two blocks.
+//! last key to the block's offset and size. The metaindex does the same for the other blocks.
+//! The optional [`extents`] block is an addition to the format, which RocksDB ignores.
 
 mod direct;
+mod extents;
 mod properties;
+mod reader;
 #[cfg(test)]
 mod tests;
 
+pub(super) use reader::SstReader;
+
 use crc32c::{crc32c, crc32c_append};
 use direct::{DirectFile, SECTOR_BYTES};
+use extents::{EXTENTS_BLOCK, ExtentList};
 use millrace_common::varint;
 use properties::TableProperties;
 use std::io;
@@ -49,6 +56,7 @@ pub(super) struct SstWriter {
     last_key: Vec<u8>,
     /// The last key and the handle of each finished data block.
     index: Vec<(Vec<u8>, Vec<u8>)>,
+    extents: ExtentList,
     properties: TableProperties,
 }
 
@@ -72,6 +80,7 @@ impl SstWriter {
             block: OpenBlock::default(),
             last_key: Vec::new(),
             index: Vec::new(),
+            extents: ExtentList::default(),
             properties: TableProperties::new([random()?, random()?]),
         })
     }
@@ -90,6 +99,8 @@ impl SstWriter {
         }
         key.clone_into(&mut self.last_key);
         self.write_row(&[key, &KEY_SUFFIX], value)?;
+        self.extents
+            .add_row(key, self.block.bytes - value.len()..self.block.bytes);
         self.properties.rows += 1;
         self.properties.key_bytes += (key.len() + KEY_SUFFIX.len()) as u64;
         self.properties.value_bytes += value.len() as u64;
@@ -111,7 +122,10 @@ impl SstWriter {
         let index = self.write_block(&index)?;
         self.properties.index_bytes = self.file.len() - self.properties.data_bytes;
         let properties = self.write_block(&self.properties.rows())?;
-        let metaindex = [("rocksdb.index", index), ("rocksdb.properties", properties)];
+        let mut metaindex = vec![("rocksdb.index", index), ("rocksdb.properties", properties)];
+        if let Some(extents) = std::mem::take(&mut self.extents).into_rows() {
+            metaindex.insert(0, (EXTENTS_BLOCK, self.write_block(&extents)?));
+        }
 
         // The footer must directly follow the metaindex and end the file, and direct I/O writes
         // only whole sectors. So the padding goes before the metaindex.
@@ -126,6 +140,7 @@ impl SstWriter {
 
     fn finish_data_block(&mut self) -> io::Result<()> {
         let handle = self.finish_block()?;
+        self.extents.finish_block(&handle);
         self.index.push((self.last_key.clone(), handle));
         Ok(())
     }
@@ -165,7 +180,7 @@ impl SstWriter {
         ))?;
         let OpenBlock { bytes, crc, .. } = std::mem::take(&mut self.block);
         let offset = self.file.len() - bytes as u64;
-        let checksum = self.checksum(crc32c_append(crc, &[NO_COMPRESSION]), offset);
+        let checksum = stored_checksum(self.context, crc32c_append(crc, &[NO_COMPRESSION]), offset);
         self.file.append(&[NO_COMPRESSION])?;
         self.file.append(&checksum)?;
         let mut handle = Vec::new();
@@ -182,17 +197,17 @@ impl SstWriter {
         footer[13..17].copy_from_slice(&metaindex_bytes.to_le_bytes());
         footer[41..45].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
         footer[45..].copy_from_slice(&MAGIC.to_le_bytes());
-        let checksum = self.checksum(crc32c(&footer), self.file.len());
+        let checksum = stored_checksum(self.context, crc32c(&footer), self.file.len());
         footer[5..9].copy_from_slice(&checksum);
         self.file.append(&footer)
     }
+}
 
-    /// Converts the CRC of the bytes at `offset` to the form that RocksDB stores.
-    fn checksum(&self, crc: u32, offset: u64) -> [u8; 4] {
-        let masked = crc.rotate_right(15).wrapping_add(0xa282_ead8);
-        let position = (offset as u32).wrapping_add((offset >> 32) as u32);
-        masked.wrapping_add(self.context ^ position).to_le_bytes()
-    }
+/// Converts the CRC of the bytes at `offset` to the form that RocksDB stores.
+fn stored_checksum(context: u32, crc: u32, offset: u64) -> [u8; 4] {
+    let masked = crc.rotate_right(15).wrapping_add(0xa282_ead8);
+    let position = (offset as u32).wrapping_add((offset >> 32) as u32);
+    masked.wrapping_add(context ^ position).to_le_bytes()
 }
 
 /// Returns the size, without the trailer, of a block whose lengths each fit in one varint byte.

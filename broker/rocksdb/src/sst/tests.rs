@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
+use millrace_storage::planned_read::ExtentReader as _;
 use proptest::prelude::*;
 use rocksdb::{DB, Direction, ErrorKind, IteratorMode, Options};
 use std::collections::BTreeMap;
@@ -39,6 +40,24 @@ fn rows() -> impl Strategy<Value = Rows> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn extents_give_the_sizes_and_values_from_any_key(rows in rows(), skipped in 0..40usize) {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("table.sst");
+        write(&path, &rows, 64 << 10);
+        let expected = Vec::from_iter(rows.iter().skip(skipped % rows.len()));
+
+        let mut sizes = BTreeMap::new();
+        let mut select = |key: &[u8], bytes: u64| sizes.insert(key.to_vec(), bytes).is_none();
+        let reader = SstReader::open(&path, expected[0].0, &mut select, Default::default());
+        let mut reader = reader.unwrap();
+        for (key, value) in expected {
+            prop_assert_eq!(sizes[key], value.len() as u64);
+            prop_assert!(reader.read_blocking().unwrap() == *value);
+        }
+        prop_assert!(reader.read_blocking().is_none());
+    }
 
     #[test]
     fn rocksdb_finds_every_row_before_and_after_compaction(

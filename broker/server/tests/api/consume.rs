@@ -419,6 +419,17 @@ async fn large_backlog_is_fetched_completely_in_bounded_responses() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sealed_backlog_is_fetched_completely_in_bounded_responses() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    let request = create_backlog(&mut client).await;
+    broker.server.broker.replicas.engine().seal_all();
+    for rotates_partitions in [true, false] {
+        check_backlog(&mut client, request.clone(), rotates_partitions, || ()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn corrupt_batch_is_never_sent_and_fails_only_its_partition() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;

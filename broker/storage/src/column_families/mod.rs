@@ -10,6 +10,7 @@
 #[cfg(any(test, feature = "test-util"))]
 pub mod fake;
 
+use crate::planned_read::ExtentReader;
 use bytes::Bytes;
 
 /// Identifies a column family. The set is fixed and created in bulk when the directory is first
@@ -78,6 +79,21 @@ pub trait ColumnFamilies: Send + Sync {
         from: &[u8],
         at: &[u8],
     ) -> Result<Option<(Vec<u8>, Bytes)>, Error>;
+    /// Prepares to read values directly from the file whose key range contains `from`. Calls
+    /// `select` with the key and value size of each of its rows from there on, until that returns
+    /// false, and waits until the selected values are in the page cache. They stay readable if
+    /// their range is dropped.
+    ///
+    /// Returns `None` if no row was selected, or if the rows cannot be read in this way for any
+    /// reason. [`ColumnFamilies::scan`] then finds them or reports the error.
+    fn open_extents(
+        &self,
+        _family: ColumnFamily,
+        _from: &[u8],
+        _select: &mut dyn FnMut(&[u8], u64) -> bool,
+    ) -> Option<Box<dyn ExtentReader>> {
+        None
+    }
     /// Deletes all rows with `from <= key < to`. They are invisible to readers on return. Files
     /// entirely within the range are unlinked immediately, and the remaining space is reclaimed
     /// later.

@@ -12,7 +12,7 @@ mod volatile_cache;
 
 #[cfg(any(test, feature = "test-util"))]
 pub use fake::{FakeDisk, UnsyncedWrites};
-pub use os::OsDisk;
+pub use os::{OsDisk, OsFile};
 #[cfg(feature = "fault-injection")]
 pub use volatile_cache::VolatileCacheDisk;
 

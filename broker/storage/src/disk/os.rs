@@ -114,7 +114,7 @@ fn preallocate(file: &File, len: u64) -> io::Result<()> {
     }
 }
 
-struct OsFile(File);
+pub struct OsFile(pub File);
 
 impl DiskFile for OsFile {
     fn len(&self) -> io::Result<u64> {

@@ -49,6 +49,12 @@ pub struct GroupStartState {
 }
 
 impl SealedState {
+    /// Returns the run that contains `offset`, or else the first run after it.
+    pub(crate) fn first_run_from(&self, offset: Offset) -> Option<SealedRun> {
+        let at = self.runs.partition_point(|run| run.next_offset <= offset);
+        self.runs.get(at).copied()
+    }
+
     /// Returns the offset after the last run. Imported runs can extend past the start of the log.
     pub(crate) fn sealed_end_offset(&self) -> Offset {
         self.runs.last().map_or(Offset(0), |run| run.next_offset)

@@ -10,6 +10,7 @@ use super::LogDirOptions;
 use crate::column_families::{ColumnFamilies, ColumnFamily, PACKED_FAMILIES};
 use crate::error::Error;
 use crate::log::LogReader;
+use crate::planned_read::ExtentReader;
 use crate::rows::{Placement, SealedRun};
 use crate::stats::Counters;
 use crate::{indexed, keys};
@@ -176,6 +177,25 @@ impl RunStore {
             keys::parse_record(key).is_none_or(|key| visit(key.base, value))
         })?;
         Ok(())
+    }
+
+    /// Like [`ColumnFamilies::open_extents`], for the entries of a run that begin at or after
+    /// `from`. `select` receives their base offsets and sizes.
+    pub(crate) fn open_extents(
+        &self,
+        id: RaftGroupId,
+        run: &SealedRun,
+        from: Offset,
+        select: &mut dyn FnMut(Offset, u64) -> bool,
+    ) -> Option<Box<dyn ExtentReader>> {
+        let family = keys::column_family(id, run)?;
+        let start = keys::record(id, run.generation, from);
+        let (_, end) = keys::record_range(id, run);
+        let mut select_row = |key: &[u8], bytes: u64| {
+            key < &end[..] && keys::parse_record(key).is_some_and(|key| select(key.base, bytes))
+        };
+        self.column_families
+            .open_extents(family, &start, &mut select_row)
     }
 
     pub(crate) fn log_reader(&self) -> &LogReader {
