@@ -3,7 +3,7 @@
 use super::settings;
 use super::sst::SstWriter;
 use bytes::Bytes;
-use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_RUNS};
+use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_RUNS, RowSource, RowWriter};
 use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, WriteBatch,
 };
@@ -141,27 +141,24 @@ impl Database {
     pub fn write_table(
         &self,
         block_bytes: usize,
-        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
+        rows: RowSource<'_>,
     ) -> Result<Option<StagedTable>, Error> {
         self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
         let file = StagedFile(self.path.join(INGEST_DIR).join(format!("{number}.sst")));
         let io = |error: io::Error| file_error(&self.path, "write", &file.0, &error);
-        let mut writer = SstWriter::create(&file.0, block_bytes).map_err(io)?;
-        let mut unchecked = 0;
-        for (key, value) in rows {
-            writer.put(&key, &value).map_err(io)?;
-            unchecked += value.len();
-            if unchecked >= FREE_SPACE_CHECK_INTERVAL_BYTES {
-                unchecked = 0;
-                // Stop before the disk is full, which would fail a concurrent flush.
-                self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
-            }
-        }
-        if writer.is_empty() {
+        let mut writer = TableWriter {
+            database: self,
+            path: &file.0,
+            sst: SstWriter::create(&file.0, block_bytes).map_err(io)?,
+            unchecked_bytes: 0,
+        };
+
+        rows(&mut writer)?;
+        if writer.sst.is_empty() {
             return Ok(None);
         }
-        let bytes = writer.finish().map_err(io)?;
+        let bytes = writer.sst.finish().map_err(io)?;
         Ok(Some(StagedTable { file, bytes }))
     }
 
@@ -302,6 +299,39 @@ impl Database {
     ) -> DBRawIterator<'_> {
         let options = settings::read(from, to, readahead_bytes);
         self.db.raw_iterator_cf_opt(cf, options)
+    }
+}
+
+/// Writes rows to a staged SST file while the disk has space for them.
+struct TableWriter<'a> {
+    database: &'a Database,
+    path: &'a Path,
+    sst: SstWriter,
+    unchecked_bytes: usize,
+}
+
+impl TableWriter<'_> {
+    /// Fails before the disk is full, which would fail a concurrent flush.
+    fn count_written(&mut self, bytes: usize) -> Result<(), Error> {
+        self.unchecked_bytes += bytes;
+        if self.unchecked_bytes < FREE_SPACE_CHECK_INTERVAL_BYTES {
+            return Ok(());
+        }
+        self.unchecked_bytes = 0;
+        self.database.check_free_space(MIN_FREE_BYTES_FOR_RUNS)
+    }
+
+    fn error(&self, error: &io::Error) -> Error {
+        file_error(&self.database.path, "write", self.path, error)
+    }
+}
+
+impl RowWriter for TableWriter<'_> {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        self.sst
+            .put(key, value)
+            .map_err(|error| self.error(&error))?;
+        self.count_written(value.len())
     }
 }
 

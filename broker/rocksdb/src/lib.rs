@@ -33,7 +33,7 @@ use bytes::Bytes;
 use database::Database;
 use millrace_storage::column_families::{
     ColumnFamilies, ColumnFamily, Error, MIN_FREE_BYTES_FOR_ROWS, PACKED_FAMILIES, RECORD_FAMILIES,
-    RowChange,
+    RowChange, RowSource,
 };
 use millrace_storage::planned_read::ExtentReader;
 use packed::PackedFamily;
@@ -161,11 +161,7 @@ impl RocksColumnFamilies {
         Some(lock.lock())
     }
 
-    fn ingest_rows(
-        &self,
-        family: ColumnFamily,
-        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<u64, Error> {
+    fn ingest_rows(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error> {
         let n = match family {
             ColumnFamily::Records(n) => n,
             ColumnFamily::Packed(n) => return self.packed(n)?.ingest(rows),
@@ -222,11 +218,7 @@ impl RocksColumnFamilies {
 }
 
 impl ColumnFamilies for RocksColumnFamilies {
-    fn ingest(
-        &self,
-        family: ColumnFamily,
-        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<u64, Error> {
+    fn ingest_from(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error> {
         self.write(|| self.ingest_rows(family, rows))
     }
 

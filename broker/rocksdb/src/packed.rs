@@ -11,8 +11,9 @@
 
 use super::database::{self, Database, file_error};
 use super::settings::{self, RocksSettings};
-use bytes::Bytes;
-use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
+use millrace_storage::column_families::{
+    Error, MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS, RowSource,
+};
 use parking_lot::{Mutex, RwLock};
 use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME, Options};
 use std::fs;
@@ -76,7 +77,7 @@ impl PackedFamily {
         self.quarantined.load(Ordering::Acquire)
     }
 
-    pub fn ingest(&self, rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>) -> Result<u64, Error> {
+    pub fn ingest(&self, rows: RowSource<'_>) -> Result<u64, Error> {
         let table =
             self.read(|database, _| database.write_table(settings::PACKED_BLOCK_BYTES, rows))?;
         let Some(table) = table else {

@@ -2,8 +2,10 @@
 //! and a faulty log cleaner.
 
 use bytes::{Bytes, BytesMut};
-use millrace_storage::column_families::fake::FakeColumnFamilies;
-use millrace_storage::column_families::{ColumnFamilies, ColumnFamily, Error, RowChange};
+use millrace_storage::column_families::fake::{FakeColumnFamilies, collect_rows};
+use millrace_storage::column_families::{
+    ColumnFamilies, ColumnFamily, Error, RowChange, RowSource,
+};
 use millrace_wire::batch::split;
 use millrace_wire::{Batch, BatchBuilder, BatchSettings};
 use std::sync::Arc;
@@ -43,16 +45,14 @@ impl SimColumnFamilies {
 }
 
 impl ColumnFamilies for SimColumnFamilies {
-    fn ingest(
-        &self,
-        family: ColumnFamily,
-        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<u64, Error> {
+    fn ingest_from(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error> {
         self.reject_if_full()?;
         if !self.drops_values.load(Ordering::Relaxed) {
-            self.fake.ingest(family, rows)
+            self.fake.ingest_from(family, rows)
         } else {
-            let mut rows = rows.map(|(key, value)| (key, entry_without_key(value, LOST_KEY)));
+            let mut rows = collect_rows(rows)?
+                .into_iter()
+                .map(|(key, value)| (key, entry_without_key(value, LOST_KEY)));
             self.fake.ingest(family, &mut rows)
         }
     }

@@ -5,7 +5,7 @@
 //! changes in a crash.
 //!
 //! **Invariant:** records never pass through a memtable. They are added only by
-//! [`ColumnFamilies::ingest`].
+//! [`ColumnFamilies::ingest_from`].
 
 #[cfg(any(test, feature = "test-util"))]
 pub mod fake;
@@ -41,6 +41,14 @@ pub const MIN_FREE_BYTES_FOR_RUNS: u64 = 12 << 20;
 /// A change to one metadata row. A value of `None` deletes the row.
 pub type RowChange = (Vec<u8>, Option<Vec<u8>>);
 
+/// Receives the rows of a file that is being ingested.
+pub trait RowWriter {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error>;
+}
+
+/// A function that writes all rows of a file. It is called at most once.
+pub type RowSource<'a> = &'a mut dyn FnMut(&mut dyn RowWriter) -> Result<(), Error>;
+
 /// The column families of one log directory.
 pub trait ColumnFamilies: Send + Sync {
     /// Atomically adds `rows` to `family` as one file, durable on return. The keys must be strictly
@@ -50,11 +58,20 @@ pub trait ColumnFamilies: Send + Sync {
     /// Fails if the keys are not ascending, or, in `ColumnFamily::Records`, if any row exists
     /// between the first and last key. Before retrying after a crash, the caller must drop whatever
     /// the earlier attempt left.
+    fn ingest_from(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error>;
+    /// Like [`ColumnFamilies::ingest_from`], for rows that have buffers of their own.
     fn ingest(
         &self,
         family: ColumnFamily,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<u64, Error>;
+    ) -> Result<u64, Error> {
+        self.ingest_from(family, &mut |writer| {
+            for (key, value) in &mut *rows {
+                writer.put(&key, &value)?;
+            }
+            Ok(())
+        })
+    }
     /// Atomically changes metadata rows. The changes are readable immediately and durable after the
     /// next [`ColumnFamilies::flush`].
     fn put(&self, changes: &[RowChange]) -> Result<(), Error>;

@@ -277,18 +277,8 @@ impl GroupLog {
         removed_entries
     }
 
-    /// Returns the data of one entry.
-    pub(crate) fn read(&self, entry: &EntryRef) -> Result<Bytes, log::Error> {
-        match entry {
-            EntryRef::Cached(data) => Ok(data.clone()),
-            EntryRef::OnDisk {
-                index, location, ..
-            } => Ok(self.reader().read(*location, self.id(), *index)?.data),
-        }
-    }
-
-    /// Calls `visit` with the data of each entry until it returns false. Reads from disk reuse one
-    /// buffer, so `visit` must copy the data that it keeps.
+    /// Calls `visit` with the data of each entry until it returns false. A read buffer may also
+    /// hold other groups' entries, so `visit` must copy the data that it keeps.
     pub(crate) fn read_all(
         &self,
         entries: &[(Offset, EntryRef)],

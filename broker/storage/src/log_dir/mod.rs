@@ -45,8 +45,8 @@ pub use release::NeededSegments;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
 pub(crate) use row_store::RowStore;
+pub(crate) use run_store::PackedRows;
 pub use run_store::RunStore;
-pub(crate) use run_store::{PackedRows, Row};
 
 use super::cache::TailCache;
 use super::column_families::ColumnFamilies;

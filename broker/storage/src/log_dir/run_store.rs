@@ -7,7 +7,7 @@
 //! compaction have removed its last run.
 
 use super::LogDirOptions;
-use crate::column_families::{ColumnFamilies, ColumnFamily, PACKED_FAMILIES};
+use crate::column_families::{ColumnFamilies, ColumnFamily, PACKED_FAMILIES, RowSource};
 use crate::error::Error;
 use crate::log::LogReader;
 use crate::planned_read::ExtentReader;
@@ -108,6 +108,17 @@ impl RunStore {
             .into_iter()
             .inspect(|(_, data)| throttle(data.len() as u64));
         let bytes = self.column_families.ingest(family, &mut rows)?;
+        self.counters.ingested(bytes);
+        Ok(())
+    }
+
+    /// Ingests the rows that `rows` writes as one file.
+    pub(crate) fn ingest_from(
+        &self,
+        family: ColumnFamily,
+        rows: RowSource<'_>,
+    ) -> Result<(), Error> {
+        let bytes = self.column_families.ingest_from(family, rows)?;
         self.counters.ingested(bytes);
         Ok(())
     }

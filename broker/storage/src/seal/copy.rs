@@ -3,22 +3,17 @@
 //! Each file is written by one thread, which streams the entries through a small buffer. A run with
 //! a dedicated file is one such file, and so are all runs for the same packed column family.
 
-use crate::column_families::ColumnFamily;
+use crate::column_families::{ColumnFamily, RowWriter};
 use crate::error::Error;
-use crate::group_log::{EntryData, EntryRef};
+use crate::group_log::EntryRef;
 use crate::keys;
-use crate::log_dir::{GroupStorage, LogDir, Row};
+use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{Placement, SealedRun};
-use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// A run is read in chunks of this size, so that the data is still in the CPU cache when it is
-/// written.
-const READ_CHUNK_BYTES: u64 = 256 << 10;
 
 /// Receives a byte count before those bytes are written, and may block.
 pub type Throttle<'a> = &'a mut (dyn FnMut(u64) + Send);
@@ -54,15 +49,22 @@ pub(crate) fn copy_runs(
     let unreadable = Mutex::new(BTreeMap::new());
     let next_file = || files.lock().next();
 
+    // An unreadable entry ends only its run, whereas a failed write ends the file.
+    let write_runs = |runs: &[&PlannedRun], writer: &mut dyn RowWriter| {
+        for planned in runs {
+            match copy_entries(planned, writer, &mut |bytes| throttle.lock()(bytes)) {
+                Ok(()) => {}
+                Err(Error::ColumnFamilies(error)) => return Err(error),
+                Err(error) => _ = unreadable.lock().insert(planned.group.log.id(), error),
+            }
+        }
+        Ok(())
+    };
     let write_files = || {
         while let Some(file) = next_file() {
-            let rows = file
-                .runs
-                .iter()
-                .flat_map(|run| stream_rows(run, &unreadable));
             let ingested = log_dir
                 .runs
-                .ingest(file.family, rows, &mut |bytes| throttle.lock()(bytes));
+                .ingest_from(file.family, &mut |writer| write_runs(&file.runs, writer));
             // After a failure, the other threads take no further files.
             ingested.inspect_err(|_| *files.lock() = Vec::new().into_iter())?;
         }
@@ -112,52 +114,21 @@ fn plan_files(runs: &[PlannedRun]) -> Vec<PlannedFile<'_>> {
     files
 }
 
-/// Reads a run's entries chunk by chunk. An error ends the run, and is added to `unreadable`.
-fn stream_rows(
+/// Writes each entry of a run as soon as it is verified, while it is still in the CPU cache.
+fn copy_entries(
     planned: &PlannedRun,
-    unreadable: &Mutex<BTreeMap<RaftGroupId, Error>>,
-) -> impl Iterator<Item = Row> {
-    let read = |chunk| match read_rows(&planned.group, chunk) {
-        Ok(rows) => Some(rows),
-        Err(error) => {
-            unreadable.lock().insert(planned.group.log.id(), error);
-            None
-        }
-    };
-    chunks(&planned.entries).map_while(read).flatten()
-}
-
-/// Splits entries into chunks of about [`READ_CHUNK_BYTES`]. A chunk exceeds that by at most one
-/// entry.
-fn chunks(entries: &[(Offset, EntryRef)]) -> impl Iterator<Item = &[(Offset, EntryRef)]> {
-    let mut bytes = 0;
-    entries.split_inclusive(move |(_, entry)| {
-        bytes += entry.len();
-        let is_enough = bytes >= READ_CHUNK_BYTES;
-        bytes %= READ_CHUNK_BYTES;
-        is_enough
-    })
-}
-
-fn read_rows(group: &GroupStorage, entries: &[(Offset, EntryRef)]) -> Result<Vec<Row>, Error> {
-    if EntryRef::are_large(entries) {
-        // Each entry gets a buffer of its own, which needs no further copy.
-        let read = |(base, entry): &(Offset, EntryRef)| {
-            let key = keys::record(group.log.id(), 0, *base);
-            Ok((key, group.log.read(entry)?))
-        };
-        return entries.iter().map(read).collect();
-    }
-    let mut rows = Vec::with_capacity(entries.len());
-    group.log.read_all(entries, &mut |found| {
-        let data = match found {
-            EntryData::InMemory(data) => data.clone(),
-            // Copy the data, because the read buffer also holds other groups' entries and must not
-            // be retained.
-            EntryData::Read(data) => Bytes::copy_from_slice(data),
-        };
-        rows.push((keys::record(group.log.id(), 0, entries[rows.len()].0), data));
-        true
+    writer: &mut dyn RowWriter,
+    throttle: &mut dyn FnMut(u64),
+) -> Result<(), Error> {
+    let log = &planned.group.log;
+    let mut copied = 0;
+    let mut written = Ok(());
+    log.read_all(&planned.entries, &mut |entry| {
+        let (base, _) = &planned.entries[copied];
+        copied += 1;
+        throttle(entry.data().len() as u64);
+        written = writer.put(&keys::record(log.id(), 0, *base), entry.data());
+        written.is_ok()
     })?;
-    Ok(rows)
+    written.map_err(Error::ColumnFamilies)
 }

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use millrace_rocksdb::RocksColumnFamilies;
-use millrace_storage::column_families::{ColumnFamilies, ColumnFamily, Error, RowChange};
+use millrace_storage::column_families::{
+    ColumnFamilies, ColumnFamily, Error, RowChange, RowSource,
+};
 use millrace_storage::disk::{Disk, DiskFile, OsDisk};
 use parking_lot::Mutex;
 use std::io;
@@ -130,13 +132,9 @@ impl ColumnFamilies for CrashingColumnFamilies {
         self.0.reset(family)
     }
 
-    fn ingest(
-        &self,
-        family: ColumnFamily,
-        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<u64, Error> {
+    fn ingest_from(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error> {
         self.1.atomic_operation("ingest");
-        self.0.ingest(family, rows)
+        self.0.ingest_from(family, rows)
     }
 
     fn put(&self, changes: &[RowChange]) -> Result<(), Error> {

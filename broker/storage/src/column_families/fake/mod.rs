@@ -8,7 +8,10 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-use super::{ColumnFamilies, ColumnFamily, Error, PACKED_FAMILIES, RECORD_FAMILIES, RowChange};
+use super::{
+    ColumnFamilies, ColumnFamily, Error, PACKED_FAMILIES, RECORD_FAMILIES, RowChange, RowSource,
+    RowWriter,
+};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use state::{Change, DroppedRange, State, io_error, remove_range, size};
@@ -193,18 +196,14 @@ impl FakeColumnFamilies {
 }
 
 impl ColumnFamilies for FakeColumnFamilies {
-    fn ingest(
-        &self,
-        family: ColumnFamily,
-        rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
-    ) -> Result<u64, Error> {
+    fn ingest_from(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error> {
         if family == ColumnFamily::Rows {
             return Err(io_error(
                 "metadata rows must be written with put, not ingested",
             ));
         }
-        // Collect before locking, because the iterator may read from these column families.
-        let rows: Vec<(Vec<u8>, Bytes)> = rows.collect();
+        // Collect before locking, because the source may read from these column families.
+        let rows = collect_rows(rows)?;
         if let Some(i) = rows.windows(2).position(|pair| pair[0].0 >= pair[1].0) {
             return Err(io_error(format!(
                 "cannot ingest row {}: keys must be strictly ascending",
@@ -363,6 +362,22 @@ impl ColumnFamilies for FakeColumnFamilies {
         state.dropped.retain(|dropped| dropped.family != family);
         state.corrupt.retain(|(f, _)| *f != family);
         state.quarantined.remove(&family);
+        Ok(())
+    }
+}
+
+/// Returns copies of the rows that `source` writes.
+pub fn collect_rows(source: RowSource<'_>) -> Result<Vec<(Vec<u8>, Bytes)>, Error> {
+    let mut rows = CollectedRows(Vec::new());
+    source(&mut rows)?;
+    Ok(rows.0)
+}
+
+struct CollectedRows(Vec<(Vec<u8>, Bytes)>);
+
+impl RowWriter for CollectedRows {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        self.0.push((key.to_vec(), Bytes::copy_from_slice(value)));
         Ok(())
     }
 }
