@@ -4,8 +4,8 @@
 //! compaction can read whatever is stored. Batches are recompressed if the topic requires a
 //! different codec.
 //!
-//! Small batches are validated inline. Larger ones run in the work pool, one in each turn, with a
-//! shared bound on decoder memory. All batches of a request share one budget.
+//! Small batches are validated inline. Larger ones run in the work pool, several in each turn, with
+//! a shared bound on decoder memory. All batches of a request share one budget.
 
 use super::rejection::ProduceRejection;
 use bytes::{Bytes, BytesMut};
@@ -43,11 +43,17 @@ const BUDGET_PER_BYTE: usize = 64;
 /// After a request's small batches have taken this long, the rest move to the work pool.
 const MAX_INLINE_TIME: Duration = Duration::from_millis(2);
 
+/// A turn in the work pool ends once its batches have this many bytes, compressed and decompressed
+/// together. Starting the next turn takes two thread switches.
+const MAX_TURN_BYTES: usize = 2 << 20;
+
 /// Validates the batches of one request.
 pub struct BatchValidator<'a> {
     memory: &'a MemoryBudget,
     budget: WorkBudget,
     inline_time: Duration,
+    /// The unused part of [`MAX_TURN_BYTES`]. It is zero before the first turn.
+    turn_bytes_left: usize,
 }
 
 /// A topic's requirements for produced batches.
@@ -102,11 +108,12 @@ impl BatchValidator<'_> {
             memory,
             budget: WorkBudget::new(BASE_BUDGET + BUDGET_PER_BYTE * request_bytes),
             inline_time: Duration::ZERO,
+            turn_bytes_left: 0,
         }
     }
 
     /// Validates a batch and returns the bytes to append. Before any expensive step, this awaits
-    /// `offload`, which must start a turn in the work pool.
+    /// `offload`, which must start a turn in the work pool, unless the current turn has room.
     pub async fn validate(
         &mut self,
         batch: Batch,
@@ -135,8 +142,7 @@ impl BatchValidator<'_> {
 
         let mut offload = Some(offload);
         if let Some(offload) = offload.take_if(|_| self.inline_time > MAX_INLINE_TIME) {
-            offload.await;
-            self.inline_time = Duration::ZERO;
+            self.start_turn(offload).await;
         }
 
         let started = Instant::now();
@@ -151,11 +157,19 @@ impl BatchValidator<'_> {
             .memory
             .reserve(holder, memory_bytes(&batch, &policy))
             .await;
-        if let Some(offload) = offload {
-            offload.await;
+        if let Some(offload) = offload.take_if(|_| self.turn_bytes_left == 0) {
+            self.start_turn(offload).await;
         }
+
         let validated = batch.validate_produced_records(&policy.rules);
         self.spend(&validated, MAX_DECOMPRESSED_BYTES);
+        let turn_bytes = match (&validated, policy.target_codec(&batch)) {
+            (Ok(summary), None) => bytes + summary.bytes,
+            // The sizes do not tell the cost of an invalid batch, or of recompression.
+            _ => MAX_TURN_BYTES,
+        };
+        self.turn_bytes_left = self.turn_bytes_left.saturating_sub(turn_bytes);
+
         match (&validated, policy.target_codec(&batch)) {
             (Ok(produced), Some(codec)) => {
                 batch.verify_crc().map_err(ProduceRejection::corrupt)?;
@@ -165,6 +179,12 @@ impl BatchValidator<'_> {
             }
             _ => fix_header(batch, validated, &policy),
         }
+    }
+
+    async fn start_turn(&mut self, offload: impl Future<Output = ()>) {
+        offload.await;
+        self.inline_time = Duration::ZERO;
+        self.turn_bytes_left = MAX_TURN_BYTES;
     }
 
     /// Charges a batch's decompressed size, or `max_bytes` if it is invalid. The work has been done,

@@ -242,3 +242,31 @@ async fn batches_of_a_request_share_one_budget() {
     }
     assert_eq!((turns, errors), (4, vec![ErrorCode::RequestTimedOut; 2]));
 }
+
+/// Returns the turns in the work pool that a request with `count` copies of a valid batch takes.
+async fn turns_for(batch: &Batch, count: usize, policy: BatchPolicy) -> usize {
+    let memory = MemoryBudget::new(32 << 20, Default::default());
+    let mut validator = BatchValidator::new(&memory, 0);
+    let mut turns = 0;
+    for _ in 0..count {
+        // A preempted test thread must not cause a turn.
+        validator.inline_time = Duration::ZERO;
+        let offload = async { turns += 1 };
+        validator
+            .validate(batch.clone(), policy.clone(), &holder(), offload)
+            .await
+            .unwrap();
+    }
+    turns
+}
+
+#[tokio::test]
+async fn batches_share_a_turn_up_to_its_limit_unless_they_are_recompressed() {
+    let value = vec![0; MAX_TURN_BYTES / 4];
+    let batch = batch_of(compressed(Compression::Zstd), &[&value]);
+    assert_eq!(turns_for(&batch, 4, policy(&[])).await, 1);
+    assert_eq!(turns_for(&batch, 5, policy(&[])).await, 2);
+
+    let recompressing = policy(&[("compression.type", "snappy")]);
+    assert_eq!(turns_for(&batch, 3, recompressing).await, 3);
+}
