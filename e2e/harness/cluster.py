@@ -291,6 +291,12 @@ class Cluster:
         voters = [f"{voter.id}@{voter.controller_address}" for voter in self._initial_voters]
         replication_factor = self._replication_factor
         min_isr = replication_factor // 2 + 1
+        # Only Kafka keeps the state of share groups in a topic.
+        share_state = {
+            "share.coordinator.state.topic.num.partitions": 4,
+            "share.coordinator.state.topic.replication.factor": replication_factor,
+            "share.coordinator.state.topic.min.isr": min_isr,
+        }
         return {
             "node.id": node.id,
             **self._role_settings(node),
@@ -306,4 +312,5 @@ class Cluster:
             "transaction.state.log.replication.factor": replication_factor,
             "transaction.state.log.min.isr": min_isr,
             "group.initial.rebalance.delay.ms": 0,
+            **(share_state if self.system.name == "kafka" else {}),
         }

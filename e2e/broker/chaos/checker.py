@@ -1,7 +1,7 @@
 """Checks a history for violations, in the style of Jepsen's Kafka workload. Does no I/O.
 
 The topics have no compaction or retention, so every record that was ever observed must still exist
-at the end. Besides those of transaction_checker.py, the kinds of violation are:
+at the end. Besides those of transaction_checker.py and queue_checker.py, the violations are:
 
     lost                 an acknowledged record is not at its offset at the end
     duplicated           one record is at two offsets
@@ -29,6 +29,7 @@ Two anomalies are counted but tolerated, because they also occur with Apache Kaf
 
 from bisect import bisect_left
 
+from .queue_checker import check_queues
 from .transaction_checker import check_transactions
 
 KINDS = (
@@ -47,6 +48,7 @@ KINDS = (
     "broken",
 )
 TRANSACTION_KINDS = ("aborted_read", "torn", "miscopied", "hanging")
+QUEUE_KINDS = ("dropped", "redelivered", "given_up_early")
 MAX_EXAMPLES = 10
 # A commit that took longer than this may have been retried or delayed in the network.
 SLOW_COMMIT_S = 1.0
@@ -56,7 +58,7 @@ class Findings:
     """The number of violations of each kind, with descriptions of the first few."""
 
     def __init__(self):
-        self.counts = dict.fromkeys(KINDS + TRANSACTION_KINDS, 0)
+        self.counts = dict.fromkeys(KINDS + TRANSACTION_KINDS + QUEUE_KINDS, 0)
         self.examples = {kind: [] for kind in self.counts}
         # Tolerated duplicates and reorderings from producers that had a delivery failure.
         self.excused_after_delivery_failure = 0
@@ -86,6 +88,7 @@ def check(history):
     for key in sorted(history.offset_fetches.keys() | history.commits.keys()):
         _check_commits(history, *key, findings)
     check_transactions(history, findings)
+    check_queues(history, findings)
     return findings
 
 

@@ -31,11 +31,21 @@ name of its client and a dot.
     l PARTITION STABLE HIGH PRODUCER_ID...         the final last stable offset and high watermark,
                                                    and the producers with an open transaction
 
+The events of a share group begin with GROUP PARTITION OFFSET, which is shown as `...` here.
+
+    delivered ... SINCE                            a worker got the record, from a request that was
+                                                   sent no earlier than SINCE
+    accepting ...                                  a worker is about to accept it
+    rejecting ...                                  a worker is about to reject it
+    confirmed ... TIME                             the broker confirmed the acceptance or rejection
+    dead ... COUNT                                 it has a dead letter with this delivery count
+    start ...                                      OFFSET is the group's final start offset
+
 A killed process may leave an incomplete last line in its file. That line is ignored.
 """
 
 from array import array
-from collections import Counter
+from collections import Counter, defaultdict
 
 UNKNOWN_FAILURES_SHOWN = 20
 
@@ -96,6 +106,16 @@ class Transaction:
         self.name, self.client, self.outcome, self.inputs = name, name.split(".")[0], None, []
 
 
+class Queue:
+    """The events of one share group in one partition. The lists have pairs (offset, value)."""
+
+    def __init__(self):
+        self.deliveries, self.confirmations, self.dead_letters = [], [], []
+        # The offsets that a worker tried to accept or reject, whatever the outcome.
+        self.accepted, self.rejected = set(), set()
+        self.final_start = None
+
+
 class History:
     def __init__(self):
         self.producers, self._numbers = [], {}
@@ -110,6 +130,8 @@ class History:
         # `transactions` is keyed by the producer number, the others by partition.
         self.transactions, self.final_offsets, self.end_states = {}, {}, {}
         self.stale_requests = Counter()
+        # Keyed by (group, partition).
+        self.queues = defaultdict(Queue)
 
     # Packs a record's identity into one integer. No run sends 2**32 records from one producer to
     # one partition.
@@ -211,6 +233,24 @@ class History:
 
     def _l(self, partition, last_stable, high_watermark, *open_ids):
         self.end_states[partition] = int(last_stable), int(high_watermark), list(open_ids)
+
+    def _delivered(self, group, partition, offset, since):
+        self.queues[group, partition].deliveries.append((int(offset), float(since)))
+
+    def _accepting(self, group, partition, offset):
+        self.queues[group, partition].accepted.add(int(offset))
+
+    def _rejecting(self, group, partition, offset):
+        self.queues[group, partition].rejected.add(int(offset))
+
+    def _confirmed(self, group, partition, offset, time):
+        self.queues[group, partition].confirmations.append((int(offset), float(time)))
+
+    def _dead(self, group, partition, offset, count):
+        self.queues[group, partition].dead_letters.append((int(offset), int(count)))
+
+    def _start(self, group, partition, offset):
+        self.queues[group, partition].final_start = int(offset)
 
     def _n(self, name, phase, time, *targets):
         if phase == "begin":

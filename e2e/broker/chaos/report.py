@@ -42,6 +42,7 @@ class Report:
 
     def summary(self):
         history, findings = self.history, self.findings
+        queues = history.queues.values()
         figures = {
             "acknowledged records": self._acknowledged,
             "sends with an unknown outcome": sum(p.unknown for p in history.partitions.values()),
@@ -50,6 +51,9 @@ class Report:
             "commits": sum(map(len, history.commits.values())),
             "offset fetches": sum(map(len, history.offset_fetches.values())),
             **{f"transactions of {name}": dict(count) for name, count in self._outcomes.items()},
+            "deliveries in share groups": sum(len(queue.deliveries) for queue in queues),
+            "confirmed acknowledgements": sum(len(queue.confirmations) for queue in queues),
+            "dead letters": sum(len(queue.dead_letters) for queue in queues),
             "error codes of stale requests": dict(sorted(history.stale_requests.items())),
             "tolerated duplicates and reorderings": findings.excused_after_delivery_failure,
             "tolerated late commits": findings.late_commits,

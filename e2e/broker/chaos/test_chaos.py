@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from .checker import KINDS, TRANSACTION_KINDS
+from .checker import KINDS, QUEUE_KINDS, TRANSACTION_KINDS
 from .faults import FAULTS, LONG_FAULTS
 from .scenario import Scenario
-from .workloads import Transactions
+from .workloads import Queues, Transactions
 
 LONG_RUN_S = 300
 
@@ -16,12 +16,14 @@ LONG_RUN_S = 300
 class ChaosRun:
     """The tests of every scenario. A subclass sets `scenario`."""
 
+    long_faults = LONG_FAULTS
+
     @pytest.fixture(scope="class")
     @classmethod
     def report(cls, start_module_cluster, is_long):
         scenario = cls.scenario
         if is_long and not scenario.seconds:
-            faults = (*scenario.faults, *LONG_FAULTS)
+            faults = (*scenario.faults, *cls.long_faults)
             scenario = replace(scenario, faults=faults, seconds=LONG_RUN_S)
         return scenario.with_environment().run(start_module_cluster)
 
@@ -60,6 +62,32 @@ class TestTransactions(ChaosRun):
 
     @pytest.mark.parametrize("kind", TRANSACTION_KINDS)
     def test_transactions_have_no_violation(self, report, kind):
+        assert not report.findings.counts[kind], report.findings.describe(kind)
+
+
+# Network faults and pauses are left out. Until a replaced leader notices, it can deliver records
+# that were acknowledged to its successor.
+QUEUE_FAULTS = {"kill": 5, "restart": 1, "wipe": 1, "transfer": 1, "reassign": 1}
+
+
+@pytest.mark.millrace_only("Apache Kafka 4.3 has neither dead letters nor retry backoff")
+class TestQueues(ChaosRun):
+    long_faults = ()
+    scenario = Scenario(
+        ("kill", *QUEUE_FAULTS),
+        weights=dict.fromkeys(FAULTS, 0) | QUEUE_FAULTS,
+        workload=Queues,
+        load=1,
+        settings=Queues.BROKER_SETTINGS,
+    )
+
+    def test_every_group_finishes_records_in_every_partition(self, report):
+        queues = report.history.queues
+        assert {group for group, _ in queues} == set(Queues.GROUPS)
+        assert all(queue.confirmations and queue.dead_letters for queue in queues.values())
+
+    @pytest.mark.parametrize("kind", QUEUE_KINDS)
+    def test_queues_have_no_violation(self, report, kind):
         assert not report.findings.counts[kind], report.findings.describe(kind)
 
 

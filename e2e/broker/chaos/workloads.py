@@ -7,6 +7,7 @@ from random import Random
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness.client_pool import STOP_TIMEOUT_S, python_module
 from harness.clients import TIMEOUT_S
+from harness.share_groups import FAST_ASSIGNMENT, set_group_config
 
 from .cluster import REPLICATION_FACTOR
 from .history import History
@@ -186,3 +187,64 @@ class Transactions(Workload):
     def _start_copier(self, copier):
         name = f"{copier}.{next(self._numbers)}"
         self._start(name, self.COPIERS[copier], copier, self.GROUP, self.INPUT, self.OUTPUT)
+
+
+class Queues(Workload):
+    """A producer fills a topic, whose records two share groups accept, release and reject.
+
+    A library hides when it sent the request for a record, which the checker needs to know. One
+    group therefore has only workers that send raw requests.
+    """
+
+    TOPICS, DEAD_LETTERS = "jobs:4", "dlq.jobs"
+    # The program of each group's workers.
+    GROUPS = {"raw": "work_raw.py", "java": "Work.java"}
+    WORKERS = 2
+    INTERNAL_TOPICS = ("__consumer_offsets",)
+    DISTURB_INTERVAL_S = (3, 9)
+    SETTLE_TIMEOUT_S = 90
+    BROKER_SETTINGS = FAST_ASSIGNMENT | {
+        "group.share.session.timeout.ms": 6000,
+        "group.share.min.session.timeout.ms": 6000,
+        "group.share.record.lock.duration.ms": 3000,
+        "group.share.min.record.lock.duration.ms": 3000,
+    }
+    GROUP_SETTINGS = {
+        "share.auto.offset.reset": "earliest",
+        "errors.deadletterqueue.topic.name": DEAD_LETTERS,
+        "errors.deadletterqueue.copy.record.enable": "true",
+        "millrace.share.retry.backoff.ms": 100,
+    }
+
+    def create_topics(self, is_tiered=False):
+        super().create_topics(is_tiered)
+        config = TOPIC_CONFIG | {"errors.deadletterqueue.group.enable": "true"}
+        self._create_topic(self.DEAD_LETTERS, 3, config)
+
+    def start_clients(self):
+        self._start("producer", "produce_librdkafka.py", self.TOPICS, self._rate)
+        for group in self.GROUPS:
+            set_group_config(self._bootstrap, group, self.GROUP_SETTINGS)
+            for _ in range(self.WORKERS):
+                self._start_worker(group)
+
+    def disturb_client(self):
+        """Kills the oldest worker of a group, and starts another."""
+        group = self._random.choice(list(self.GROUPS))
+        for name in self.pool.running(f"worker-{group}")[:1]:
+            self.pool.kill(name)
+        self._start_worker(group)
+
+    def read_to_the_end(self):
+        arguments = self.TOPICS, ",".join(self.GROUPS), self.DEAD_LETTERS, self.SETTLE_TIMEOUT_S
+        self._start("settle", "await_queues.py", *arguments)
+        self.pool.request_stop("settle")
+        self.pool.stop("settle")
+        self.pool.stop("worker")
+
+        self._start_final_reader("uncommitted")
+        self.pool.stop("last")
+
+    def _start_worker(self, group):
+        name = f"worker-{group}-{next(self._numbers)}"
+        self._start(name, self.GROUPS[group], self.TOPICS, group)

@@ -4,6 +4,7 @@ import os
 import uuid
 
 import pytest
+from harness.share_groups import FAST_ASSIGNMENT
 
 pytest.register_assert_rewrite(
     "compatibility.clients.check_program", "compatibility.clients.groups.group"
@@ -17,11 +18,7 @@ SETTINGS = {
     "group.consumer.heartbeat.interval.ms": 500,
     "group.consumer.min.heartbeat.interval.ms": 500,
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
-}
-KAFKA_SETTINGS = SETTINGS | {
-    "share.coordinator.state.topic.num.partitions": 4,
-    "share.coordinator.state.topic.replication.factor": 1,
-    "share.coordinator.state.topic.min.isr": 1,
+    **FAST_ASSIGNMENT,
 }
 
 # An existing broker must not depend on the `system` fixture, which requires Millrace's binaries.
@@ -34,9 +31,8 @@ if os.environ.get("CLIENTS_BOOTSTRAP"):
 else:
 
     @pytest.fixture(scope="module")
-    def bootstrap(system, start_module_cluster):
-        settings = KAFKA_SETTINGS if system.name == "kafka" else SETTINGS
-        return start_module_cluster(settings=settings).bootstrap
+    def bootstrap(start_module_cluster):
+        return start_module_cluster(settings=SETTINGS).bootstrap
 
 
 @pytest.fixture

@@ -35,6 +35,17 @@ def go_command(package):
     return [installed.go_program(SOURCES / "go", package)]
 
 
+def franz_go_tests_command():
+    """The tests that franz-go ships, in the version of go/go.mod."""
+    module = SOURCES / "go"
+
+    def build(directory):
+        options = ["-c", "-vet=off", "-o", directory / "program"]
+        installed.execute("go", "test", *options, "github.com/twmb/franz-go/pkg/kgo", cwd=module)
+
+    return [installed.cached("franz-go-tests", sorted(module.glob("go.*")), build) / "program"]
+
+
 def node_command(script):
     sources = SOURCES / "node"
     modules = installed.node_modules(sources)

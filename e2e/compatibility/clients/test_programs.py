@@ -25,6 +25,11 @@ class TestJavaConsumerProtocol(ProgramChecks):
     build = staticmethod(lambda: programs.java_command("Kip848Clients"))
 
 
+class TestJavaShareGroups(ProgramChecks):
+    name = "java-share-groups"
+    build = staticmethod(lambda: programs.java_command("ShareGroups"))
+
+
 class TestStreams(ProgramChecks):
     name = "streams"
     build = staticmethod(lambda: programs.framework_command("WordCount"))
@@ -50,7 +55,6 @@ class TestPlatformatic(ProgramChecks):
 class TestFranzGo(ProgramChecks):
     name = "franz-go"
     build = staticmethod(lambda: programs.go_command("franz-go"))
-    known_gaps = {"a share group reads every record once": "share groups are not supported yet"}
 
 
 class TestSarama(ProgramChecks):

@@ -43,12 +43,15 @@ PLACEHOLDERS = {
     "TransactionStartTimeMs": _if_at_least(1, "<time>"),
     # Millrace has its own wording.
     "ErrorMessage": _if_set("<text>"),
+    "AcknowledgeErrorMessage": _if_set("<text>"),
     "BatchIndexErrorMessage": _if_set("<text>"),
     "Documentation": _if_set("<text>"),
 }
 # Kafka advertises the client telemetry APIs (71, 72) only with a receiver plugin, and
 # UpdateRaftVoter (82) only on controller listeners. Every Millrace broker serves them.
 EXTRA_API_KEYS = {71, 72, 82}
+# Millrace adds this tagged field to DescribeShareGroupOffsets. Kafka's clients skip it.
+REDELIVERY_TAG = "tag 10010"
 
 
 def compare(kafka, other):
@@ -80,7 +83,7 @@ def normalize(value, field=None):
     if field in PLACEHOLDERS and value is not None:
         return PLACEHOLDERS[field](value)
     if isinstance(value, dict):
-        return {key: normalize(inner, key) for key, inner in value.items()}
+        return {key: normalize(inner, key) for key, inner in value.items() if key != REDELIVERY_TAG}
     if isinstance(value, list):
         return [normalize(inner, field) for inner in value]
     return value.hex() if isinstance(value, bytes) else value

@@ -55,12 +55,17 @@ CODES = {
     "UNACCEPTABLE_CREDENTIAL": 93,
     "UNKNOWN_TOPIC_ID": 100,
     "TRANSACTIONAL_ID_NOT_FOUND": 105,
+    "FENCED_MEMBER_EPOCH": 110,
     "STALE_MEMBER_EPOCH": 113,
     "MISMATCHED_ENDPOINT_TYPE": 114,
     "UNSUPPORTED_ENDPOINT_TYPE": 115,
     "TRANSACTION_ABORTABLE": 120,
+    "INVALID_RECORD_STATE": 121,
+    "SHARE_SESSION_NOT_FOUND": 122,
+    "INVALID_SHARE_SESSION_EPOCH": 123,
     "INVALID_REGULAR_EXPRESSION": 128,
 }
+ERROR_FIELDS = ("ErrorCode", "PartitionErrorCode", "AcknowledgeErrorCode")
 
 
 def codes(*names):
@@ -74,7 +79,7 @@ def error_codes(response):
     def walk(value):
         if isinstance(value, dict):
             for key, inner in value.items():
-                if key in ("ErrorCode", "PartitionErrorCode") and inner and inner not in found:
+                if key in ERROR_FIELDS and inner and inner not in found:
                     found.append(inner)
                 walk(inner)
         elif isinstance(value, list):

@@ -147,6 +147,7 @@ def test_group_configs(broker):
             [(session, SET, "50000"), (heartbeat, SET, "1")],
             "INVALID_CONFIG",
         ),
+        ("a streams group config", [("streams.session.timeout.ms", SET, "50000")], "NONE"),
         ("a share group config", [("share.session.timeout.ms", SET, "50000")], "NONE"),
         (
             "an invalid share group config",

@@ -13,6 +13,7 @@ TUTORIALS = {
     REPOSITORY / "docs" / "getting-started" / "README.md": "Write and read a record",
     REPOSITORY / "docs" / "getting-started" / "first-application.md": None,
     REPOSITORY / "docs" / "guides" / "large-messages.md": None,
+    REPOSITORY / "docs" / "guides" / "queues.md": None,
     REPOSITORY / "docs" / "operations" / "production.md": None,
     REPOSITORY / "docs" / "guides" / "rest-api.md": None,
     REPOSITORY / "docs" / "guides" / "schema-registry.md": None,

@@ -56,6 +56,6 @@ def test_librdkafka_checks_pass(in_pod, bootstrap):
             *command,
             "compatibility/clients/python",
             "-k",
-            "librdkafka and not consumer_protocol",
+            "librdkafka and not consumer_protocol and not share_groups",
         )
     )

@@ -130,6 +130,7 @@ class Sandbox:
                 fields[field] = "<member id>"
         if "Records" in fields:
             fields["Records"] = len(fields["Records"] or b"")
+        if "AbortedTransactions" in fields:
             fields["AbortedTransactions"] = len(fields["AbortedTransactions"] or ())
         if fields.get("SubscribedTopicNames"):
             fields["SubscribedTopicNames"].sort()

@@ -130,6 +130,7 @@ func main() {
 	checkClassicGroups()
 	checkTransactions()
 	checkLessCommonAPIs()
+	checkShareGroups()
 	base.Close()
 }
 

@@ -29,7 +29,8 @@ public final class Node {
   private static final Path PROGRAMS = Path.of(System.getProperty("millrace.programs"));
   private static final Duration START_TIMEOUT = Duration.ofSeconds(60);
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(60);
-  private static final List<String> FEATURES = List.of("group.version", "transaction.version");
+  private static final List<String> FEATURES =
+      List.of("group.version", "share.version", "transaction.version");
 
   private final Cluster cluster;
   private final KafkaConfig config;

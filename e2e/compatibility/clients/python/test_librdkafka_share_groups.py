@@ -1,0 +1,96 @@
+"""librdkafka's share consumer. The Java client and franz-go also have the first three checks."""
+
+import pytest
+from confluent_kafka import AcknowledgeType, ShareConsumer
+from harness import wait_until
+from harness.share_groups import set_group_config
+
+from .client import numbered_records, only
+
+pytestmark = only("librdkafka")
+ACCEPT, RELEASE, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT
+POLL_TIMEOUT_S = 0.2
+
+
+@pytest.fixture
+def join(bootstrap, topic, group_id):
+    """A function that returns a new member of a group, which reads `topic` from its start."""
+    set_group_config(bootstrap, group_id, {"share.auto.offset.reset": "earliest"})
+
+    def new_member():
+        settings = {"group.id": group_id, "share.acknowledgement.mode": "explicit"}
+        worker = ShareConsumer({"bootstrap.servers": bootstrap} | settings)
+        worker.subscribe([topic])
+        return worker
+
+    return new_member
+
+
+def receive(worker):
+    return wait_until("a record arrives", lambda: list(worker.poll(POLL_TIMEOUT_S)))
+
+
+def process(worker, *types):
+    """Acknowledges one record with each type, and returns their offsets and delivery counts."""
+    deliveries = []
+    while len(deliveries) < len(types):
+        for message in receive(worker):
+            assert not message.error()
+            assert len(deliveries) < len(types), f"unexpected offset {message.offset()}"
+            worker.acknowledge(message, types[len(deliveries)])
+            deliveries.append((message.offset(), message.delivery_count()))
+        assert list(worker.commit_sync().values()) == [None]
+    return deliveries
+
+
+def test_only_the_released_record_is_redelivered(client, topic, join):
+    client.send(topic, numbered_records(3))
+    with join() as worker:
+        assert process(worker, ACCEPT, REJECT, RELEASE) == [(0, 1), (1, 1), (2, 1)]
+        assert process(worker, ACCEPT) == [(2, 2)]
+
+        client.send(topic, numbered_records(1))
+        assert process(worker, ACCEPT) == [(3, 1)]
+
+
+def test_group_gives_up_after_five_deliveries(client, topic, join):
+    client.send(topic, numbered_records(1))
+    with join() as worker:
+        for count in range(1, 6):
+            assert process(worker, RELEASE) == [(0, count)]
+
+        client.send(topic, numbered_records(1))
+        assert process(worker, ACCEPT) == [(1, 1)]
+
+
+def test_closing_consumer_releases_its_records(client, topic, join):
+    client.send(topic, numbered_records(1))
+    with join() as leaving:
+        process(leaving, ACCEPT)
+        client.send(topic, numbered_records(1))
+        receive(leaving)
+
+    with join() as successor:
+        assert process(successor, ACCEPT) == [(1, 2)]
+
+
+def test_second_member_gets_past_a_record_that_the_first_holds(client, topic, join):
+    client.send(topic, numbered_records(1))
+    with join() as holder:
+        receive(holder)
+
+        client.send(topic, numbered_records(1))
+        with join() as other:
+            assert process(other, ACCEPT) == [(1, 1)]
+
+
+def test_read_committed_group_skips_aborted_records(client, topic, group_id, join):
+    set_group_config(client.bootstrap, group_id, {"share.isolation.level": "read_committed"})
+    producer = client.producer(transactional_id=group_id)
+    for end_transaction in (producer.abort_transaction, producer.commit_transaction):
+        producer.begin_transaction()
+        client.write(producer, topic, numbered_records(1))
+        end_transaction()
+
+    with join() as worker:
+        assert process(worker, ACCEPT) == [(2, 1)]
