@@ -66,3 +66,11 @@ def connection_options(directory, config, properties=None):
     bootstrap = settings.pop("bootstrap.servers")
     path = write_properties(directory / "client.properties", settings)
     return ["--bootstrap-server", bootstrap, "--command-config", path]
+
+
+def release_odd_offsets(directory, cluster, group, topic, count):
+    """Reads a topic's `count` records in a new share group, and accepts only the even offsets."""
+    connection = connection_options(directory, cluster.client_config())
+    options = ["--group-id", group, "--topic", topic, "--max-messages", count]
+    options += ["--offset-reset-strategy", "earliest", "--ack-pattern", "accept,release"]
+    run([Millrace().tools, "kafka-verifiable-share-consumer", *connection, *options])

@@ -1,7 +1,7 @@
 //! Tools that this binary does not include, and what to use instead.
 
 /// Each tool's name and its alternative.
-const ALTERNATIVES: [(&str, &str); 13] = [
+const ALTERNATIVES: [(&str, &str); 9] = [
     ("connect-distributed", CONNECT),
     ("connect-mirror-maker", CONNECT),
     ("connect-plugin-path", CONNECT),
@@ -10,22 +10,6 @@ const ALTERNATIVES: [(&str, &str); 13] = [
         "kafka-delegation-tokens",
         "delegation tokens are not supported; use SCRAM credentials (kafka-configs --entity-type \
          users) or OAUTHBEARER",
-    ),
-    (
-        "kafka-console-share-consumer",
-        "share groups are not supported yet; use kafka-console-consumer with --group",
-    ),
-    (
-        "kafka-share-consumer-perf-test",
-        "share groups are not supported yet; use kafka-consumer-perf-test",
-    ),
-    (
-        "kafka-share-groups",
-        "share groups are not supported yet; use kafka-consumer-groups",
-    ),
-    (
-        "kafka-verifiable-share-consumer",
-        "share groups are not supported yet; use kafka-verifiable-consumer",
     ),
     (
         "kafka-streams-groups",

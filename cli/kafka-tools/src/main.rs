@@ -31,6 +31,7 @@ mod perf;
 mod principals;
 mod reassign;
 mod server;
+mod share_groups;
 mod storage;
 mod streams_reset;
 mod table;
@@ -75,6 +76,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-configs" => configs::run,
     "kafka-console-consumer" => console::consumer::run,
     "kafka-console-producer" => console::producer::run,
+    "kafka-console-share-consumer" => console::share_consumer::run,
     "kafka-consumer-groups" => consumer_groups::run,
     "kafka-consumer-perf-test" => perf::consumer::run,
     "kafka-delete-records" => delete_records::run,
@@ -90,12 +92,15 @@ const TOOLS: &[Tool] = tools! {
     "kafka-reassign-partitions" => reassign::run,
     "kafka-server-start" => server::start,
     "kafka-server-stop" => server::stop,
+    "kafka-share-consumer-perf-test" => perf::share_consumer::run,
+    "kafka-share-groups" => share_groups::run,
     "kafka-storage" => storage::run,
     "kafka-streams-application-reset" => streams_reset::run,
     "kafka-topics" => topics::run,
     "kafka-transactions" => transactions::run,
     "kafka-verifiable-consumer" => verifiable::consumer::run,
     "kafka-verifiable-producer" => verifiable::producer::run,
+    "kafka-verifiable-share-consumer" => verifiable::share_consumer::run,
     "millrace-balancer" => balancer::run,
     "millrace-principals" => principals::run,
     "zookeeper-server-start" => zookeeper::start,

@@ -48,7 +48,7 @@ enum Command {
     Produce(records::produce::Options),
     /// Print a topic's records, decoded with their schemas.
     Consume(records::consume::Options),
-    /// Show the lag of consumer groups, and reset their offsets.
+    /// Show the lag of consumer groups and share groups, and reset their offsets.
     #[command(subcommand, alias = "groups")]
     Group(group::Command),
     /// Manage the schemas in the registry.

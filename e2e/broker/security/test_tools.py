@@ -93,6 +93,8 @@ def test_topics_are_created_and_listed_within_the_rights_of_the_user(broker, too
         "kafka-consumer-groups.sh --delete --group foreign",
         "kafka-consumer-groups.sh --delete-offsets --group foreign --topic {topic}:0",
         "kafka-consumer-groups.sh --reset-offsets --group foreign --all-topics --to-latest",
+        "kafka-share-groups.sh --describe --group foreign",
+        "kafka-console-share-consumer.sh --topic {topic} --group foreign",
     ],
 )
 def test_tool_exits_with_1_after_a_denial(broker, tool, line):

@@ -43,9 +43,12 @@ def assert_shop_is_live(starts=1):
     for dead_letter in consume("clicks-rejected", 3 * starts):
         assert "click-archive" in str(dead_letter["headers"])
     wait_until("only the group analytics lags", only_analytics_lags, interval_s=1)
+    assert "invoicing" in str(consume("dlq.invoicing", 1)[0]["headers"])
+    workers = {member["client_id"] for member in console("groups/invoicing")["members"]}
+    assert workers == {"steady-worker", "flaky-worker"}
     wait_until("the console has charts", lambda: console("metrics")["samples"], interval_s=1)
     [connect] = console("connect")
     assert [task["state"] for task in connect["connectors"][0]["tasks"]] == ["RUNNING"]
     assert json.loads(http("http://localhost:8081/subjects/orders-value/versions")) == [1, 2]
-    for topic in ("orders", "clicks", "clicks-rejected"):
+    for topic in ("orders", "clicks", "clicks-rejected", "dlq.invoicing"):
         assert "retention.bytes" in millracectl("-b", BROKER, "topic", "describe", topic).stdout

@@ -1,9 +1,10 @@
-"""Consumer groups and transactions."""
+"""Consumer groups, share groups and transactions."""
 
 import pytest
 from confluent_kafka import KafkaException
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import SecuredCluster
+from harness.tools import release_odd_offsets
 from harness.topic_data import commit, committed, write
 from playwright.sync_api import expect
 
@@ -82,6 +83,23 @@ def test_group_is_deleted_after_confirmation(console, cluster, group, topic):
     console.change("Delete group", "Delete")
     expect(console.heading()).to_have_text("Consumer groups")
     assert committed(cluster, group, topic) is None
+
+
+def test_share_group_shows_its_redeliveries_and_is_reset(console, cluster, topic, tmp_path):
+    write_numbers(cluster, topic, range(10))
+    release_odd_offsets(tmp_path, cluster, topic, topic, 10)
+    console.open(f"/groups?q={topic}")
+    expect(console.column("groups", "Lag")).to_have_text(["5"])
+    console.link(topic).click()
+    expect(console.tile("Redeliveries")).to_have_text("5")
+    expect(console.column("offsets", "Start offset")).to_have_text(["1"])
+    expect(console.page.get_by_role("region", name="Lag")).to_contain_text("Records 5")
+
+    console.attempt("Reset offsets", "Preview")
+    expect(console.column("new offsets", "Change")).to_have_text(["-1"])
+    console.button("Reset").click()
+    expect(console.tile("Total lag")).to_have_text("10")
+    expect(console.tile("Redeliveries")).to_have_text("0")
 
 
 def test_aborting_a_transaction_fences_its_producer(console, cluster, topic, name):

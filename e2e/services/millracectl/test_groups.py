@@ -2,6 +2,7 @@
 
 import pytest
 from harness.clients import consume
+from harness.tools import release_odd_offsets
 from harness.topic_data import commit, committed, open_consumer, write
 
 from .runner import also_on_kafka, row
@@ -43,3 +44,27 @@ def test_empty_group_is_reset_and_deleted(ctl, cluster, topic, group):
     assert "--create" in ctl.error_of(f"group reset {group} --topic {topic} --to -1 --yes")
     ctl.run(f"group reset {group} --topic {topic} --to -1 --create --yes")
     assert committed(cluster, group, topic) == 4
+
+
+def test_share_group_shows_its_unfinished_records(ctl, cluster, topic, tmp_path):
+    write(cluster, topic, list("abcde"))
+    release_odd_offsets(tmp_path, cluster, topic, topic, 5)
+    assert row(ctl.json("group list"), name=topic, members=0, lag=2)
+
+    redeliveries = None if cluster.system.name == "kafka" else 2
+    described = ctl.json(f"group describe {topic}")
+    assert described["redeliveries"] == redeliveries
+    assert row(described["offsets"], end_offset=5, lag=2, redeliveries=redeliveries)
+
+
+def test_share_group_is_created_reset_and_deleted(ctl, topic, group):
+    create = f"--topic {topic} --to 3 --create --share --yes"
+    assert "not a share group" in ctl.error_of(f"group reset {group} {create}")
+
+    queue = f"{group}-queue"
+    ctl.run(f"group reset {queue} {create}")
+    assert row(ctl.confirm(f"group reset {queue} --shift -2"), old_offset=3, new_offset=1)
+    assert row(ctl.json(f"group describe {queue}")["offsets"], start_offset=1, lag=4)
+
+    ctl.confirm(f"group delete {queue}")
+    assert "does not exist" in ctl.error_of(f"group describe {queue}")

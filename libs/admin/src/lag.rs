@@ -1,13 +1,16 @@
-//! Computes a consumer group's lag, and accounts for what the sum leaves out.
+//! Computes a group's lag, and accounts for what the sum leaves out.
 //!
 //! Every partition of the topics that the group reads is considered. A partition without a
 //! committed offset has no lag yet, because the consumer's `auto.offset.reset` decides whether it
 //! reads the existing records. Such partitions, and those that are offline, are counted separately.
 //!
+//! A share group finishes records out of order, so its lag comes from the brokers.
+//!
 //! [`LogRanges`] is looked up once for any number of groups, and after their committed offsets.
 
+use crate::groups::GroupKind;
 use crate::health::reachable_offsets;
-use millrace_client::admin::{GroupMember, OffsetSpec};
+use millrace_client::admin::{GroupMember, OffsetSpec, ShareOffset, ShareOffsets};
 use millrace_client::health::Health;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
@@ -22,12 +25,27 @@ pub struct PartitionLag<'a> {
     pub partition: TopicPartition,
     pub committed: Option<i64>,
     pub end_offset: Option<i64>,
+    /// The partition's owner. A partition of a share group has no single owner.
     pub member: Option<&'a GroupMember>,
+    /// The progress of a share group, or the error of its lookup.
+    pub share: Option<&'a Result<ShareOffset, Error>>,
 }
 
 impl PartitionLag<'_> {
     pub fn lag(&self) -> Option<i64> {
-        Some((self.end_offset? - self.committed?).max(0))
+        match self.share {
+            Some(progress) => progress.as_ref().ok()?.lag,
+            None => Some((self.end_offset? - self.committed?).max(0)),
+        }
+    }
+
+    pub fn redeliveries(&self) -> Option<u64> {
+        self.share?.as_ref().ok()?.redeliveries
+    }
+
+    /// Returns whether the group is known to have no offset in the partition.
+    fn is_uncommitted(&self) -> bool {
+        self.committed.is_none() && self.share.is_none_or(Result::is_ok)
     }
 }
 
@@ -58,7 +76,7 @@ impl TotalLag {
                     let kept = start.map_or(lag, |start| (end - start).clamp(0, lag));
                     total.deleted_records = total.deleted_records.saturating_add(lag - kept);
                 }
-                (None, Some(end), Some(&start)) => {
+                (None, Some(end), Some(&start)) if entry.is_uncommitted() => {
                     total.uncommitted_partitions += usize::from(end > start);
                     total.uncommitted_records += (end - start).max(0);
                 }
@@ -72,29 +90,61 @@ impl TotalLag {
 /// A group's committed offsets and members.
 pub struct GroupProgress {
     committed: BTreeMap<TopicPartition, i64>,
+    /// Empty for a consumer group.
+    share_offsets: ShareOffsets,
+    pub kind: GroupKind,
     pub members: Vec<GroupMember>,
 }
 
 impl GroupProgress {
     pub async fn fetch(
         kafka: &Client,
+        kind: GroupKind,
         group: &str,
         members: Vec<GroupMember>,
     ) -> Result<Self, Error> {
-        let committed = kafka
-            .list_group_offsets(group, None)
-            .await?
-            .into_iter()
-            .map(|(tp, commit)| (tp, commit.offset));
+        let mut committed = BTreeMap::new();
+        let mut share_offsets = ShareOffsets::new();
+        if kind == GroupKind::Share {
+            share_offsets = kafka.list_share_offsets(group).await?;
+            committed.extend(share_offsets.iter().filter_map(|(tp, progress)| {
+                Some((tp.clone(), progress.as_ref().ok()?.start_offset?))
+            }));
+        } else {
+            let commits = kafka.list_group_offsets(group, None).await?;
+            committed.extend(commits.into_iter().map(|(tp, commit)| (tp, commit.offset)));
+        }
+
         Ok(GroupProgress {
-            committed: committed.collect(),
+            committed,
+            share_offsets,
+            kind,
             members,
         })
     }
 
+    /// Returns the number of a share group's unfinished records whose delivery has failed before,
+    /// unless that is unknown in some partition.
+    pub fn redeliveries(&self) -> Option<u64> {
+        if self.kind != GroupKind::Share {
+            return None;
+        }
+        self.share_offsets
+            .values()
+            .map(|progress| match progress {
+                Ok(progress) if progress.start_offset.is_none() => Some(0),
+                Ok(progress) => progress.redeliveries,
+                Err(_) => None,
+            })
+            .sum()
+    }
+
     fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         let assigned = self.members.iter().flat_map(|member| &member.assignment);
-        self.committed.keys().chain(assigned)
+        self.committed
+            .keys()
+            .chain(self.share_offsets.keys())
+            .chain(assigned)
     }
 
     /// Returns the topics that have a commit or are assigned to a member.
@@ -105,9 +155,12 @@ impl GroupProgress {
     /// Returns the lag in each partition of the group's topics, and its sum.
     pub fn lag(&self, ranges: &LogRanges) -> (Vec<PartitionLag<'_>>, TotalLag) {
         let mut owners = BTreeMap::new();
-        for member in &self.members {
-            owners.extend(member.assignment.iter().map(|tp| (tp, member)));
+        if self.kind == GroupKind::Consumer {
+            for member in &self.members {
+                owners.extend(member.assignment.iter().map(|tp| (tp, member)));
+            }
         }
+
         let mut partitions = BTreeSet::from_iter(self.partitions());
         partitions.retain(|tp| ranges.topics.contains_key(&tp.topic));
         for topic in self.topics() {
@@ -117,6 +170,7 @@ impl GroupProgress {
             committed: self.committed.get(partition).copied(),
             end_offset: ranges.ends.get(partition).copied(),
             member: owners.get(partition).copied(),
+            share: self.share_offsets.get(partition),
             partition: partition.clone(),
         }));
         let total = TotalLag::sum(&lags, &ranges.starts);
@@ -174,6 +228,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn share_group_has_the_reported_lag_and_a_failed_lookup_is_unknown() {
+        let known = Ok(ShareOffset {
+            lag: Some(2),
+            ..ShareOffset::default()
+        });
+        let failed = Err(Error::Closed);
+        let partition = TopicPartition::new("jobs", 0);
+        let lags = [(Some(1), &known), (None, &failed)].map(|(committed, share)| PartitionLag {
+            partition: partition.clone(),
+            committed,
+            end_offset: Some(10),
+            member: None,
+            share: Some(share),
+        });
+
+        let expected = TotalLag {
+            lag: Some(2),
+            unreachable_partitions: 1,
+            ..TotalLag::default()
+        };
+        assert_eq!(TotalLag::sum(&lags, &[(partition, 0)].into()), expected);
+    }
+
+    #[test]
     fn total_accounts_for_every_partition() {
         let offsets = [
             (Some(4), Some(10)),
@@ -188,6 +266,7 @@ mod tests {
                 committed,
                 end_offset,
                 member: None,
+                share: None,
             });
         let starts =
             [(0, 8), (1, 2), (2, 2)].map(|(id, start)| (TopicPartition::new("orders", id), start));

@@ -5,7 +5,7 @@
 //! programs only parses its input and formats the result.
 //!
 //! - [`health`], [`diagnosis`] and [`drain`] are about brokers.
-//! - [`lag`] and [`offsets`] are about the positions of consumer groups.
+//! - [`groups`], [`lag`] and [`offsets`] are about the positions of consumer and share groups.
 //! - [`source`] reads records, and [`outage`] explains why none arrive.
 //! - [`acls`], [`users`] and [`transactions`] manage what their names say.
 //! - [`ignored_settings`] warns about settings that have no effect.
@@ -19,6 +19,7 @@ pub mod acls;
 pub mod connectors;
 pub mod diagnosis;
 pub mod drain;
+pub mod groups;
 pub mod health;
 pub mod http;
 pub mod ignored_settings;

@@ -6,7 +6,7 @@
 
 use crate::source::RecordSource;
 use millrace_client::admin::OffsetSpec;
-use millrace_client::consumer::Isolation;
+use millrace_client::consumer::{Isolation, ShareConsumer};
 use millrace_client::wire::ErrorCode::{UnknownTopicId, UnknownTopicOrPartition};
 use millrace_client::{Client, Error, TopicPartition};
 use std::time::Duration;
@@ -23,17 +23,39 @@ pub async fn find(
     group: Option<&str>,
     fetch_wait: Duration,
 ) -> Option<String> {
+    let joining = group.filter(|_| consumer.is_joining());
+    probe(client, joining, consumer.assignment(), fetch_wait).await
+}
+
+/// Like [`find`], for a share consumer. Its fetches have their own connections.
+pub async fn find_for_share_group(
+    client: &Client,
+    consumer: &ShareConsumer,
+    group: &str,
+) -> Option<String> {
+    let partitions = consumer.assignment();
+    let joining = partitions.is_empty().then_some(group);
+    probe(client, joining, partitions, Duration::ZERO).await
+}
+
+/// Checks the coordinator of the group that is being joined, or else the partitions' leaders.
+async fn probe(
+    client: &Client,
+    joining: Option<&str>,
+    mut partitions: Vec<TopicPartition>,
+    fetch_wait: Duration,
+) -> Option<String> {
     let metadata = client.metadata();
     if metadata.brokers.is_empty() {
         return Some("no broker has responded".to_owned());
     }
-    if let Some(group) = group.filter(|_| consumer.is_joining()) {
+    if let Some(group) = joining {
         let described = timeout(PROBE_TIMEOUT, client.describe_group(group)).await;
         let is_available = described.is_ok_and(|result| is_answer(&result));
         return (!is_available)
             .then(|| format!("cannot join group {group}, because its coordinator is unavailable"));
     }
-    let mut partitions = consumer.assignment();
+
     // --partition may name one that does not exist yet.
     partitions.retain(|tp| metadata.partition(&tp.topic, tp.partition).is_some());
     let is_offline = |tp: &TopicPartition| {

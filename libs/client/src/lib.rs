@@ -11,7 +11,7 @@
 //! - [`Client`] holds the connections and the cached metadata that the next three modules use.
 //! - [`admin`] adds administrative operations, as methods on [`Client`].
 //! - [`producer`] writes records, with batching, compression, idempotence and transactions.
-//! - [`consumer`] reads records, from assigned partitions or as a member of a consumer group.
+//! - [`consumer`] reads records, from assigned partitions or in a consumer group or share group.
 //! - [`health`] finds out which brokers respond, and whether the metadata quorum has a leader.
 //! - [`connection`] is a single connection with pipelined requests and in-order responses.
 //! - [`config`] and [`security`] interpret Kafka's client settings, which [`properties`] reads.

@@ -49,6 +49,7 @@ pub mod owner_tag;
 mod parts;
 pub mod properties;
 pub mod record;
+pub mod redelivery_tag;
 pub mod remote_size_tag;
 mod scan;
 pub mod transaction_records;

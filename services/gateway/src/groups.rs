@@ -1,4 +1,4 @@
-//! Looks up consumer groups and computes their lag, for the v3 API and the console.
+//! Looks up consumer groups and computes their lag, for the v3 API.
 //!
 //! A partition's lag is its high watermark minus the group's committed offset. The two come from
 //! separate requests, and a group can commit any offset, so a negative difference counts as zero.
@@ -42,6 +42,7 @@ pub async fn lags<'a>(kafka: &Client, group: &'a DescribedGroup) -> Result<Vec<P
             committed: committed.get(&partition).map(|committed| committed.offset),
             end_offset: end_offset(end)?,
             member: members.get(&partition).copied(),
+            share: None,
             partition,
         })
     });

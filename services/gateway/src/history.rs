@@ -212,12 +212,15 @@ fn parse(text: &str) -> Scrape {
             "topic_produced_records_total" => scrape.produced_records += value,
             "under_replicated_partitions" => scrape.under_replicated += value,
             "offline_partitions" => scrape.has_offline_partitions |= value > 0.0,
-            "group_lag_records" | "group_lag_unknown_offsets" => {
+            "group_lag_records"
+            | "group_lag_unknown_offsets"
+            | "share_group_lag_records"
+            | "share_group_lag_unknown_partitions" => {
                 let key = label(labels, "group")
                     .zip(label(labels, "topic"))
                     .filter(|(group, topic)| group != OTHER_LABEL || topic != OTHER_LABEL);
                 let Some(key) = key else { continue };
-                if name == "group_lag_records" {
+                if name.ends_with("_lag_records") {
                     scrape.lags.entry(key).or_insert(value as i64);
                 } else if value > 0.0 {
                     scrape.lags.insert(key, UNKNOWN_LAG);

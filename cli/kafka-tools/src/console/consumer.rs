@@ -1,6 +1,6 @@
 //! `kafka-console-consumer`: prints records as lines on standard output.
 
-use super::formatter::Formatter;
+use super::formatter::{Formatter, FormatterArgs};
 use crate::args::{self, Property};
 use crate::connect::{self, Connection, ZooKeeper};
 use crate::failure::{Failure, describe_error, mark_failed};
@@ -16,7 +16,6 @@ use millrace_client::properties::Properties;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use millrace_process::Shutdown;
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -67,28 +66,8 @@ struct ConsoleConsumerArgs {
     /// Ignored; accepted for compatibility.
     #[arg(long = "enable-systest-events")]
     _enable_systest_events: bool,
-    /// DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other classes
-    /// cannot be loaded. (default: DefaultMessageFormatter)
-    #[arg(long, value_name = "class")]
-    formatter: Option<String>,
-    /// Deprecated alias of --formatter-property.
-    #[arg(long, value_name = "key=value")]
-    property: Vec<Property>,
-    /// Adjust the output. Can be repeated. Switches (true or false): print.timestamp, print.key,
-    /// print.offset, print.epoch, print.partition, print.headers, print.value. Text: key.separator,
-    /// line.separator, headers.separator, null.literal. Classes: key.deserializer,
-    /// value.deserializer, headers.deserializer.
-    #[arg(long, value_name = "key=value")]
-    formatter_property: Vec<Property>,
-    /// Read formatter settings from this properties file. --formatter-property overrides them.
-    #[arg(long, value_name = "file")]
-    formatter_config: Option<PathBuf>,
-    /// Decode keys with one of Kafka's built-in deserializers, such as LongDeserializer.
-    #[arg(long, value_name = "class")]
-    key_deserializer: Option<String>,
-    /// Decode values with one of Kafka's built-in deserializers, such as LongDeserializer.
-    #[arg(long, value_name = "class")]
-    value_deserializer: Option<String>,
+    #[command(flatten)]
+    format: FormatterArgs,
     /// Deprecated alias of --command-property.
     #[arg(long, value_name = "key=value")]
     consumer_property: Vec<Property>,
@@ -102,25 +81,13 @@ struct ConsoleConsumerArgs {
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args: ConsoleConsumerArgs = args::parse(args)?;
-    connect::warn_if_deprecated(!args.property.is_empty(), "property", "formatter-property");
     connect::warn_if_deprecated(
         !args.consumer_property.is_empty(),
         "consumer-property",
         "command-property",
     );
 
-    let mut formatter_properties = connect::read_properties(args.formatter_config.as_deref())?;
-    for (class, property) in [
-        (&args.key_deserializer, "key.deserializer"),
-        (&args.value_deserializer, "value.deserializer"),
-    ] {
-        if let Some(class) = class {
-            formatter_properties.set(property, class);
-        }
-    }
-    connect::set_all(&mut formatter_properties, &args.property);
-    connect::set_all(&mut formatter_properties, &args.formatter_property);
-    let formatter = Formatter::new(args.formatter.as_deref(), &formatter_properties)?;
+    let formatter = args.format.build()?;
 
     let properties = consumer_properties(&args)?;
     let client = args.connection.client(&properties, "console-consumer")?;
@@ -254,26 +221,9 @@ fn consumer_properties(args: &ConsoleConsumerArgs) -> Result<Properties, Failure
     let mut properties = args
         .connection
         .properties_with_alias("consumer.config", args.consumer_config.as_deref())?;
-    // As in Kafka, no source overrides another one's group, because the wrong group would commit.
-    let mut groups: BTreeSet<&str> = args
-        .consumer_property
-        .iter()
-        .chain(&args.command_property)
-        .filter(|property| property.key == "group.id")
-        .map(|property| property.value.as_str())
-        .collect();
-    groups.extend(args.group.as_deref());
-    groups.extend(properties.get("group.id"));
-    if groups.len() > 1 {
-        return Err(Failure::usage(format!(
-            "--group and group.id name the groups {groups:?}; keep only one of them"
-        )));
-    }
-    connect::set_all(&mut properties, &args.consumer_property);
-    connect::set_all(&mut properties, &args.command_property);
-    if let Some(group) = &args.group {
-        properties.set("group.id", group);
-    }
+    let settings = [&args.consumer_property[..], &args.command_property[..]].concat();
+    super::apply_options(&mut properties, &settings, args.group.as_deref())?;
+
     match properties.get("auto.offset.reset") {
         None if args.from_beginning => properties.set("auto.offset.reset", "earliest"),
         None => properties.set("auto.offset.reset", "latest"),
@@ -358,7 +308,7 @@ async fn consume(
                 break;
             }
             processed += 1;
-            match formatter.write(record, out)? {
+            match formatter.write(record, None, out)? {
                 Ok(()) => {}
                 Err(reason) if skip_on_error => log::error(
                     LOGGER_NAME,

@@ -1,11 +1,61 @@
 //! Formats records as lines, like Kafka's `DefaultMessageFormatter`.
 
+use crate::args::Property;
+use crate::connect;
 use crate::failure::Failure;
 use bytes::Bytes;
+use clap::Args;
 use millrace_client::consumer::ConsumerRecord;
 use millrace_client::properties::Properties;
 use millrace_client::wire::batch::{NO_TIMESTAMP, TimestampType};
 use std::io::{self, Write};
+use std::path::PathBuf;
+
+/// The output options of the console consumers.
+#[derive(Debug, Args)]
+pub struct FormatterArgs {
+    /// DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other classes
+    /// cannot be loaded. (default: DefaultMessageFormatter)
+    #[arg(long, value_name = "class")]
+    formatter: Option<String>,
+    /// Deprecated alias of --formatter-property.
+    #[arg(long, value_name = "key=value")]
+    property: Vec<Property>,
+    /// Adjust the output. Can be repeated. Switches (true or false): print.timestamp, print.key,
+    /// print.offset, print.delivery, print.epoch, print.partition, print.headers, print.value.
+    /// Text: key.separator, line.separator, headers.separator, null.literal. Classes:
+    /// key.deserializer, value.deserializer, headers.deserializer.
+    #[arg(long, value_name = "key=value")]
+    formatter_property: Vec<Property>,
+    /// Read formatter settings from this properties file. --formatter-property overrides them.
+    #[arg(long, value_name = "file")]
+    formatter_config: Option<PathBuf>,
+    /// Decode keys with one of Kafka's built-in deserializers, such as LongDeserializer.
+    #[arg(long, value_name = "class")]
+    key_deserializer: Option<String>,
+    /// Decode values with one of Kafka's built-in deserializers, such as LongDeserializer.
+    #[arg(long, value_name = "class")]
+    value_deserializer: Option<String>,
+}
+
+impl FormatterArgs {
+    pub fn build(&self) -> Result<Formatter, Failure> {
+        connect::warn_if_deprecated(!self.property.is_empty(), "property", "formatter-property");
+
+        let mut properties = connect::read_properties(self.formatter_config.as_deref())?;
+        for (class, property) in [
+            (&self.key_deserializer, "key.deserializer"),
+            (&self.value_deserializer, "value.deserializer"),
+        ] {
+            if let Some(class) = class {
+                properties.set(property, class);
+            }
+        }
+        connect::set_all(&mut properties, &self.property);
+        connect::set_all(&mut properties, &self.formatter_property);
+        Formatter::new(self.formatter.as_deref(), &properties)
+    }
+}
 
 /// How the bytes of a key, value or header are decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +141,7 @@ pub struct Formatter {
     print_value: bool,
     print_partition: bool,
     print_offset: bool,
+    print_delivery: bool,
     print_epoch: bool,
     print_headers: bool,
     key_separator: String,
@@ -135,6 +186,7 @@ impl Formatter {
             print_value: flag("print.value", true),
             print_partition: flag("print.partition", false),
             print_offset: flag("print.offset", false),
+            print_delivery: flag("print.delivery", false),
             print_epoch: flag("print.epoch", false),
             print_headers: flag("print.headers", false),
             key_separator: text("key.separator", "\t"),
@@ -153,6 +205,7 @@ impl Formatter {
     pub fn write(
         &mut self,
         record: &ConsumerRecord,
+        delivery_count: Option<i16>,
         out: &mut dyn Write,
     ) -> io::Result<Result<(), String>> {
         if self.is_noop {
@@ -160,7 +213,7 @@ impl Formatter {
         }
         let mut line = std::mem::take(&mut self.line);
         line.clear();
-        let formatted = self.format(record, &mut line);
+        let formatted = self.format(record, delivery_count, &mut line);
         let written = match &formatted {
             Ok(()) => out.write_all(&line),
             Err(_) => Ok(()),
@@ -169,7 +222,12 @@ impl Formatter {
         written.map(|()| formatted)
     }
 
-    fn format(&self, record: &ConsumerRecord, line: &mut Vec<u8>) -> Result<(), String> {
+    fn format(
+        &self,
+        record: &ConsumerRecord,
+        delivery_count: Option<i16>,
+        line: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let mut is_first = true;
         let mut separate = |line: &mut Vec<u8>| {
             if !std::mem::take(&mut is_first) {
@@ -193,6 +251,13 @@ impl Formatter {
         if self.print_offset {
             separate(line);
             line.extend_from_slice(format!("Offset:{}", record.offset).as_bytes());
+        }
+        if self.print_delivery {
+            separate(line);
+            match delivery_count {
+                Some(count) => line.extend_from_slice(format!("Delivery:{count}").as_bytes()),
+                None => line.extend_from_slice(b"Delivery:NOT_PRESENT"),
+            }
         }
         if self.print_epoch {
             separate(line);
@@ -281,7 +346,7 @@ mod tests {
             Formatter::new(None, &Properties::parse(properties)).expect("a formatter");
         let mut out = Vec::new();
         formatter
-            .write(record, &mut out)
+            .write(record, None, &mut out)
             .expect("write to a buffer")
             .map(|()| String::from_utf8(out).expect("text"))
     }

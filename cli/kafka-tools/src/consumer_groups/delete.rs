@@ -13,12 +13,19 @@ pub async fn groups(
     args: &ConsumerGroupsArgs,
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
+    let groups = selected_groups(client, args).await?;
+    print_results("consumer", client.delete_groups(&groups).await, out)
+}
+
+/// Prints which groups were deleted. `kind` is "consumer" or "share".
+pub fn print_results(
+    kind: &str,
+    results: Vec<(String, Result<(), Error>)>,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
-    for (group, result) in client
-        .delete_groups(&selected_groups(client, args).await?)
-        .await
-    {
+    for (group, result) in results {
         match result {
             Ok(()) => deleted.push(format!("'{group}'")),
             Err(error) => failed.push((group, error)),
@@ -29,12 +36,12 @@ pub async fn groups(
     if failed.is_empty() {
         writeln!(
             out,
-            "Deletion of requested consumer groups ({deleted}) was successful."
+            "Deletion of requested {kind} groups ({deleted}) was successful."
         )?;
         return Ok(());
     }
 
-    print_error(out, "Deletion of some consumer groups failed:")?;
+    print_error(out, &format!("Deletion of some {kind} groups failed:"))?;
     for (group, error) in failed {
         writeln!(
             out,
@@ -45,7 +52,7 @@ pub async fn groups(
     if !deleted.is_empty() {
         writeln!(
             out,
-            "\nThese consumer groups were deleted successfully: {deleted}"
+            "\nThese {kind} groups were deleted successfully: {deleted}"
         )?;
     }
     Ok(())

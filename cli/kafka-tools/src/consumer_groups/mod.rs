@@ -3,13 +3,15 @@
 //! As in Kafka's tool, a failed operation is reported on standard output, and a usage error on
 //! standard error. Rows are sorted by topic and partition where Kafka leaves them unordered.
 
-mod delete;
+pub mod delete;
 mod describe;
 mod list;
 pub mod offsets;
 mod options;
-mod plan;
-mod reset;
+pub mod plan;
+pub mod reset;
+
+pub use options::DRY_RUN_WARNING;
 
 use crate::failure::{self, Failure};
 use crate::{Output, args, connect};
@@ -17,9 +19,10 @@ use millrace_client::{Client, Error};
 use options::{Action, ConsumerGroupsArgs};
 use regex::Regex;
 use std::collections::BTreeSet;
+use std::io::stderr;
 
 /// Placeholder for an empty table cell.
-const MISSING: &str = "-";
+pub const MISSING: &str = "-";
 
 const API_TIMEOUT: &str = "default.api.timeout.ms";
 const DEFAULT_TIMEOUT_MS: u64 = 30_000;
@@ -33,14 +36,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             out,
         )?);
     }
-    let mut properties = args.connection.properties()?;
-    if args.timeout.is_some() || properties.get(API_TIMEOUT).is_none() {
-        let timeout_ms = args.timeout.unwrap_or(DEFAULT_TIMEOUT_MS);
-        properties.set(API_TIMEOUT, timeout_ms.to_string());
-    }
-    let client = args
-        .connection
-        .client(&properties, connect::ADMIN_CLIENT_ID)?;
+
+    let client = admin_client(&args.connection, args.timeout)?;
     let result = match action {
         Action::List => list::run(&client, &args, out).await,
         Action::Describe => describe::run(&client, &args, out).await,
@@ -48,15 +45,20 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         Action::DeleteOffsets => delete::offsets(&client, &args, out).await,
         Action::Reset | Action::ValidateRegex => reset::run(&client, &args, out).await,
     };
-    match result {
-        Ok(()) => Ok(()),
-        Err(GroupCommandError::Usage(message)) => Err(Failure::usage(message)),
-        Err(GroupCommandError::Failure(failure)) => Err(failure),
-        Err(GroupCommandError::Failed(message)) => Ok(print_error(
-            messages(&args, out, &mut std::io::stderr()),
-            &format!("Executing consumer group command failed due to {message}"),
-        )?),
+    result.or_else(|error| error.report("consumer", messages(args.export, out, &mut stderr())))
+}
+
+/// Creates a client whose operations are limited by `--timeout`.
+pub fn admin_client(
+    connection: &connect::Connection,
+    timeout_ms: Option<u64>,
+) -> Result<Client, Failure> {
+    let mut properties = connection.properties()?;
+    if timeout_ms.is_some() || properties.get(API_TIMEOUT).is_none() {
+        let timeout_ms = timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS);
+        properties.set(API_TIMEOUT, timeout_ms.to_string());
     }
+    connection.client(&properties, connect::ADMIN_CLIENT_ID)
 }
 
 #[derive(Debug)]
@@ -65,6 +67,20 @@ pub enum GroupCommandError {
     Usage(String),
     Failed(String),
     Failure(Failure),
+}
+
+impl GroupCommandError {
+    /// Prints a failed operation, and returns any other error. `kind` is "consumer" or "share".
+    pub fn report(self, kind: &str, out: &mut Output) -> Result<(), Failure> {
+        match self {
+            GroupCommandError::Usage(message) => Err(Failure::usage(message)),
+            GroupCommandError::Failure(failure) => Err(failure),
+            GroupCommandError::Failed(cause) => {
+                let message = format!("Executing {kind} group command failed due to {cause}");
+                Ok(print_error(out, &message)?)
+            }
+        }
+    }
 }
 
 impl From<Error> for GroupCommandError {
@@ -86,16 +102,16 @@ impl From<std::io::Error> for GroupCommandError {
 }
 
 /// Returns the stream for warnings and errors, which must stay out of the CSV of `--export`.
-fn messages<'a>(
-    args: &ConsumerGroupsArgs,
+pub fn messages<'a>(
+    is_export: bool,
     stdout: &'a mut Output,
     stderr: &'a mut Output,
 ) -> &'a mut Output {
-    if args.export { stderr } else { stdout }
+    if is_export { stderr } else { stdout }
 }
 
 /// Prints an error where Kafka's tool does, and makes the tool exit with code 1.
-fn print_error(out: &mut Output, message: &str) -> std::io::Result<()> {
+pub fn print_error(out: &mut Output, message: &str) -> std::io::Result<()> {
     failure::mark_failed();
     writeln!(out, "\nError: {message}")
 }

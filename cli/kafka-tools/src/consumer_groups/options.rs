@@ -107,8 +107,8 @@ pub enum Action {
     ValidateRegex,
 }
 
-const DRY_RUN_WARNING: &str = "WARN: this is a dry run and no offsets will change. Add --execute \
-     to apply the reset, or --dry-run to silence this warning.";
+pub const DRY_RUN_WARNING: &str = "WARN: this is a dry run and no offsets will change. Add \
+     --execute to apply the reset, or --dry-run to silence this warning.";
 
 /// Checks the combinations that clap cannot express, and returns the selected action.
 pub fn validate(args: &ConsumerGroupsArgs) -> Result<Action, Failure> {

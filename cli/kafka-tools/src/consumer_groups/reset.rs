@@ -1,12 +1,14 @@
 //! `--reset-offsets`: moves the committed offsets of groups that have no members.
 
 use super::offsets::{
-    Offsets, absolute_offsets, clamp_to_log, commit, fetch_offsets, message_only, read_plan,
+    Offsets, ResetTarget, absolute_offsets, clamp_to_log, commit, fetch_offsets, message_only,
+    read_plan,
 };
 use super::options::ConsumerGroupsArgs;
 use super::plan::{self, ResetPlan};
 use super::{GroupCommandError, describe, messages, print_error, selected_groups};
 use crate::{Output, failure};
+use millrace_admin::groups::GroupKind;
 use millrace_client::admin::{GroupState, OffsetSpec};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicPartition, TopicSelection};
@@ -19,7 +21,7 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
     // Every group is planned before the first commit, so that an invalid request changes nothing.
-    let mut plan = plan_groups(client, args, messages(args, out, &mut stderr())).await?;
+    let mut plan = plan_groups(client, args, messages(args.export, out, &mut stderr())).await?;
     let mut failed = None;
     if args.execute {
         for (group, offsets) in plan.iter().filter(|(_, offsets)| !offsets.is_empty()) {
@@ -64,7 +66,16 @@ async fn plan_groups(
     let mut plan = ResetPlan::new();
     for group in selected_groups(client, args).await? {
         let offsets = match check_inactive(client, &group).await? {
-            Ok(()) => new_offsets(client, args, &group, out).await?,
+            Ok(()) => {
+                let reset = GroupReset {
+                    kind: GroupKind::Consumer,
+                    group: &group,
+                    is_only_group: args.group.len() == 1,
+                    partitions: selected_partitions(client, args, &group).await?,
+                    target: &args.target,
+                };
+                new_offsets(client, reset, out).await?
+            }
             Err(state) => {
                 print_error(
                     out,
@@ -100,20 +111,35 @@ async fn check_inactive(
     })
 }
 
-async fn new_offsets(
+/// The requested reset of one consumer group or share group.
+pub struct GroupReset<'a> {
+    pub kind: GroupKind,
+    pub group: &'a str,
+    /// Whether the rows of `--from-file` may omit the group.
+    pub is_only_group: bool,
+    pub partitions: BTreeSet<TopicPartition>,
+    pub target: &'a ResetTarget,
+}
+
+pub async fn new_offsets(
     client: &Client,
-    args: &ConsumerGroupsArgs,
-    group: &str,
+    reset: GroupReset<'_>,
     out: &mut Output,
 ) -> Result<Offsets, GroupCommandError> {
-    let partitions = selected_partitions(client, args, group).await?;
+    let GroupReset {
+        kind,
+        group,
+        is_only_group,
+        partitions,
+        target,
+    } = reset;
     require_online(client, &partitions).await?;
-    if let Some(offsets) = absolute_offsets(client, &args.target, &partitions, out).await? {
+    if let Some(offsets) = absolute_offsets(client, target, &partitions, out).await? {
         return Ok(offsets);
     }
 
-    if let Some(shift) = args.target.shift_by {
-        let committed = client.list_group_offsets(group, None).await?;
+    if let Some(shift) = target.shift_by {
+        let committed = kind.offsets(client, group).await?;
         let shifted = partitions.into_iter().map(|tp| match committed.get(&tp) {
             Some(current) => Ok((tp, current.offset.saturating_add(shift))),
             None => Err(GroupCommandError::Usage(format!(
@@ -123,8 +149,8 @@ async fn new_offsets(
         return clamp_to_log(client, shifted.collect::<Result<_, _>>()?).await;
     }
 
-    if let Some(path) = args.target.from_file.as_deref() {
-        let only_group = (args.group.len() == 1).then_some(group);
+    if let Some(path) = target.from_file.as_deref() {
+        let only_group = is_only_group.then_some(group);
         let plan = read_plan(path, only_group)?;
         return match plan.get(group) {
             Some(offsets) => clamp_to_log(client, offsets.clone()).await,
@@ -139,7 +165,7 @@ async fn new_offsets(
     }
 
     // The only remaining target is --to-current.
-    let committed = client.list_group_offsets(group, None).await?;
+    let committed = kind.offsets(client, group).await?;
     let (known, unknown): (BTreeSet<_>, BTreeSet<_>) = partitions
         .into_iter()
         .partition(|tp| committed.contains_key(tp));
@@ -163,9 +189,17 @@ async fn selected_partitions(
         let committed = client.list_group_offsets(group, None).await?;
         return Ok(committed.into_keys().collect());
     }
+    named_partitions(client, &args.topic).await
+}
+
+/// Resolves the values of `--topic`.
+pub async fn named_partitions(
+    client: &Client,
+    arguments: &[String],
+) -> Result<BTreeSet<TopicPartition>, GroupCommandError> {
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
-    for topic in &args.topic {
+    for topic in arguments {
         if topic.contains(':') {
             partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
         } else {
@@ -222,7 +256,7 @@ async fn require_online(
     Ok(())
 }
 
-fn table(plan: &ResetPlan) -> String {
+pub fn table(plan: &ResetPlan) -> String {
     let mut rows = vec![["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"].map(str::to_owned)];
     for (group, offsets) in plan {
         rows.extend(offsets.iter().map(|(tp, offset)| {

@@ -294,7 +294,7 @@ async fn consume(
 }
 
 /// Converts a Java `SimpleDateFormat` pattern to a strftime format.
-fn date_format(java_pattern: &str) -> Result<String, Failure> {
+pub fn date_format(java_pattern: &str) -> Result<String, Failure> {
     let mut format = String::new();
     let mut chars = java_pattern.chars().peekable();
     while let Some(letter) = chars.next() {

@@ -4,6 +4,7 @@ pub mod consumer;
 pub mod end_to_end;
 pub mod producer;
 mod records;
+pub mod share_consumer;
 mod stats;
 mod transactions;
 

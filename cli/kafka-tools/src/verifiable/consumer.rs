@@ -251,11 +251,11 @@ impl VerifiableConsumer {
     }
 }
 
-fn partition_of(record: &ConsumerRecord) -> TopicPartition {
+pub fn partition_of(record: &ConsumerRecord) -> TopicPartition {
     TopicPartition::new(Arc::clone(&record.topic), record.partition)
 }
 
-fn record_fields(record: &ConsumerRecord) -> [(&'static str, String); 5] {
+pub fn record_fields(record: &ConsumerRecord) -> [(&'static str, String); 5] {
     [
         ("key", bytes_to_json(record.key.as_ref())),
         ("value", bytes_to_json(record.value.as_ref())),
@@ -265,7 +265,7 @@ fn record_fields(record: &ConsumerRecord) -> [(&'static str, String); 5] {
     ]
 }
 
-fn partition_fields(tp: &TopicPartition) -> String {
+pub fn partition_fields(tp: &TopicPartition) -> String {
     format!(
         "\"topic\":{},\"partition\":{}",
         json(&*tp.topic),
@@ -282,6 +282,6 @@ fn partitions_json(partitions_json: &BTreeSet<TopicPartition>) -> String {
 }
 
 /// Joins JSON values into an array.
-fn json_array(objects: &[String]) -> String {
+pub fn json_array(objects: &[String]) -> String {
     format!("[{}]", objects.join(","))
 }

@@ -1,8 +1,9 @@
-//! `kafka-verifiable-producer` and `kafka-verifiable-consumer`: clients that print one line of JSON
+//! `kafka-verifiable-producer` and the verifiable consumers: clients that print one line of JSON
 //! for each acknowledgment, read and commit, so that a test can check the history.
 
 pub mod consumer;
 pub mod producer;
+pub mod share_consumer;
 
 use crate::Output;
 use crate::failure::Failure;

@@ -1,19 +1,20 @@
 //! `millracectl group`.
 
 use super::{Gaps, ask_coordinators, topic};
-use crate::output::{Value, fields};
+use crate::output::{Value, fields, to_value};
 use crate::session::Session;
 use crate::{completion, input};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{ArgGroup, Args, Subcommand};
 use futures_util::{StreamExt as _, stream};
-use millrace_admin::lag::{GroupProgress, LogRanges, TotalLag};
+use millrace_admin::groups::{self, GroupKind};
+use millrace_admin::lag::{GroupProgress, LogRanges, PartitionLag, TotalLag};
 use millrace_admin::offsets::{self, Position};
 use millrace_client::Client;
 use millrace_client::admin::{DescribedGroup, GroupState};
 use millrace_client::consumer::Isolation;
 use millrace_client::health::Health;
-use millrace_client::wire::ErrorCode;
+use std::collections::BTreeMap;
 
 const CONCURRENT_GROUPS: usize = 16;
 
@@ -71,6 +72,9 @@ pub struct ResetOptions {
     /// Create the group if it does not exist.
     #[arg(long, requires = "topic")]
     create: bool,
+    /// With --create: create a share group instead of a consumer group.
+    #[arg(long, requires = "create")]
+    share: bool,
     /// Show the new offsets without committing them.
     #[arg(long)]
     dry_run: bool,
@@ -97,13 +101,10 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
     }
 }
 
-/// Brokers report an unknown group with an error or with the state `Dead`.
 async fn find(kafka: &Client, name: &str) -> Result<Option<DescribedGroup>> {
-    match kafka.describe_group(name).await {
-        Ok(group) => Ok(Some(group).filter(|group| group.state != GroupState::Dead)),
-        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(None),
-        Err(error) => Err(error).context(format!("cannot describe group {name}")),
-    }
+    groups::find(kafka, name)
+        .await
+        .context(format!("cannot describe group {name}"))
 }
 
 /// Returns the total lag, unless an unreachable partition would make it too low.
@@ -124,12 +125,13 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
     groups.dedup_by(|left, right| left.name == right.name);
     let fetched: Vec<_> = stream::iter(&groups)
         .map(async |group| {
-            // Share groups and streams groups are listed, but cannot be described in this way.
+            // Streams groups are listed, but cannot be described in this way.
             let Some(described) = find(kafka, &group.name).await? else {
                 return Ok(None);
             };
+            let kind = GroupKind::of(&described.protocol_type);
             anyhow::Ok(Some(
-                GroupProgress::fetch(kafka, &group.name, described.members).await?,
+                GroupProgress::fetch(kafka, kind, &group.name, described.members).await?,
             ))
         })
         .buffered(CONCURRENT_GROUPS)
@@ -162,21 +164,13 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
     let group = find(&kafka, name)
         .await?
         .with_context(|| format!("group {name} does not exist"))?;
-    let progress = GroupProgress::fetch(&kafka, name, group.members).await?;
+    let kind = GroupKind::of(&group.protocol_type);
+    let progress = GroupProgress::fetch(&kafka, kind, name, group.members).await?;
     let ranges = LogRanges::fetch(&kafka, &health, progress.topics(), None).await?;
     let (lags, total) = progress.lag(&ranges);
     let mut gaps = Gaps::default();
 
-    let offsets = lags.iter().map(|entry| {
-        fields! {
-            topic: entry.partition.topic,
-            partition: entry.partition.partition,
-            committed: entry.committed,
-            end_offset: entry.end_offset,
-            lag: entry.lag(),
-            member: entry.member.map(|member| &member.id),
-        }
-    });
+    let offsets = lags.iter().map(|entry| offset_row(kind, entry));
     let members = progress.members.iter().map(|member| {
         fields! {
             id: member.id,
@@ -186,7 +180,7 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
             partitions: member.assignment.len(),
         }
     });
-    session.print(&fields! {
+    let mut result = fields! {
         name: name,
         state: group.state.name(),
         coordinator: group.coordinator.broker,
@@ -195,14 +189,41 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
         deleted_records: total.deleted_records,
         members: Value::from_iter(members),
         offsets: Value::from_iter(offsets),
-    })?;
+    };
+    if kind == GroupKind::Share {
+        result["redeliveries"] = to_value(&progress.redeliveries());
+    }
+
+    session.print(&result)?;
     gaps.finish()
+}
+
+fn offset_row(kind: GroupKind, entry: &PartitionLag) -> Value {
+    match kind {
+        GroupKind::Consumer => fields! {
+            topic: entry.partition.topic,
+            partition: entry.partition.partition,
+            committed: entry.committed,
+            end_offset: entry.end_offset,
+            lag: entry.lag(),
+            member: entry.member.map(|member| &member.id),
+        },
+        GroupKind::Share => fields! {
+            topic: entry.partition.topic,
+            partition: entry.partition.partition,
+            start_offset: entry.committed,
+            end_offset: entry.end_offset,
+            lag: entry.lag(),
+            redeliveries: entry.redeliveries(),
+        },
+    }
 }
 
 async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
     let kafka = session.kafka().await?;
     let name = &options.name;
-    match find(&kafka, name).await? {
+    let group = find(&kafka, name).await?;
+    match &group {
         None => ensure!(
             options.create,
             "group {name} does not exist; --create would create it"
@@ -213,7 +234,20 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
         ),
     }
 
-    let committed = kafka.list_group_offsets(name, None).await?;
+    let kind = match &group {
+        Some(group) => GroupKind::of(&group.protocol_type),
+        None if options.share => GroupKind::Share,
+        None => GroupKind::Consumer,
+    };
+    ensure!(
+        !options.share || kind == GroupKind::Share,
+        "group {name} exists, and is not a share group"
+    );
+
+    let committed = match group {
+        Some(_) => kind.offsets(&kafka, name).await?,
+        None => BTreeMap::new(),
+    };
     let mut topics = Vec::from_iter(options.topic.as_deref());
     if topics.is_empty() {
         topics.extend(committed.keys().map(|tp| &*tp.topic));
@@ -256,7 +290,7 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
     if !options.dry_run {
         session.preview(&changes);
         session.confirm(&format!("reset these offsets of group {name}"))?;
-        let result = offsets::commit(&kafka, name, &targets).await;
+        let result = kind.reset(&kafka, name, &targets).await;
         result.context("the reset failed, but some offsets may have changed")?;
     }
     session.print(&changes)

@@ -7,7 +7,7 @@ from base64 import b64decode, b64encode
 from pathlib import Path
 
 from harness import installed
-from harness.systems import FAST_STARTUP, java
+from harness.systems import FAST_STARTUP, Millrace, java
 from harness.tools import run
 
 MAIN_CLASSES = {
@@ -18,6 +18,7 @@ MAIN_CLASSES = {
     "configs": "kafka.admin.ConfigCommand",
     "console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
     "console-producer": "org.apache.kafka.tools.ConsoleProducer",
+    "console-share-consumer": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
     "consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
     "consumer-perf-test": "org.apache.kafka.tools.ConsumerPerformance",
     "delete-records": "org.apache.kafka.tools.DeleteRecordsCommand",
@@ -30,11 +31,14 @@ MAIN_CLASSES = {
     "metadata-quorum": "org.apache.kafka.tools.MetadataQuorumCommand",
     "producer-perf-test": "org.apache.kafka.tools.ProducerPerformance",
     "reassign-partitions": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
+    "share-consumer-perf-test": "org.apache.kafka.tools.ShareConsumerPerformance",
+    "share-groups": "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
     "streams-application-reset": "org.apache.kafka.tools.StreamsResetter",
     "topics": "org.apache.kafka.tools.TopicCommand",
     "transactions": "org.apache.kafka.tools.TransactionsCommand",
     "verifiable-consumer": "org.apache.kafka.tools.VerifiableConsumer",
     "verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
+    "verifiable-share-consumer": "org.apache.kafka.tools.VerifiableShareConsumer",
 }
 
 
@@ -68,6 +72,17 @@ class KafkaTools:
         tool, arguments = split_line(line, self._bootstrap)
         options = [*FAST_STARTUP, "-Xlog:disable", option]
         return java(MAIN_CLASSES[tool], *arguments, options=options)
+
+
+class MillraceTools(KafkaTools):
+    """Runs the same command lines with Millrace's tools."""
+
+    def __init__(self, bootstrap):
+        self._bootstrap = bootstrap
+
+    def command(self, line):
+        tool, arguments = split_line(line, self._bootstrap)
+        return [str(Millrace().tools), f"kafka-{tool}", *arguments]
 
 
 class SharedJvm:

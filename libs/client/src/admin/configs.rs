@@ -68,6 +68,13 @@ impl ConfigResource {
         }
     }
 
+    pub fn group(name: impl Into<String>) -> ConfigResource {
+        ConfigResource {
+            kind: ResourceType::Group,
+            name: name.into(),
+        }
+    }
+
     /// Returns the broker to which requests must go, since only a broker knows its own settings.
     fn broker(&self) -> Option<i32> {
         match self.kind {

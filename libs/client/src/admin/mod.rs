@@ -18,6 +18,7 @@ pub(crate) mod quorum;
 mod quotas;
 mod replicas;
 mod scram;
+mod share_groups;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -43,6 +44,7 @@ pub use quorum::{Feature, Features, Quorum, QuorumReplica, RaftVoter, UpgradeTyp
 pub use quotas::{QuotaChange, QuotaEntity, QuotaMatch};
 pub use replicas::{ElectionType, Reassignment};
 pub use scram::{ScramChange, ScramIterations};
+pub use share_groups::{DescribedShareGroup, SHARE_GROUP_TYPE, ShareOffset, ShareOffsets};
 pub use topics::{NewPartitions, NewTopic, TopicRef};
 pub use transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
 

@@ -2,6 +2,7 @@
 //!
 //! [`Consumer`] reads manually assigned partitions, or all partitions of some topics, and commits
 //! no offsets. [`GroupConsumer`] shares partitions with the other members of a consumer group.
+//! [`ShareConsumer`] is a member of a share group, and acknowledges records one by one.
 //!
 //! - [`ConsumerConfig`]: settings, named as in Kafka's consumer.
 //! - `fetch`: a single Fetch request to one broker.
@@ -17,12 +18,14 @@ mod fetch;
 mod group;
 mod lookup;
 mod records;
+mod share;
 #[cfg(test)]
 mod tests;
 
 pub use config::{ConsumerConfig, Isolation, OffsetReset, SharedPools};
 pub use group::{GroupConfig, GroupConsumer, GroupMetadata};
 pub use records::ConsumerRecord;
+pub use share::{AcknowledgeType, ShareConfig, ShareConsumer, ShareRecord};
 
 use crate::admin::{FoundOffset, OffsetSpec};
 use crate::{Client, Error, Metadata, TopicPartition};

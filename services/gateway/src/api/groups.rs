@@ -1,4 +1,5 @@
-//! Serves the console's pages for consumer groups: members, lag over time, and resetting offsets.
+//! Serves the console's pages for consumer groups and share groups: members, lag over time, and
+//! resetting offsets.
 //!
 //! A reset computes a target offset for each partition, and commits the targets on behalf of the
 //! group, which must have no members. A preview returns the same targets without committing them.
@@ -7,16 +8,16 @@ use super::PartitionRef;
 use super::health::ask_brokers;
 use crate::auth::{Caller, ReadOnlyCaller};
 use crate::error::{ApiError, Result};
-use crate::groups::find_group;
 use crate::history::LagSample;
 use crate::http::{Body, Name, NoContent, PathParams, Routes};
 use crate::outage::optional_deadline;
 use crate::records::{find_partition, find_topic};
 use axum::Json;
 use futures_util::{StreamExt as _, stream};
+use millrace_admin::groups::{self, GroupKind};
 use millrace_admin::lag::{GroupProgress, LogRanges, TotalLag};
 use millrace_admin::offsets::{self, Offsets, Position};
-use millrace_client::admin::{CommittedOffset, GroupState};
+use millrace_client::admin::{CommittedOffset, DescribedGroup, GroupState, ListedGroup};
 use millrace_client::consumer::Isolation;
 use millrace_client::{Client, TopicPartition};
 use schemars::JsonSchema;
@@ -75,6 +76,8 @@ struct GroupDetails {
     coordinator: i32,
     #[serde(flatten)]
     total: TotalLag,
+    /// A share group's unfinished records whose delivery has failed at least once.
+    redeliveries: Option<u64>,
     members: Vec<MemberDetails>,
     offsets: Vec<OffsetDetails>,
 }
@@ -92,9 +95,11 @@ struct MemberDetails {
 struct OffsetDetails {
     #[serde(flatten)]
     partition: PartitionRef,
+    /// For a share group, this is the start offset.
     committed: Option<i64>,
     end_offset: Option<i64>,
     lag: Option<i64>,
+    redeliveries: Option<u64>,
     member_id: Option<String>,
 }
 
@@ -142,14 +147,10 @@ async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
         groups.extend(listed?.into_iter().map(|group| (group.name.clone(), group)));
     }
 
-    let states = Vec::from_iter(
-        groups
-            .values()
-            .map(|group| (group.name.clone(), group.state)),
-    );
-    let fetching = stream::iter(states).map(|(name, state)| async move {
-        let progress = fetch_progress(caller, &name, state).await;
-        (name, progress)
+    let listed = Vec::from_iter(groups.values().cloned());
+    let fetching = stream::iter(listed).map(|group| async move {
+        let progress = fetch_progress(caller, &group).await;
+        (group.name, progress)
     });
     let fetched = fetching
         .buffer_unordered(CONCURRENT_GROUPS)
@@ -183,22 +184,25 @@ async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
     Ok(Json(summaries))
 }
 
-async fn fetch_progress(
-    caller: &Caller,
-    group: &str,
-    state: Option<GroupState>,
-) -> Result<GroupProgress> {
-    let members = match state {
+async fn find_group(kafka: &Client, name: &str) -> Result<DescribedGroup> {
+    let group = groups::find(kafka, name).await?;
+    group.ok_or_else(|| ApiError::NotFound(format!("group {name} does not exist")))
+}
+
+async fn fetch_progress(caller: &Caller, group: &ListedGroup) -> Result<GroupProgress> {
+    let members = match group.state {
         Some(GroupState::Empty) => Vec::new(),
-        _ => find_group(caller.kafka(), group).await?.members,
+        _ => find_group(caller.kafka(), &group.name).await?.members,
     };
-    Ok(GroupProgress::fetch(caller.kafka(), group, members).await?)
+    let kind = GroupKind::of(&group.protocol_type);
+    Ok(GroupProgress::fetch(caller.kafka(), kind, &group.name, members).await?)
 }
 
 async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>> {
     let health = caller.session.health().await;
     let group = find_group(caller.kafka(), path.text("group")).await?;
-    let progress = GroupProgress::fetch(caller.kafka(), &group.name, group.members).await?;
+    let kind = GroupKind::of(&group.protocol_type);
+    let progress = GroupProgress::fetch(caller.kafka(), kind, &group.name, group.members).await?;
     let ranges = LogRanges::fetch(
         caller.kafka(),
         &health,
@@ -206,12 +210,15 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>
         optional_deadline(),
     )
     .await?;
+
+    let redeliveries = progress.redeliveries();
     let (lags, total) = progress.lag(&ranges);
     let offsets = Vec::from_iter(lags.iter().map(|entry| OffsetDetails {
         partition: PartitionRef::from(&entry.partition),
         committed: entry.committed,
         end_offset: entry.end_offset,
         lag: entry.lag(),
+        redeliveries: entry.redeliveries(),
         member_id: entry.member.map(|member| member.id.clone()),
     }));
     let members = progress.members.into_iter().map(|member| MemberDetails {
@@ -224,6 +231,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>
     Ok(Json(GroupDetails {
         members: members.collect(),
         total,
+        redeliveries,
         offsets,
         name: group.name,
         state: group.state.name(),
@@ -244,8 +252,10 @@ async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory
     // Describing the group also checks that the caller may see it.
     let group = find_group(kafka, path.text("group")).await?;
     // The coordinator omits the topics that the caller may not describe.
-    let committed = kafka.list_group_offsets(&group.name, None).await?;
-    let topics = BTreeSet::from_iter(committed.keys().map(|tp| &*tp.topic));
+    let kind = GroupKind::of(&group.protocol_type);
+    let progress = GroupProgress::fetch(kafka, kind, &group.name, Vec::new()).await?;
+    let visible = progress.topics();
+    let topics = Vec::from_iter(visible.iter().map(|topic| &**topic));
     Ok(Json(LagHistory {
         is_configured: !config.scrape_urls.is_empty(),
         samples: caller.gateway.history.lock().lag(&group.name, topics),
@@ -267,10 +277,12 @@ async fn reset(
             "the group has members; stop its consumers first".into(),
         ));
     }
-    let committed = kafka.list_group_offsets(&group.name, None).await?;
+
+    let kind = GroupKind::of(&group.protocol_type);
+    let committed = kind.offsets(kafka, &group.name).await?;
     let targets = request.targets(kafka, &committed).await?;
     if !request.preview && !targets.is_empty() {
-        offsets::commit(kafka, &group.name, &targets).await?;
+        kind.reset(kafka, &group.name, &targets).await?;
     }
     let changes = targets.iter().map(|(tp, target)| OffsetChange {
         partition: PartitionRef::from(tp),

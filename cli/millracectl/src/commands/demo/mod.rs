@@ -1,13 +1,14 @@
 //! `millracectl demo`, the example shop of `make demo` and `compose.yaml`.
 //!
 //! [`setup`] creates the topics and the schemas, [`events`] invents orders and clicks, and
-//! [`traffic`] produces and consumes them. After an error, such as a topic that the user has
-//! deleted, the shop starts again with the setup.
+//! [`traffic`] produces and consumes them, also through a [`queue`]. After an error, such as a
+//! topic that the user has deleted, the shop starts again with the setup.
 //!
 //! **Invariants:** the shop uses no context and no credentials. It writes only to a cluster and a
 //! registry that were empty when it first ran, and it never alters or deletes a topic.
 
 mod events;
+mod queue;
 mod setup;
 mod traffic;
 

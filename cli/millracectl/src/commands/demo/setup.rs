@@ -3,6 +3,7 @@
 //! Every step can be repeated, so a setup that was interrupted is completed by the next one.
 
 use super::events::{self, CLICKS, ORDERS, ORDERS_SUBJECT};
+use super::queue;
 use crate::session::Session;
 use crate::settings::REGISTRY;
 use anyhow::{Context as _, Result};
@@ -33,6 +34,7 @@ const TIERING: [(&str, &str); 2] = [
     ("remote.storage.enable", "true"),
     ("local.retention.ms", "60000"),
 ];
+const DEAD_LETTER_TARGET: [(&str, &str); 1] = [("errors.deadletterqueue.group.enable", "true")];
 
 /// The error for a cluster or a registry that has another application's data. It is not retried.
 #[derive(Debug)]
@@ -67,10 +69,14 @@ pub async fn ensure(session: &Session, is_tiered: bool) -> Result<i32> {
         return Err(NotEmpty(format!("the schema registry has the subject {subject}")).into());
     }
 
-    create_topic(&kafka, MARKER, 1, false).await?;
-    create_topic(&kafka, ORDERS, PARTITIONS, is_tiered).await?;
-    create_topic(&kafka, CLICKS, PARTITIONS, is_tiered).await?;
-    create_topic(&kafka, DEAD_LETTERS, 1, false).await?;
+    let tiering: &[_] = if is_tiered { &TIERING } else { &[] };
+    create_topic(&kafka, MARKER, 1, &[]).await?;
+    create_topic(&kafka, ORDERS, PARTITIONS, tiering).await?;
+    create_topic(&kafka, CLICKS, PARTITIONS, tiering).await?;
+    create_topic(&kafka, DEAD_LETTERS, 1, &[]).await?;
+    create_topic(&kafka, queue::DEAD_LETTERS, 1, &DEAD_LETTER_TARGET).await?;
+    queue::configure(&kafka).await?;
+
     if subjects.is_empty() {
         registry
             .find_id(ORDERS_SUBJECT, Format::Avro, &first_schema, true)
@@ -104,15 +110,19 @@ async fn is_registered(registry: &mut RegistryClient, schema: &str) -> Result<bo
     }
 }
 
-async fn create_topic(kafka: &Client, name: &str, partitions: i32, is_tiered: bool) -> Result<()> {
-    let configs = RETENTION
-        .into_iter()
-        .chain(TIERING.into_iter().filter(|_| is_tiered));
+async fn create_topic(
+    kafka: &Client,
+    name: &str,
+    partitions: i32,
+    settings: &[(&str, &str)],
+) -> Result<()> {
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: Some(partitions),
-        configs: configs
-            .map(|(name, value)| (name.to_owned(), Some(value.to_owned())))
+        configs: settings
+            .iter()
+            .chain(&RETENTION)
+            .map(|&(name, value)| (name.to_owned(), Some(value.to_owned())))
             .collect(),
         ..NewTopic::default()
     };

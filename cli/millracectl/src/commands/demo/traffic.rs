@@ -1,10 +1,12 @@
-//! The shop's clients: a producer, a consumer group that keeps up, and a consumer group that lags.
+//! The shop's clients: a producer, a consumer group that keeps up, a consumer group that lags, and
+//! the workers of a share group.
 
 use super::events::{self, CLICKS, ORDERS, ORDERS_SUBJECT};
+use super::queue::InvoiceWorker;
 use crate::records::schemas::Schemas;
 use crate::settings::Settings;
 use anyhow::{Context as _, Result};
-use futures_util::future::join;
+use futures_util::future::join4;
 use millrace_client::Client;
 use millrace_client::consumer::{
     ConsumerConfig, GroupConfig, GroupConsumer, OffsetReset, TopicSubscription,
@@ -30,6 +32,8 @@ pub struct Shop {
     storefront: Producer,
     shipping: GroupConsumer,
     analytics: GroupConsumer,
+    steady_worker: InvoiceWorker,
+    flaky_worker: InvoiceWorker,
     schemas: Schemas,
     schema_id: i32,
 }
@@ -47,6 +51,8 @@ impl Shop {
             storefront: Producer::new(client(settings, "storefront")?, config)?,
             shipping: member(settings, "shipping", ORDERS, SHIPPING_BATCH)?,
             analytics: member(settings, "analytics", CLICKS, ANALYTICS_BATCH)?,
+            steady_worker: InvoiceWorker::new(client(settings, "steady-worker")?, 0.0),
+            flaky_worker: InvoiceWorker::new(client(settings, "flaky-worker")?, 0.5),
             schemas: Schemas::new(settings)?,
             schema_id,
         })
@@ -58,6 +64,8 @@ impl Shop {
             result = produce(&self.storefront, &mut self.schemas, self.schema_id) => result,
             result = consume(&mut self.shipping) => result,
             result = consume(&mut self.analytics) => result,
+            result = self.steady_worker.run() => result,
+            result = self.flaky_worker.run() => result,
         }
     }
 
@@ -65,7 +73,12 @@ impl Shop {
     pub async fn close(self) {
         let _ = timeout(
             CLOSE_TIMEOUT,
-            join(self.shipping.close(), self.analytics.close()),
+            join4(
+                self.shipping.close(),
+                self.analytics.close(),
+                self.steady_worker.close(),
+                self.flaky_worker.close(),
+            ),
         )
         .await;
     }

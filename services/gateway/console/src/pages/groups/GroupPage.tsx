@@ -13,6 +13,7 @@ import { Loaded } from "../../components/states";
 import { compact, count, UNKNOWN } from "../../lib/format";
 import { useSegment } from "../../lib/url";
 import { NoSamples } from "../overview/MetricCharts";
+import { isShareGroup } from "./kind";
 import { lagNote, lagText } from "./lag";
 import { ResetDialog } from "./ResetDialog";
 import { MemberTable, OffsetTable } from "./tables";
@@ -31,6 +32,7 @@ export function GroupPage() {
               <Tile label="State" value={<StateBadge state={data.state} />} />
               <Tile label="Members" value={count(data.members.length)} />
               <Tile label="Total lag" value={lagText(data)} note={lagNote(data)} />
+              {isShareGroup(data) && <Tile label="Redeliveries" value={count(data.redeliveries)} />}
               <Tile label="Assignor" value={data.protocol || UNKNOWN} />
               <Tile label="Coordinator" value={<BrokerLink id={data.coordinator} />} />
             </Tiles>

@@ -8,6 +8,7 @@ import { Card } from "../../components/layout";
 import { Empty, Notice } from "../../components/states";
 import { numberColumn, Table } from "../../components/Table";
 import { count, plural } from "../../lib/format";
+import { isShareGroup } from "./kind";
 
 const TARGETS = [
   ["earliest", "Earliest offset"],
@@ -46,6 +47,9 @@ export function ResetDialog({ url, group }: { url: string; group: GroupDetails }
     >
       {hasMembers && (
         <Notice tone="warn">Stop the group's consumers before you reset its offsets.</Notice>
+      )}
+      {isShareGroup(group) && (
+        <p className="muted">Records from the new offsets on are delivered, even accepted ones.</p>
       )}
       <div className="field-row" onChange={() => preview.reset()}>
         <Select label="Topic" name="topic" options={[["", "All topics"], ...topics]} />

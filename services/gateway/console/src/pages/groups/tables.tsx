@@ -2,11 +2,20 @@ import type { GroupDetails, MemberDetails, OffsetDetails } from "../../api/gener
 import { Card } from "../../components/layout";
 import { TopicLink } from "../../components/links";
 import { Empty } from "../../components/states";
-import { numberColumn, Table } from "../../components/Table";
+import { type Column, numberColumn, Table } from "../../components/Table";
 import { UNKNOWN } from "../../lib/format";
+import { isShareGroup } from "./kind";
 
 export function OffsetTable({ group }: { group: GroupDetails }) {
   const clients = new Map(group.members.map((member) => [member.id, member.client_id]));
+  const consumerColumns: Column<OffsetDetails>[] = [
+    { title: "Client", value: (offset) => clients.get(offset.member_id ?? "") },
+    numberColumn("Committed", (offset) => offset.committed),
+  ];
+  const shareColumns: Column<OffsetDetails>[] = [
+    numberColumn("Redeliveries", (offset) => offset.redeliveries),
+    numberColumn("Start offset", (offset) => offset.committed),
+  ];
   return (
     <Card>
       <Table<OffsetDetails>
@@ -21,8 +30,7 @@ export function OffsetTable({ group }: { group: GroupDetails }) {
             render: (offset) => <TopicLink name={offset.topic} />,
           },
           numberColumn("Partition", (offset) => offset.partition, String),
-          { title: "Client", value: (offset) => clients.get(offset.member_id ?? "") },
-          numberColumn("Committed", (offset) => offset.committed),
+          ...(isShareGroup(group) ? shareColumns : consumerColumns),
           numberColumn("End offset", (offset) => offset.end_offset),
           numberColumn("Lag", (offset) => offset.lag),
         ]}
