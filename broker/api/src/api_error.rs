@@ -8,6 +8,7 @@ use millrace_metadata as metadata;
 use millrace_partition::{PartitionRejection, ProducerRejection};
 use millrace_raft::RaftError;
 use millrace_replica::{AppendError, ReadError};
+use millrace_share::ShareRejection;
 use millrace_storage as storage;
 use millrace_wire::ErrorCode;
 
@@ -166,6 +167,7 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::NotLeader { .. }
         | PartitionRejection::Canceled
         | PartitionRejection::StaleManifest
+        | PartitionRejection::Share(ShareRejection::Fenced)
         | PartitionRejection::AwaitingEarlierBatch { .. } => ErrorCode::NotLeaderOrFollower,
         PartitionRejection::TermTooLarge { .. } | PartitionRejection::OffsetsExhausted { .. } => {
             ErrorCode::UnknownServerError
@@ -183,7 +185,8 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::TooManyProducers => ErrorCode::NotEnoughReplicas,
         PartitionRejection::StaleMarker { .. } => ErrorCode::InvalidProducerEpoch,
         PartitionRejection::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-        PartitionRejection::DeletionNotAllowed => ErrorCode::PolicyViolation,
+        PartitionRejection::DeletionNotAllowed
+        | PartitionRejection::Share(ShareRejection::TooManyGroups) => ErrorCode::PolicyViolation,
         PartitionRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
     }
 }

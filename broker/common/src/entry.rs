@@ -21,6 +21,8 @@ pub enum EntryKind {
     /// Makes an empty partition continue at `base_offset`, after the records that `data` describes
     /// in the bucket. This is the only entry that skips offsets.
     Restore,
+    /// `data` holds a change to the state of one share group. Occupies no offsets.
+    Share,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +55,10 @@ impl EntryHeader {
     pub fn end_offset_after(&self, log_end: Offset) -> Offset {
         match self.kind {
             EntryKind::Batches | EntryKind::Restore => self.next_offset(),
-            EntryKind::LogStart | EntryKind::LocalStart | EntryKind::Manifest => log_end,
+            EntryKind::LogStart
+            | EntryKind::LocalStart
+            | EntryKind::Manifest
+            | EntryKind::Share => log_end,
         }
     }
 
@@ -83,6 +88,7 @@ impl EntryHeader {
             EntryKind::LocalStart => 3,
             EntryKind::Manifest => 4,
             EntryKind::Restore => 5,
+            EntryKind::Share => 6,
         });
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
         varint::put(&mut out, u64::from(self.offset_count));
@@ -106,6 +112,7 @@ impl EntryHeader {
             3 => EntryKind::LocalStart,
             4 => EntryKind::Manifest,
             5 => EntryKind::Restore,
+            6 => EntryKind::Share,
             kind => return Err(HeaderError::Kind(*kind)),
         };
         let malformed = HeaderError::Malformed {
@@ -191,7 +198,7 @@ mod tests {
         }
 
         #[test]
-        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 6u8..) {
+        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 7u8..) {
             let (base, offsets, max_timestamp_ms) = header;
             let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms: None };
             let bytes = header.encode();

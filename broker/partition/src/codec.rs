@@ -30,6 +30,8 @@ pub enum DecodeError {
     },
     #[error("invalid manifest: {0}")]
     Manifest(#[from] millrace_tiered::FormatError),
+    #[error(transparent)]
+    Share(#[from] millrace_share::MalformedState),
 }
 
 pub(super) struct Reader<'a> {

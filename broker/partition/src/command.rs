@@ -6,6 +6,7 @@ use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
 use millrace_common::ids::Offset;
 use millrace_limits::Holder;
+use millrace_share::{ShareCommand, ShareRejection};
 use millrace_tiered::Manifest;
 use millrace_wire::buffer::PooledBuffer;
 use millrace_wire::features::MillraceVersion;
@@ -18,6 +19,7 @@ pub enum Command {
     Append(Append),
     SetLogStart(SetLogStart),
     Tiered(TieredCommand),
+    Share(ShareCommand),
 }
 
 impl Command {
@@ -30,7 +32,9 @@ impl Command {
                 | AppendOrigin::Coordinator { .. }
                 | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base.level(),
             },
-            Command::SetLogStart(_) | Command::Tiered(_) => MillraceVersion::Base.level(),
+            Command::SetLogStart(_) | Command::Tiered(_) | Command::Share(_) => {
+                MillraceVersion::Base.level()
+            }
         }
     }
 }
@@ -131,6 +135,7 @@ pub enum Output {
     /// The log start offset after the command has taken effect.
     LogStart(Offset),
     Tiered,
+    Share,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,6 +200,8 @@ pub enum PartitionRejection {
     DeletionNotAllowed,
     #[error("the manifest does not follow the partition's current one")]
     StaleManifest,
+    #[error(transparent)]
+    Share(#[from] ShareRejection),
     #[error(
         "this operation needs millrace.version level {required}, but the cluster is at level \
          {finalized}"

@@ -17,6 +17,7 @@ use millrace_common::append_times::AppendTimes;
 use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_common::injected::{self, InjectedBug};
+use millrace_share::{MalformedState, ShareCommand, ShareStates};
 use millrace_tiered::Manifest;
 use millrace_wire::batch::{self, split};
 use raft::eraftpb::{Entry, EntryType};
@@ -63,6 +64,8 @@ pub enum PartitionFault {
     },
     #[error("entry {index}: {error}")]
     Tiered { index: u64, error: DecodeError },
+    #[error("entry {index}: {error}")]
+    Share { index: u64, error: MalformedState },
     #[error("invalid partition snapshot: {0}")]
     Snapshot(#[from] DecodeError),
 }
@@ -80,6 +83,7 @@ pub(super) enum EntryContent {
     LocalStart(Offset),
     Manifest(Box<Manifest>),
     Restore(Box<RestoredLog>),
+    Share(ShareCommand),
 }
 
 impl EntryContent {
@@ -102,6 +106,9 @@ impl EntryContent {
             EntryKind::Restore => RestoredLog::decode(&entry.data)
                 .map(|restored| EntryContent::Restore(restored.into()))
                 .map_err(invalid),
+            EntryKind::Share => ShareCommand::decode(&entry.data)
+                .map(EntryContent::Share)
+                .map_err(|error| PartitionFault::Share { index, error }),
             EntryKind::LogStart => Ok(EntryContent::LogStart(header.base_offset)),
             EntryKind::Batches => Ok(EntryContent::Batches {
                 header,
@@ -168,6 +175,7 @@ pub(super) struct AppliedChanges {
     pub is_new_local_start: bool,
     pub is_new_manifest: bool,
     pub is_restore: bool,
+    pub share: Option<ShareCommand>,
 }
 
 /// The state derived from committed entries. Invariant: `log_start <= local_start <= last_stable
@@ -187,6 +195,7 @@ pub(super) struct CommittedState {
     pub epochs: LeaderEpochs,
     pub aborted: AbortedIndex,
     pub append_times: AppendTimes,
+    pub shares: ShareStates,
 }
 
 const VERSION: u8 = 1;
@@ -276,6 +285,10 @@ impl CommittedState {
                 self.advance_local_start(self.high_watermark, &mut changes);
                 (changes.is_new_manifest, changes.is_restore) = (true, true);
             }
+            EntryContent::Share(command) => {
+                self.shares.apply(&command);
+                changes.share = Some(command);
+            }
             EntryContent::Batches { header, batches } => {
                 for batch in &batches {
                     self.apply_effect(batch, &mut changes);
@@ -346,7 +359,7 @@ impl CommittedState {
     }
 
     /// Encodes a snapshot: the snapshot header, a version byte, a CRC-32C of header and body, and
-    /// the body.
+    /// the body. The share groups take the end of the body.
     pub(super) fn encode(&self) -> Bytes {
         let header = SnapshotHeader {
             next_offset: self.high_watermark,
@@ -364,6 +377,7 @@ impl CommittedState {
         self.epochs.encode(&mut body);
         self.aborted.encode(&mut body);
         append_times::encode(&self.append_times, &mut body);
+        body.put_slice(&self.shares.encode());
         let mut out = BytesMut::with_capacity(header.len() + 1 + 4 + body.len());
         out.put_slice(&header);
         out.put_u8(version);
@@ -409,8 +423,8 @@ impl CommittedState {
             epochs: LeaderEpochs::decode(&mut reader)?,
             aborted: AbortedIndex::decode(&mut reader)?,
             append_times: append_times::decode(&mut reader)?,
+            shares: ShareStates::decode(reader.rest())?,
         };
-        reader.expect_end()?;
 
         // The producers' offsets must agree with the high watermark.
         let producer_offsets = [

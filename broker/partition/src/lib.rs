@@ -6,7 +6,8 @@
 //! assigns their offsets. [`producer`] and [`producers`] implement idempotent and transactional
 //! appends. [`epochs`] and [`aborted`] keep the leader epoch history and the aborted transaction
 //! index for consumers. [`timestamps`] finds offsets by time, and [`config`] holds the topic
-//! settings that a partition needs.
+//! settings that a partition needs. The state also includes the progress of share groups, which
+//! `millrace-share` defines.
 //!
 //! With tiered storage, every replica stores the records from `local_start` on, and the bucket has
 //! those from `log_start` to `tiered_end`. Without it, `local_start` equals `log_start`.

@@ -14,6 +14,7 @@ pub const MAX_RECENT_ABORTED: usize = 1024;
 pub struct MaintenanceSignals {
     has_log_start_moved: AtomicBool,
     many_aborted: Mutex<BTreeSet<RaftGroupId>>,
+    share_writers: Mutex<BTreeSet<RaftGroupId>>,
 }
 
 impl MaintenanceSignals {
@@ -35,5 +36,14 @@ impl MaintenanceSignals {
 
     pub fn take_many_aborted(&self) -> BTreeSet<RaftGroupId> {
         std::mem::take(&mut *self.many_aborted.lock())
+    }
+
+    /// Reports that the raft log of `group` may have entries of share groups.
+    pub fn note_share_writer(&self, group: RaftGroupId) {
+        self.share_writers.lock().insert(group);
+    }
+
+    pub fn take_share_writers(&self) -> BTreeSet<RaftGroupId> {
+        std::mem::take(&mut *self.share_writers.lock())
     }
 }

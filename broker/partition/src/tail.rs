@@ -7,6 +7,7 @@ use super::epochs::LeaderEpochs;
 use super::producer::Producer;
 use millrace_common::entry::EntryHeader;
 use millrace_common::ids::Offset;
+use millrace_share::{ShareCommand, ShareStates};
 use raft::eraftpb::Entry;
 use std::collections::{HashMap, VecDeque};
 
@@ -34,6 +35,7 @@ pub(super) enum PendingEntry {
     Tiered {
         log_end: Offset,
     },
+    Share(ShareCommand),
 }
 
 #[derive(Debug)]
@@ -45,6 +47,8 @@ pub(super) struct UncommittedTail {
     pub log_start: Offset,
     /// Includes the epochs of in-flight entries and this leader's own epoch.
     pub epochs: LeaderEpochs,
+    /// The state of the share groups once all in-flight entries are applied.
+    pub shares: ShareStates,
     /// The state of each producer with in-flight batches, including those batches.
     producers: HashMap<i64, Producer>,
     /// Ascending in every field. Bounded by raft's limit on uncommitted entries.
@@ -65,6 +69,7 @@ impl UncommittedTail {
             log_end: committed.high_watermark,
             log_start: committed.log_start,
             epochs: committed.epochs.clone(),
+            shares: committed.shares.clone(),
             producers: HashMap::new(),
             in_flight: VecDeque::new(),
         };
@@ -89,6 +94,7 @@ impl UncommittedTail {
                 log_end: restored.manifest.end_offset(),
             },
             EntryContent::LogStart(offset) => PendingEntry::LogStart(offset),
+            EntryContent::Share(command) => PendingEntry::Share(command),
             EntryContent::Batches { header, batches } => {
                 if header.base_offset != self.log_end {
                     return Err(PartitionFault::OffsetGap {
@@ -150,6 +156,7 @@ impl UncommittedTail {
             }
             PendingEntry::LogStart(offset) => self.log_start = self.log_start.max(offset),
             PendingEntry::Tiered { log_end } => self.log_end = log_end,
+            PendingEntry::Share(command) => self.shares.apply(&command),
         }
         self.in_flight.push_back(InFlightEntry {
             index,

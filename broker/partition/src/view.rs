@@ -13,6 +13,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_limits::Holder;
 use millrace_raft::RaftError;
+use millrace_share::{ShareCommand, ShareState, ShareStates};
 use millrace_tiered::{EpochRecord, Manifest};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -253,6 +254,7 @@ struct Shared {
     /// wakes no reader.
     has_had_log_end_waiter: AtomicBool,
     history: Mutex<History>,
+    shares: Mutex<ShareStates>,
     is_closed: AtomicBool,
     /// The subscriber to role changes.
     role_changes: OnceLock<(RaftGroupId, Arc<RoleChanges>)>,
@@ -288,6 +290,7 @@ impl PartitionView {
                     manifest: None,
                     maintenance: None,
                 }),
+                shares: Mutex::default(),
                 is_closed: AtomicBool::new(false),
                 role_changes: OnceLock::new(),
                 retry_guard: Mutex::default(),
@@ -310,6 +313,9 @@ impl PartitionView {
         history.maintenance = Some((group, signals.clone()));
         history.signal_aborted();
         drop(history);
+        if !self.shared.shares.lock().is_empty() {
+            signals.note_share_writer(group);
+        }
         if self.positions().local_start > Offset(0) {
             signals.note_log_start_moved();
         }
@@ -420,6 +426,17 @@ impl PartitionView {
     /// Returns the committed manifest. It is at least as recent as any positions read before.
     pub fn manifest(&self) -> Option<Arc<Manifest>> {
         self.shared.history.lock().manifest.clone()
+    }
+
+    /// Returns the committed state of a share group. It includes every confirmed acknowledgement
+    /// only if the positions read before are those of a serving leader.
+    pub fn share_state(&self, group: &str) -> Option<ShareState> {
+        self.shared.shares.lock().get(group).cloned()
+    }
+
+    /// Like [`PartitionView::share_state`], for all share groups.
+    pub fn share_states(&self) -> ShareStates {
+        self.shared.shares.lock().clone()
     }
 
     /// Returns the aborted transactions in memory that have records in `from..to`. The storage
@@ -541,6 +558,17 @@ impl PartitionView {
 
     pub(super) fn publish_manifest(&self, manifest: &Option<Arc<Manifest>>) {
         self.shared.history.lock().manifest.clone_from(manifest);
+    }
+
+    pub(super) fn publish_share(&self, command: &ShareCommand) {
+        self.shared.shares.lock().apply(command);
+        if let Some((group, signals)) = &self.shared.history.lock().maintenance {
+            signals.note_share_writer(*group);
+        }
+    }
+
+    pub(super) fn reset_shares(&self, shares: &ShareStates) {
+        self.shared.shares.lock().clone_from(shares);
     }
 
     pub(super) fn publish_abort(&self, transaction: AbortedTransaction) {

@@ -35,6 +35,7 @@ mod mover;
 mod network;
 pub mod prune;
 mod sealing;
+mod share;
 mod shared;
 mod stored;
 #[cfg(any(test, feature = "test-util"))]

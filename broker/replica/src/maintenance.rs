@@ -10,6 +10,7 @@ use super::erasure::ErasureTask;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::{LogDirHost, random_salt};
 use super::sealing::{self, Sealer};
+use super::share;
 use super::shared::SharedPartition;
 use crate::cleanup_plan;
 use crate::compaction;
@@ -226,6 +227,7 @@ fn run(
         if due(&mut checked_at, BACKGROUND_ERROR_CHECK_INTERVAL) {
             host.column_families.check_background_errors();
             seal_aborted(host, urgent);
+            share::seal_long_logs(host, share::MAX_UNSEALED_ENTRIES, urgent);
         }
         if !host.log_dir.space.has_free_space() && reclaimed_at.elapsed() >= RECLAIM_INTERVAL {
             reclaim_space(host, urgent);

@@ -121,7 +121,9 @@ impl SharedPartition {
         // On a full disk, replicated records would use up the space that deletion needs. The leader
         // sends them again.
         let bytes = message.entries.iter().map(|entry| entry.data.len() as u64);
-        if !location.log_dir.space.admit_replicated_records(bytes.sum()) && has_records(&message) {
+        if !location.log_dir.space.admit_replicated_records(bytes.sum())
+            && has_client_data(&message)
+        {
             return;
         }
         let _ = location.raft.message(self.group, message);
@@ -310,12 +312,12 @@ impl SharedPartition {
     }
 }
 
-fn has_records(message: &Message) -> bool {
+/// Returns whether `message` replicates records, or the acknowledgements of a share group.
+fn has_client_data(message: &Message) -> bool {
     let mut headers = message
         .entries
         .iter()
-        .map(|entry| EntryHeader::decode(&entry.context));
+        .filter_map(|entry| EntryHeader::decode(&entry.context).ok().flatten());
     message.get_msg_type() == MessageType::MsgAppend
-        && headers
-            .any(|header| matches!(header, Ok(Some(found)) if found.kind == EntryKind::Batches))
+        && headers.any(|header| matches!(header.kind, EntryKind::Batches | EntryKind::Share))
 }

@@ -35,6 +35,7 @@ impl World {
         }
         self.settle("after the final transactions")?;
         self.finish_tiered_storage()?;
+        self.finish_share_group()?;
         for broker in 0..self.brokers.len() {
             self.check_contents(broker)?;
         }

@@ -31,6 +31,7 @@
 //! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
 //! - `transactions/` runs exactly-once copiers against the real transaction coordinator.
 //! - `tiered.rs` uploads to, reads from and deletes in an unreliable bucket.
+//! - `share/` consumes with a share group, whose members fail, retry and reject records.
 //! - `finish.rs` checks that the cluster converges once faults stop.
 //! - `idle_faults.rs` then checks that idle replicas notice a new leader behind a broken link.
 //! - `trace.rs` keeps the most recent events of a run.
@@ -55,6 +56,7 @@ mod oracle;
 mod plan;
 mod produce;
 mod reads;
+mod share;
 mod snapshot_transfer;
 mod state_machine;
 mod tiered;
@@ -81,6 +83,7 @@ const SEEDS_ADMINISTRATION: u64 = 60;
 const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
 const SEEDS_TRANSACTIONS: u64 = 150;
 const SEEDS_TIERED_STORAGE: u64 = 200;
+const SEEDS_SHARE_GROUP: u64 = 200;
 /// The simulation must detect each injected bug within this many seeds.
 const SEEDS_INJECTED_BUG: u64 = 400;
 /// `make test` divides the numbers of seeds by this.
@@ -115,6 +118,8 @@ fn default_seed_count(scenario: Scenario) -> u64 {
         SEEDS_TRANSACTIONS
     } else if scenario.has_tiered_storage {
         SEEDS_TIERED_STORAGE
+    } else if scenario.has_share_group {
+        SEEDS_SHARE_GROUP
     } else {
         SEEDS
     }
@@ -245,6 +250,18 @@ fn tiered_storage() -> Scenario {
     }
 }
 
+fn share_group() -> Scenario {
+    Scenario {
+        has_share_group: true,
+        ..simulated_placement(None)
+    }
+}
+
+#[test]
+fn share_group_skips_no_record_and_repeats_no_confirmed_one() {
+    check(share_group());
+}
+
 #[test]
 fn tiered_storage_keeps_records_and_leaves_no_orphans() {
     check(tiered_storage());
@@ -297,7 +314,9 @@ fn membership_changes_keep_a_live_majority_and_finish_or_name_their_blocker() {
 
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
 /// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_ADMINISTRATION`,
-/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS` or `MILLRACE_TIERED` for those scenarios.
+/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS`, `MILLRACE_TIERED` or `MILLRACE_QUEUES` (the
+/// share group) for those scenarios.
+///
 /// Without a seed, checks determinism by running several seeds twice and comparing their traces.
 #[test]
 fn replay() {
@@ -307,6 +326,7 @@ fn replay() {
     scenario.has_uncommitted_tail = env_number("MILLRACE_UNCOMMITTED_TAIL").is_some();
     scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
     scenario.has_tiered_storage = env_number("MILLRACE_TIERED").is_some();
+    scenario.has_share_group = env_number("MILLRACE_QUEUES").is_some();
     if env_number("MILLRACE_BALANCER").is_some() {
         scenario = with_balancer();
     }
@@ -356,6 +376,9 @@ fn assert_detected(bug: InjectedBug) {
         }
         InjectedBug::UncheckedRemoval | InjectedBug::UnreportedBlocker => administration(),
         InjectedBug::DropBeforeCommit | InjectedBug::DeletedLiveObject => tiered_storage(),
+        InjectedBug::ConfirmBeforeCommit
+        | InjectedBug::ArchiveBeforeDeadLetter
+        | InjectedBug::ResumeAfterDelivered => share_group(),
         InjectedBug::PinnedSegment => uncommitted_tail(),
         InjectedBug::SkipTransactionVerification
         | InjectedBug::SkipEpochBump
@@ -485,4 +508,19 @@ fn detects_records_dropped_before_their_object_is_committed() {
 #[test]
 fn detects_deletion_of_a_live_object() {
     assert_detected(InjectedBug::DeletedLiveObject);
+}
+
+#[test]
+fn detects_share_acknowledgement_confirmed_before_its_commit() {
+    assert_detected(InjectedBug::ConfirmBeforeCommit);
+}
+
+#[test]
+fn detects_share_record_archived_without_its_dead_letter() {
+    assert_detected(InjectedBug::ArchiveBeforeDeadLetter);
+}
+
+#[test]
+fn detects_share_records_skipped_by_a_new_leader() {
+    assert_detected(InjectedBug::ResumeAfterDelivered);
 }

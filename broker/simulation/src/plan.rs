@@ -53,6 +53,12 @@ pub enum InjectedBug {
     DropBeforeCommit,
     /// A leader deletes an object that an earlier leader committed.
     DeletedLiveObject,
+    /// A leader confirms a share consumer's acknowledgement before it is committed.
+    ConfirmBeforeCommit,
+    /// A leader finishes a record although its dead letter was not written.
+    ArchiveBeforeDeadLetter,
+    /// A new leader skips the records that its predecessor has delivered to a share group.
+    ResumeAfterDelivered,
 }
 
 /// The parameters of a run that the test fixes, independently of the seed.
@@ -73,6 +79,8 @@ pub struct Scenario {
     pub has_administration: bool,
     /// Whether two partitions use the bucket of `tiered.rs`.
     pub has_tiered_storage: bool,
+    /// Whether the share group of `share/` consumes two partitions.
+    pub has_share_group: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -119,6 +127,8 @@ pub enum Event {
     BalancerRequest,
     /// A broker works on its tiered partitions, and the store executes requests.
     TieredStorage,
+    /// A broker serves the share group in the partitions that it leads.
+    ShareGroup,
 }
 
 /// The parameters of a run with the balancer.
@@ -250,6 +260,8 @@ impl Plan {
             Some(
                 InjectedBug::AckBeforeSync
                 | InjectedBug::ForgottenVote
+                | InjectedBug::ConfirmBeforeCommit
+                | InjectedBug::ResumeAfterDelivered
                 | InjectedBug::RowAheadOfLog,
             ) => {
                 weights.retain(|(event, _)| *event != Event::Crash);
@@ -281,6 +293,7 @@ impl Plan {
                 | InjectedBug::UnreportedBlocker
                 | InjectedBug::DropBeforeCommit
                 | InjectedBug::DeletedLiveObject
+                | InjectedBug::ArchiveBeforeDeadLetter
                 | InjectedBug::PrematureDeletion,
             )
             | None => {}
@@ -313,6 +326,9 @@ impl Plan {
         }
         if scenario.has_tiered_storage {
             weights.push((Event::TieredStorage, rng.random_range(50..600)));
+        }
+        if scenario.has_share_group {
+            weights.push((Event::ShareGroup, rng.random_range(50..400)));
         }
 
         let total_weight = weights.iter().map(|(_, weight)| weight).sum();

@@ -56,7 +56,7 @@ impl World {
     }
 
     /// Reads a range and checks the result. Returns `None` if the read failed.
-    fn read_at(
+    pub fn read_at(
         &mut self,
         broker: usize,
         group: RaftGroupId,

@@ -8,6 +8,7 @@ use crate::metadata::AdminClients;
 use crate::network::Network;
 use crate::oracle::{CheckResult, Oracle, violation};
 use crate::plan::{Event, Plan, Scenario};
+use crate::share::ShareQueue;
 use crate::state_machine::Observation;
 use crate::tiered::FakeDirectory;
 use crate::trace::Trace;
@@ -54,6 +55,8 @@ pub struct World {
     pub stale_checkpoints: BTreeMap<usize, Vec<Checkpoint>>,
     /// The objects of each tiered partition.
     pub bucket: BTreeMap<RaftGroupId, FakeDirectory>,
+    /// The partitions that the share group consumes.
+    pub share_queues: BTreeMap<RaftGroupId, ShareQueue>,
     /// Whether fault injection has stopped.
     pub is_healed: bool,
     pub step: usize,
@@ -100,6 +103,7 @@ impl World {
             applied: BTreeMap::new(),
             stale_checkpoints: BTreeMap::new(),
             bucket,
+            share_queues: BTreeMap::new(),
             is_healed: false,
             step: 0,
             trace,
@@ -357,6 +361,7 @@ impl World {
                 Ok(())
             }
             Event::TieredStorage => self.run_tiered_storage(broker),
+            Event::ShareGroup => self.run_share_group(broker),
             Event::Check => self.check_contents(broker),
         }
     }

@@ -1,27 +1,86 @@
 //! Fuzzes partition snapshots. A partition restored from any accepted snapshot must satisfy its
-//! invariants, and its own snapshot must round-trip.
+//! invariants, and its own snapshot must round-trip. The input is also tried as a share group's
+//! command, which has the same fields as that group's part of a snapshot.
 
 use crc32c::{crc32c, crc32c_append};
 use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
 use millrace_common::ports::StateMachine as _;
 use millrace_partition::{Partition, TopicConfig};
+use millrace_share::{DeliveryConfig, ShareChange, ShareCommand, SharePartition, ShareStates};
 
 const VERSION: u8 = 1;
 
 /// The log's entry size limit. Its value does not matter here.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
 
+const DELIVERY: DeliveryConfig = DeliveryConfig {
+    lock_duration_ms: 1,
+    delivery_limit: 5,
+    max_record_locks: 100,
+    backoff_ms: 0,
+    backoff_max_ms: 0,
+    has_dead_letter_topic: true,
+};
+
 pub fn run(input: &[u8]) -> bool {
+    if let Ok(command) = ShareCommand::decode(input) {
+        assert_eq!(ShareCommand::decode(&command.encode()), Ok(command));
+    }
+
     let raw_accepted = restore(input);
     with_checksum(input).is_some_and(|bytes| restore(&bytes)) || raw_accepted
 }
 
-/// Returns the snapshot of an empty partition, without the version and checksum, which `run` adds.
+/// Returns snapshots of an empty partition with and without a share group. They lack the version
+/// and the checksum, which `run` adds.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut empty = Partition::new(TopicConfig::default(), MAX_ENTRY_BYTES);
     let row = empty.snapshot().expect("encode snapshot");
     let (header, rest) = row.split_at(SnapshotHeader::LEN);
-    vec![[header, &rest[5..]].concat()]
+    let body = &rest[5..];
+    vec![
+        [header, body].concat(),
+        [header, body, &share_states().encode()[..]].concat(),
+    ]
+}
+
+/// Returns the state of a share group that has finished some records above its start offset.
+fn share_states() -> ShareStates {
+    let mut states = ShareStates::default();
+    states.apply(&ShareCommand {
+        group: "g".into(),
+        state_epoch: 1,
+        change: ShareChange::Initialize {
+            start: Some(Offset(0)),
+            tenant: Some("User:a".into()),
+        },
+    });
+
+    let state = states.get("g").expect("the group was created");
+    let mut leader = SharePartition::new("g".into(), state, Offset(0), DELIVERY);
+    leader.skip_missing(Offset(2)..Offset(5));
+    states.apply(&leader.take_write().expect("the state has changed"));
+    states
+}
+
+/// Checks that a leader can continue from each state, and writes only what replicas can decode.
+fn resume_share_groups(states: &ShareStates, log_start: Offset) {
+    for (group, state) in states.iter() {
+        state.summary(log_start, Offset(i64::MAX));
+
+        let mut leader = SharePartition::new(group.clone(), state, log_start, DELIVERY);
+        leader.tick(log_start, 0);
+        leader.next_fetch_offset();
+        for letter in leader.dead_letters(4) {
+            leader.dead_letters_written(&[letter.offset]);
+        }
+
+        if let Some(write) = leader.take_write() {
+            assert_eq!(states.check(&write), Ok(()));
+            assert_eq!(ShareCommand::decode(&write.encode()), Ok(write));
+        }
+    }
 }
 
 /// Treats the input as a header and a body, and inserts the version and a valid checksum.
@@ -48,6 +107,7 @@ fn restore(bytes: &[u8]) -> bool {
         .view()
         .aborted_in(positions.log_start, positions.log_end);
     partition.view().end_offset_for(0);
+    resume_share_groups(&partition.view().share_states(), positions.log_start);
     partition.expire_producers(i64::MAX / 2);
     let written = partition.snapshot().expect("encode snapshot");
     let mut restored =

@@ -205,6 +205,7 @@ impl From<AppendError> for ProduceRejection {
                 | PartitionRejection::AwaitingEarlierBatch { .. }
                 | PartitionRejection::TransactionNotVerified { .. }
                 | PartitionRejection::StaleManifest
+                | PartitionRejection::Share(_)
                 | PartitionRejection::StaleMarker { .. }
                 | PartitionRejection::CorruptBatch { .. }
                 | PartitionRejection::CorruptRecords { .. }

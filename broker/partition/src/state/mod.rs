@@ -4,11 +4,12 @@
 //! the entries it has proposed since. `prepare` validates a command against both and changes
 //! neither: its result is held in `pending` until raft reports the index of the new entry.
 //!
-//! `prepare.rs` and `tiered.rs` turn commands into entries, and `coalesce.rs` merges several
-//! appends into one entry.
+//! `prepare.rs`, `share.rs` and `tiered.rs` turn commands into entries, and `coalesce.rs` merges
+//! several appends into one entry.
 
 mod coalesce;
 mod prepare;
+mod share;
 mod tiered;
 
 use super::aborted::AbortedTransaction;
@@ -109,6 +110,7 @@ impl Partition {
             committed.aborted.clone(),
         );
         view.publish_manifest(&committed.manifest);
+        view.reset_shares(&committed.shares);
         Partition {
             config,
             max_entry_bytes,
@@ -311,6 +313,7 @@ impl StateMachine for Partition {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
             Command::Tiered(command) => self.prepare_tiered(tail, command),
+            Command::Share(command) => share::prepare_share(tail, command),
         };
 
         // The coordinator does not repeat a marker that is rejected for its epoch. The verification
@@ -328,10 +331,12 @@ impl StateMachine for Partition {
     }
 
     fn bypasses_backpressure(command: &Command) -> bool {
-        let Command::Append(append) = command else {
-            return false;
-        };
-        matches!(append.origin, AppendOrigin::Coordinator { .. })
+        match command {
+            Command::Append(append) => matches!(append.origin, AppendOrigin::Coordinator { .. }),
+            // Consumers must be able to work off a backlog while producers are held back.
+            Command::Share(_) => true,
+            Command::SetLogStart(_) | Command::Tiered(_) => false,
+        }
     }
 
     fn can_merge(&self) -> bool {
@@ -430,6 +435,9 @@ impl StateMachine for Partition {
         for aborted in changes.aborted {
             self.view.publish_abort(aborted);
         }
+        if let Some(command) = &changes.share {
+            self.view.publish_share(command);
+        }
         self.publish_committed(entry.term);
 
         // Trim after the local start has advanced, so that a reader can tell what may be missing.
@@ -451,6 +459,7 @@ impl StateMachine for Partition {
         self.tail = None;
         self.pending = None;
         self.idle = IdleProducers::default();
+        self.view.reset_shares(&self.committed.shares);
         self.view.publish_manifest(&self.committed.manifest);
         self.view.publish_epochs(&self.committed.epochs);
         self.view

@@ -9,6 +9,7 @@ mod histories;
 mod rejections;
 mod replicas;
 mod scripts;
+mod share;
 mod signals;
 mod tiered;
 use super::view::RETRY_WINDOW;

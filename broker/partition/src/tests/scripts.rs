@@ -64,6 +64,7 @@ fn show(output: Output) -> String {
         Output::Appended(a) => format!("offsets {}..={}", a.base_offset, a.last_offset),
         Output::LogStart(offset) => format!("log start {offset}"),
         Output::Tiered => "tiered".to_owned(),
+        Output::Share => "share".to_owned(),
     }
 }
 

@@ -7,6 +7,7 @@ mod indexed;
 mod isolation;
 mod moves;
 mod replication;
+mod share;
 
 use super::{AppendError, Engine, EngineOptions, PartitionHandle, ReplicaSpec, SOLE_PEER};
 use crate::test_util::{

@@ -196,7 +196,7 @@ impl History {
         }
     }
 
-    fn is_aborted(&self, offset: i64) -> bool {
+    pub fn is_aborted(&self, offset: i64) -> bool {
         match self.records.get(&offset) {
             Some((_, RecordKind::InTransaction(at))) => {
                 matches!(self.transactions[*at].end, Some((_, false)))

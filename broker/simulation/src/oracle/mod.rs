@@ -81,6 +81,7 @@ impl GroupModel {
                     self.manifest = manifest;
                 }
             }
+            EntryKind::Share => {}
             EntryKind::Batches | EntryKind::Restore => unreachable!("{header:?} moves the log end"),
         }
         self.local_start = self.local_start.max(self.log_start);

@@ -208,6 +208,13 @@ impl GroupTable {
         Ok(group.log.bytes_between(from, Offset(i64::MAX), u64::MAX))
     }
 
+    /// Returns the number of entries in a group's raft log, or 0 if the group does not exist.
+    pub fn tail_entries(&self, id: RaftGroupId) -> u64 {
+        self.get(id).map_or(0, |group| {
+            (group.log.last_index() + 1).saturating_sub(group.log.first_index())
+        })
+    }
+
     /// Returns true if `checkpoint` covers no entry that is still in the log.
     pub fn has_nothing_to_seal(&self, checkpoint: &Checkpoint) -> bool {
         let group = self.get(checkpoint.group);

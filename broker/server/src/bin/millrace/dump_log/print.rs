@@ -5,6 +5,7 @@ use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::GROUP;
+use millrace_share::{ShareChange, ShareCommand};
 use millrace_storage::log::Record as LogRecord;
 use millrace_wire::batch::{Batch, BatchHeader, TimestampType, split};
 use millrace_wire::control::{ControlType, EndMarker};
@@ -16,6 +17,20 @@ use std::str::FromStr;
 
 /// Maximum decompressed size of a batch. A larger batch is reported as corrupt.
 const MAX_DECOMPRESSED_BYTES: usize = 256 << 20;
+
+fn describe_share_command(command: &ShareCommand) -> String {
+    let change = match &command.change {
+        ShareChange::Initialize { start, .. } => {
+            format!("initialize: {}", start.map_or(-1, |start| start.0))
+        }
+        ShareChange::Update { progress, .. } => format!("update: {progress:?}"),
+        ShareChange::Delete => "delete".to_owned(),
+    };
+    format!(
+        "share group: {:?} stateEpoch: {} {change}",
+        command.group, command.state_epoch
+    )
+}
 
 /// How to print a key or value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,6 +201,16 @@ impl<'a, W: Write> Printer<'a, W> {
                 EntryKind::LocalStart => format!("localStart {}", header.base_offset),
                 EntryKind::Manifest => format!("tieredEnd {}", header.base_offset),
                 EntryKind::Restore => format!("restoredEnd {}", header.base_offset),
+                EntryKind::Share => match ShareCommand::decode(&entry.data) {
+                    Ok(command) => describe_share_command(&command),
+                    Err(error) => {
+                        self.report_corruption(
+                            position,
+                            &format!("entry {}: {error}", entry.index),
+                        );
+                        return Ok(());
+                    }
+                },
             },
             Err(error) => {
                 self.report_corruption(position, &format!("entry {}: {error}", entry.index));

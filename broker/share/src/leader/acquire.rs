@@ -1,0 +1,217 @@
+//! Chooses and locks the records that a fetch delivers.
+//!
+//! The caller reads batches from [`SharePartition::next_fetch_offset`], and passes their offsets to
+//! [`SharePartition::acquire`]. The state may change in between, so a read can yield nothing.
+
+use super::SharePartition;
+use super::record::{Record, RecordState};
+use crate::progress::length;
+use millrace_common::ids::Offset;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// No record is delivered this far from the start offset, even if that splits a batch. A batch may
+/// have millions of records, and each could otherwise become a range of the replicated state.
+pub const MAX_WINDOW_OFFSETS: i64 = 16_384;
+
+/// Deliveries do not shrink before a record has failed this often.
+const MIN_SUSPECT_DELIVERY_COUNT: i16 = 2;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchedBatch {
+    pub offsets: Range<Offset>,
+    /// Whether the batch is part of an aborted transaction, and the group reads committed records.
+    pub is_aborted: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AcquireLimits {
+    pub max_records: i64,
+    /// The size from which an acquired range ends at the next batch boundary.
+    pub batch_size: i64,
+    /// Whether `max_records` is exact (KIP-1206). Otherwise it is rounded up to a whole batch.
+    pub is_record_limit: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AcquiredRange {
+    pub offsets: Range<Offset>,
+    /// The number of deliveries, including this one.
+    pub delivery_count: i16,
+}
+
+impl SharePartition {
+    /// Returns the first offset that can be acquired, which the log may not have reached yet.
+    /// Returns `None` while the window is full, or the first start offset is not committed.
+    pub fn next_fetch_offset(&self) -> Option<Offset> {
+        self.window
+            .within(self.start()..self.window_limit())
+            .find(|(_, record)| record.is_available())
+            .map(|(offsets, _)| offsets.start)
+    }
+
+    /// Locks available records for `member`. `batches` must be consecutive committed batches from a
+    /// read at `read_from`, because the offsets that they leave out are finished as compacted.
+    pub fn acquire(
+        &mut self,
+        member: &Arc<str>,
+        read_from: Offset,
+        batches: &[FetchedBatch],
+        limits: AcquireLimits,
+        now_ms: i64,
+    ) -> Vec<AcquiredRange> {
+        let mut selection = Selection::new(limits, self.config.delivery_limit);
+        let mut position = read_from;
+        for batch in batches {
+            self.skip_missing(position..batch.offsets.start);
+            position = position.max(batch.offsets.end);
+            if batch.is_aborted {
+                self.skip_missing(batch.offsets.clone());
+            } else if !self.select_from(batch, &mut selection) {
+                break;
+            }
+        }
+
+        for range in &selection.ranges {
+            self.lock(member, range, now_ms);
+        }
+        selection.ranges
+    }
+
+    /// Finishes committed offsets that hold nothing to deliver. Those that a member has already
+    /// acquired are left to that member.
+    pub fn skip_missing(&mut self, offsets: Range<Offset>) {
+        if !offsets.is_empty() && offsets.start.max(self.start()) < self.window_limit() {
+            self.finish(offsets, Record::is_available);
+        }
+    }
+
+    /// Returns the offset at which no further batch is begun.
+    fn window_limit(&self) -> Offset {
+        if self.committed.progress.is_none() {
+            return self.start();
+        }
+        let size = self.config.max_record_locks.min(MAX_WINDOW_OFFSETS);
+        self.after_start(size).max(self.window.end())
+    }
+
+    /// An administrator can set any start offset, so the sum may overflow.
+    fn after_start(&self, distance: i64) -> Offset {
+        Offset(self.start().0.saturating_add(distance))
+    }
+
+    /// Adds the available records of `batch`. Returns false once the selection is complete.
+    fn select_from(&self, batch: &FetchedBatch, selection: &mut Selection) -> bool {
+        let limit = self.window_limit();
+        if selection.is_full() || batch.offsets.start.max(self.start()) >= limit {
+            return false;
+        }
+
+        let end = if selection.limits.is_record_limit {
+            limit
+        } else {
+            self.after_start(MAX_WINDOW_OFFSETS)
+        };
+        self.window
+            .within(batch.offsets.start..batch.offsets.end.min(end))
+            .filter(|(_, record)| record.is_available())
+            .all(|(offsets, record)| selection.add(offsets, record))
+    }
+
+    fn lock(&mut self, member: &Arc<str>, range: &AcquiredRange, now_ms: i64) {
+        self.window
+            .update(range.offsets.clone(), |record, records| {
+                record.state = RecordState::Acquired {
+                    member: member.clone(),
+                    until_ms: now_ms + self.config.lock_duration_ms,
+                };
+                record.delivery_count = range.delivery_count;
+
+                self.counts.delivered += records;
+                if range.delivery_count == 1 {
+                    record.first_delivery_size = length(&range.offsets);
+                } else {
+                    self.counts.redelivered += records;
+                }
+            });
+    }
+}
+
+/// The records that one fetch has chosen so far.
+///
+/// A record that has used half of its deliveries is *suspect*: it or a neighbor may be crashing the
+/// consumer. Suspect records are delivered in ever smaller numbers and at last alone, so that the
+/// neighbors of a poison record do not reach the delivery limit with it.
+struct Selection {
+    limits: AcquireLimits,
+    delivery_limit: i16,
+    ranges: Vec<AcquiredRange>,
+    records: i64,
+    /// The exact limit on `records`, if the first record is suspect.
+    suspect_limit: Option<i64>,
+}
+
+impl Selection {
+    fn new(limits: AcquireLimits, delivery_limit: i16) -> Selection {
+        Selection {
+            limits,
+            delivery_limit,
+            ranges: Vec::new(),
+            records: 0,
+            suspect_limit: None,
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.records >= self.limits.max_records
+    }
+
+    /// Returns the size of the largest delivery that may include `record`, if it is suspect.
+    fn suspect_limit_of(&self, record: &Record) -> Option<i64> {
+        let threshold = ((self.delivery_limit + 1) / 2).max(MIN_SUSPECT_DELIVERY_COUNT);
+        let halvings = u32::try_from(record.delivery_count - threshold).ok()? + 1;
+        if record.delivery_count >= self.delivery_limit - 1 {
+            return Some(1);
+        }
+        let halved = record.first_delivery_size.checked_shr(halvings);
+        Some(halved.unwrap_or(0).max(1))
+    }
+
+    /// Adds as many of `offsets` as the limits allow. Returns false if it left any out.
+    fn add(&mut self, offsets: Range<Offset>, record: &Record) -> bool {
+        // Suspect records do not join other records, and records that never failed do not join
+        // suspect ones.
+        self.suspect_limit = match (self.suspect_limit, self.suspect_limit_of(record)) {
+            (None, Some(_)) if self.records > 0 => return false,
+            (Some(_), None) if record.delivery_count == 0 => return false,
+            (Some(current), Some(own)) => Some(current.min(own)),
+            (current, own) => current.or(own),
+        };
+
+        let mut exact_limit = self.suspect_limit.unwrap_or(i64::MAX);
+        if self.limits.is_record_limit {
+            exact_limit = exact_limit.min(self.limits.max_records);
+        }
+        let records = length(&offsets).min(exact_limit - self.records);
+        if records > 0 {
+            self.push(AcquiredRange {
+                offsets: offsets.start..offsets.start + records,
+                delivery_count: record.delivery_count.saturating_add(1),
+            });
+        }
+        records == length(&offsets)
+    }
+
+    fn push(&mut self, range: AcquiredRange) {
+        self.records += length(&range.offsets);
+        if let Some(last) = self.ranges.last_mut()
+            && last.offsets.end == range.offsets.start
+            && last.delivery_count == range.delivery_count
+            && (self.limits.is_record_limit || length(&last.offsets) < self.limits.batch_size)
+        {
+            last.offsets.end = range.offsets.end;
+        } else {
+            self.ranges.push(range);
+        }
+    }
+}
