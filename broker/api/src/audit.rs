@@ -2,6 +2,7 @@
 //! `metadata_changes.rs` for the others.
 
 use super::RequestContext;
+use millrace_group::Now;
 use millrace_group::effects::Effects;
 use millrace_group::state_machine::GroupStateMachine;
 use millrace_metadata::Requester;
@@ -59,13 +60,13 @@ impl RequestContext {
     pub(super) async fn change_group<T>(
         &self,
         group: &str,
-        step: impl FnOnce(&mut GroupStateMachine, &mut Effects) -> Result<T, ErrorCode>,
+        step: impl FnOnce(&mut GroupStateMachine, Now, &mut Effects) -> Result<T, ErrorCode>,
         describe: impl Fn(Option<&T>) -> String,
     ) -> Result<T, ErrorCode> {
         let coordinator = self.broker.groups.coordinator_for(group).await?;
         let mut started = None;
-        let result = coordinator.step(|groups, _, effects| {
-            let output = step(groups, effects)?;
+        let result = coordinator.step(|groups, now, effects| {
+            let output = step(groups, now, effects)?;
             if !effects.records.is_empty() {
                 let description = describe(Some(&output));
                 started = Some(self.start_change(ResourceType::Group, group, &description));

@@ -159,6 +159,16 @@ impl Broker {
         }
     }
 
+    /// Checks that the cluster's feature level enables share groups (KIP-932).
+    pub fn check_share_groups_enabled(&self) -> Result<(), ApiError> {
+        let feature = metadata::features::SHARE_VERSION.name;
+        if self.metadata.image().level(feature) == 0 {
+            let reason = format!("Share groups require feature {feature} at level 1 or higher.");
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, reason));
+        }
+        Ok(())
+    }
+
     pub(crate) fn remote_reader(&self) -> Result<&Arc<RemoteReader>, ApiError> {
         let reader = self.remote_storage.as_deref().map(RemoteStorage::reader);
         reader.ok_or_else(|| {

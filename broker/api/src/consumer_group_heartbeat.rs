@@ -1,7 +1,9 @@
 //! ConsumerGroupHeartbeat: the single RPC with which a member joins or leaves a consumer group and
 //! receives its assignment (KIP-848).
 
-use super::groups::{admit_member, client, message, name, optional_name, string};
+use super::groups::{
+    admission_rejection, admit_member, client, message, name, optional_name, string,
+};
 use super::work::Executor;
 use super::{Reply, RequestContext, code};
 use millrace_group::consumer::{
@@ -96,14 +98,9 @@ async fn process(
 
     let owner = ctx.state_owner();
     let growth = || coordinator.inspect(|groups| groups.heartbeat_growth(&owner, group, &input));
-    admit_member(ctx, &owner, growth).await.map_err(|code| {
-        if code != ErrorCode::GroupMaxSizeReached {
-            return code.into();
-        }
-        let message = "This principal's allowance of the broker's memory for group members is \
-             full; remove members or raise millrace.memory.bytes.";
-        GroupRejection::new(code, message)
-    })?;
+    admit_member(ctx, &owner, growth)
+        .await
+        .map_err(admission_rejection)?;
 
     coordinator
         .step(|state_machine, now, effects| {

@@ -1,4 +1,4 @@
-//! DeleteGroups: deletes empty groups and their committed offsets.
+//! DeleteGroups: deletes empty groups and their committed offsets or delivery state.
 
 use super::{Reply, RequestContext, text};
 use millrace_metadata::acls::{Operation, ResourceType};
@@ -30,10 +30,19 @@ pub async fn handle(
 
 async fn delete(ctx: &RequestContext, id: &GroupId) -> Result<(), ErrorCode> {
     ctx.authorize(Operation::Delete, ResourceType::Group, id)?;
-    ctx.change_group(
-        id,
-        |groups, effects| groups.delete(effects, id),
-        |_| "delete".to_owned(),
-    )
-    .await
+    let has_share_state = ctx
+        .change_group(
+            id,
+            |groups, _, effects| {
+                groups.delete(effects, id)?;
+                Ok(groups.share_group(id).is_ok())
+            },
+            |_| "delete".to_owned(),
+        )
+        .await?;
+
+    if has_share_state {
+        ctx.broker.groups.await_share_changes(id, |_| true).await?;
+    }
+    Ok(())
 }

@@ -43,6 +43,9 @@ denied! {
     AlterTopicPinRequest(_, error) => explain!(m::AlterTopicPinResponse, error);
     ReleasePrincipalRequest(_, error) => explain!(m::ReleasePrincipalResponse, error);
     ConsumerGroupHeartbeatRequest(_, error) => fail!(m::ConsumerGroupHeartbeatResponse, error);
+    ShareGroupHeartbeatRequest(_, error) => fail!(m::ShareGroupHeartbeatResponse, error);
+    AlterShareGroupOffsetsRequest(_, error) => explain!(m::AlterShareGroupOffsetsResponse, error);
+    DeleteShareGroupOffsetsRequest(_, error) => explain!(m::DeleteShareGroupOffsetsResponse, error);
     DescribeAclsRequest(_, error) => explain!(m::DescribeAclsResponse, error);
     DescribeBalancerRequest(_, error) => explain!(m::DescribeBalancerResponse, error);
     DescribeClientQuotasRequest(_, error) => explain!(m::DescribeClientQuotasResponse, error).with_entries(None);

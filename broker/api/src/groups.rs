@@ -67,6 +67,16 @@ pub async fn admit_member(
     ctx.broker.groups.admit_members(owner, growth.state_bytes)
 }
 
+/// Explains an error of [`admit_member`].
+pub fn admission_rejection(code: ErrorCode) -> GroupRejection {
+    if code != ErrorCode::GroupMaxSizeReached {
+        return code.into();
+    }
+    let message = "This principal's allowance of the broker's memory for group members is \
+         full; remove members or raise millrace.memory.bytes.";
+    GroupRejection::new(code, message)
+}
+
 pub fn client(ctx: &RequestContext) -> ClientInfo {
     ClientInfo {
         id: ctx.client_id.as_ref().map(name).unwrap_or_default(),

@@ -9,7 +9,9 @@ use millrace_config::name_limits::{
     GROUP_ID, INSTANCE_ID, MEMBER_ID, NameTooLong, PROTOCOL, RACK, TOPIC,
 };
 use millrace_group::consumer::JOIN_EPOCH;
-use millrace_wire::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest};
+use millrace_wire::messages::{
+    ConsumerGroupHeartbeatRequest, JoinGroupRequest, ShareGroupHeartbeatRequest,
+};
 
 /// A request with names that outlive it.
 pub(super) trait StoredNames: Denied {
@@ -58,6 +60,23 @@ impl StoredNames for JoinGroupRequest {
         self.protocols
             .iter()
             .try_for_each(|protocol| PROTOCOL.check(&protocol.name))
+    }
+}
+
+impl StoredNames for ShareGroupHeartbeatRequest {
+    fn check_names(&self) -> Result<(), NameTooLong> {
+        GROUP_ID.check(&self.group_id)?;
+        MEMBER_ID.check(&self.member_id)?;
+        RACK.check(self.rack_id.as_deref().unwrap_or(""))?;
+        self.subscribed_topic_names
+            .iter()
+            .flatten()
+            .try_for_each(|topic| TOPIC.check(topic))
+    }
+
+    fn rejected(&self, version: i16, error: ApiError) -> Self::Response {
+        self.denied(version, error.code)
+            .with_error_message(Some(text(error.message)))
     }
 }
 

@@ -74,7 +74,7 @@ async fn delete(
     };
     ctx.change_group(
         group,
-        |groups, effects| groups.delete_offsets(effects, group, partitions),
+        |groups, _, effects| groups.delete_offsets(effects, group, partitions),
         describe,
     )
     .await

@@ -208,9 +208,20 @@ apis! {
         [request(DescribeConfigs, Cluster)];
     DescribeTopicPartitions: DescribeTopicPartitionsRequest => describe_topic_partitions,
         [handler(Describe, Topic)];
+    ShareGroupHeartbeat: ShareGroupHeartbeatRequest => share_group_heartbeat,
+        [request(Read, Group, group_id), handler(Describe, Topic), names()];
+    ShareGroupDescribe: ShareGroupDescribeRequest => share_group_describe,
+        [handler(Describe, Group), handler(Describe, Topic)];
     AddRaftVoter: AddRaftVoterRequest => add_raft_voter, [request(Alter, Cluster)];
     RemoveRaftVoter: RemoveRaftVoterRequest => remove_raft_voter, [request(Alter, Cluster)];
     UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter, [request(ClusterAction, Cluster)];
+    DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest => describe_share_group_offsets,
+        [handler(Describe, Group), handler(Describe, Topic)];
+    AlterShareGroupOffsets: AlterShareGroupOffsetsRequest =>
+        alter_share_group_offsets after hosted_topics_barrier,
+        [request(Read, Group, group_id), handler(Read, Topic)];
+    DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest => delete_share_group_offsets,
+        [request(Delete, Group, group_id), handler(Read, Topic)];
     DescribeBalancer: DescribeBalancerRequest => describe_balancer, [request(Describe, Cluster)];
     AlterBrokerStates: AlterBrokerStatesRequest => alter_broker_states after metadata_barrier,
         [request(Alter, Cluster)];

@@ -130,11 +130,12 @@ struct Components {
     balancer: Balancer,
     snapshot_transfer: SnapshotTransfer,
     metadata_snapshots: Arc<MetadataSnapshots>,
-    transaction_handler: OnceLock<TransactionHandler>,
+    transaction_handler: OnceLock<CoordinatorHandler>,
+    share_state_handler: OnceLock<CoordinatorHandler>,
 }
 
-/// Handles another broker's transaction request, whose format belongs to the coordinator runtime.
-pub type TransactionHandler =
+/// Handles another broker's request whose format belongs to the coordinator runtime.
+pub type CoordinatorHandler =
     Box<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
 
 impl Cluster {
@@ -201,6 +202,7 @@ impl Cluster {
                 settings.peers.max_frame_bytes,
             )),
             transaction_handler: OnceLock::new(),
+            share_state_handler: OnceLock::new(),
             context,
             discovery,
             leadership,
@@ -431,7 +433,7 @@ impl Cluster {
     }
 
     /// Sets the handler for [`Cluster::transaction_request`]. Until then, responses are empty.
-    pub fn set_transaction_handler(&self, handler: TransactionHandler) {
+    pub fn set_transaction_handler(&self, handler: CoordinatorHandler) {
         // A broker starts its coordinators only once.
         let _ = self.components.transaction_handler.set(handler);
     }
@@ -444,6 +446,23 @@ impl Cluster {
     ) -> Result<Bytes, RpcError> {
         self.peers()
             .request(broker, dispatcher::TRANSACTION, body, timeout)
+            .await
+    }
+
+    /// Sets the handler for [`Cluster::share_state_request`]. Until then, responses are empty.
+    pub fn set_share_state_handler(&self, handler: CoordinatorHandler) {
+        // A broker starts its coordinators only once.
+        let _ = self.components.share_state_handler.set(handler);
+    }
+
+    pub async fn share_state_request(
+        &self,
+        broker: BrokerId,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RpcError> {
+        self.peers()
+            .request(broker, dispatcher::SHARE_STATE, body, timeout)
             .await
     }
 

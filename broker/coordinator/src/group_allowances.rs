@@ -48,11 +48,12 @@ impl GroupCoordinators {
     }
 
     /// Returns the label and the ledger of each pool, for metrics.
-    pub fn pools(&self) -> [(&'static str, Ledger); 3] {
+    pub fn pools(&self) -> [(&'static str, Ledger); 4] {
         [
             self.budgets.offsets.report(self.offset_usage()),
             self.budgets.pending.report(self.pending_usage()),
             self.budgets.members.report(self.member_usage()),
+            ("share_state_requests", self.share.requests.fullest()),
         ]
     }
 

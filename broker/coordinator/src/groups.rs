@@ -5,6 +5,7 @@ use super::coordinator::Coordinator;
 use super::group_allowances::GroupBudgets;
 use super::replication;
 use super::settings_cache::SettingsCache;
+use super::share::ShareRuntime;
 use super::slots::CoordinatorSlots;
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::MemoryPlan;
@@ -35,13 +36,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Loads and unloads coordinators as leadership changes, and routes each group to its coordinator.
 pub struct GroupCoordinators {
-    replicas: Replicas,
-    metadata: metadata::MetadataHandle,
+    pub(crate) replicas: Replicas,
+    pub(crate) metadata: metadata::MetadataHandle,
     /// The most recently seen metadata image and the catalog built from it.
     catalog: Mutex<(Arc<MetadataImage>, Arc<TopicCatalog>)>,
     settings_cache: Mutex<SettingsCache>,
     expiry_interval: Duration,
     pub(crate) budgets: GroupBudgets,
+    pub(crate) share: ShareRuntime,
     pub(crate) slots: CoordinatorSlots<GroupStateMachine>,
 }
 
@@ -60,11 +62,10 @@ impl GroupCoordinators {
             usize::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
         let image = metadata.image();
         let catalog = Arc::new(TopicCatalog::from_image(&image));
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
         let groups = Arc::new(GroupCoordinators {
-            budgets: GroupBudgets::new(
-                memory,
-                AllowanceRule::new(config.principal_allowance_percent),
-            ),
+            budgets: GroupBudgets::new(memory, rule),
+            share: ShareRuntime::new(rule),
             slots: CoordinatorSlots::new(
                 replicas.clone(),
                 ms(config.offsets_commit_timeout_ms.into()),
@@ -75,6 +76,7 @@ impl GroupCoordinators {
             expiry_interval: ms(config.offsets_retention_check_interval_ms),
             settings_cache: Mutex::new(SettingsCache::new(metadata.clone(), config)),
         });
+
         let replicated = replication::maintain_replication_factor(
             OFFSETS_TOPIC,
             metadata,
@@ -82,6 +84,13 @@ impl GroupCoordinators {
             replication_factor,
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(replicated));
+
+        groups.serve_share_requests();
+        let retries = groups.clone().retry_share_changes();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(retries));
+        let surveys = groups.clone().survey_share_groups();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(surveys));
+
         tasks.spawn(groups.clone().run(stop));
         groups
     }

@@ -21,6 +21,7 @@ pub mod offsets;
 pub mod pending;
 pub mod placement;
 pub mod settings;
+pub mod share;
 pub mod state_machine;
 #[cfg(test)]
 mod tests;

@@ -22,6 +22,7 @@ pub struct CoordinatorSettings {
     /// How long offsets are retained after their group becomes empty.
     pub offsets_retention_ms: i64,
     pub consumer: ConsumerSettings,
+    pub share: ShareSettings,
     /// Per-group overrides, by group ID.
     pub overrides: Arc<HashMap<Name, GroupOverrides>>,
 }
@@ -37,7 +38,15 @@ pub struct ConsumerSettings {
     pub migration: MigrationPolicy,
 }
 
-/// The timeouts and intervals of a consumer group.
+/// Settings for share groups (KIP-932).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareSettings {
+    /// Maximum number of members in a group.
+    pub max_size: usize,
+    pub timing: GroupTiming,
+}
+
+/// The timeouts and intervals of a consumer group or share group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupTiming {
     /// How long a member may go without a heartbeat before it is removed.
@@ -87,6 +96,12 @@ impl MigrationPolicy {
 /// The settings overridden for one group. Unset values fall back to the broker's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupOverrides {
+    pub consumer: TimingOverrides,
+    pub share: TimingOverrides,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TimingOverrides {
     pub session_timeout_ms: Option<u32>,
     pub heartbeat_interval_ms: Option<u32>,
     pub assignment_interval_ms: Option<u32>,
@@ -114,6 +129,7 @@ impl CoordinatorSettings {
             max_offset_metadata_bytes: non_negative(config.offset_metadata_max_bytes) as usize,
             offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
             consumer: ConsumerSettings::from_config(config),
+            share: ShareSettings::from_config(config),
             overrides: Arc::default(),
         }
     }
@@ -144,20 +160,48 @@ impl CoordinatorSettings {
         (settings, all_skipped)
     }
 
-    /// Returns the timing for a group, with its overrides applied.
+    /// Returns the timing for a consumer group, with its overrides applied.
     pub fn timing(&self, group: &str) -> GroupTiming {
         let overrides = self.overrides.get(group).copied().unwrap_or_default();
-        let defaults = self.consumer.timing;
+        overrides.consumer.applied_to(self.consumer.timing)
+    }
+
+    /// Returns the timing for a share group, with its overrides applied.
+    pub fn share_timing(&self, group: &str) -> GroupTiming {
+        let overrides = self.overrides.get(group).copied().unwrap_or_default();
+        overrides.share.applied_to(self.share.timing)
+    }
+}
+
+impl TimingOverrides {
+    fn applied_to(self, defaults: GroupTiming) -> GroupTiming {
         GroupTiming {
-            session_timeout_ms: overrides
+            session_timeout_ms: self
                 .session_timeout_ms
                 .unwrap_or(defaults.session_timeout_ms),
-            heartbeat_interval_ms: overrides
+            heartbeat_interval_ms: self
                 .heartbeat_interval_ms
                 .unwrap_or(defaults.heartbeat_interval_ms),
-            assignment_interval_ms: overrides
+            assignment_interval_ms: self
                 .assignment_interval_ms
                 .unwrap_or(defaults.assignment_interval_ms),
+        }
+    }
+}
+
+impl ShareSettings {
+    fn from_config(config: &BrokerConfig) -> ShareSettings {
+        let assignment_interval_ms = config
+            .group_share_assignment_interval_ms
+            .min(config.group_share_max_assignment_interval_ms)
+            .max(config.group_share_min_assignment_interval_ms);
+        ShareSettings {
+            max_size: non_negative(config.group_share_max_size) as usize,
+            timing: GroupTiming {
+                session_timeout_ms: non_negative(config.group_share_session_timeout_ms),
+                heartbeat_interval_ms: non_negative(config.group_share_heartbeat_interval_ms),
+                assignment_interval_ms: non_negative(assignment_interval_ms),
+            },
         }
     }
 }
@@ -194,9 +238,16 @@ impl GroupOverrides {
             u32::try_from(bounded).ok()
         };
         GroupOverrides {
-            session_timeout_ms: overrides("consumer.session.timeout.ms"),
-            heartbeat_interval_ms: overrides("consumer.heartbeat.interval.ms"),
-            assignment_interval_ms: overrides("consumer.assignment.interval.ms"),
+            consumer: TimingOverrides {
+                session_timeout_ms: overrides("consumer.session.timeout.ms"),
+                heartbeat_interval_ms: overrides("consumer.heartbeat.interval.ms"),
+                assignment_interval_ms: overrides("consumer.assignment.interval.ms"),
+            },
+            share: TimingOverrides {
+                session_timeout_ms: overrides("share.session.timeout.ms"),
+                heartbeat_interval_ms: overrides("share.heartbeat.interval.ms"),
+                assignment_interval_ms: overrides("share.assignment.interval.ms"),
+            },
         }
     }
 }

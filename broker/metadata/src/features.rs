@@ -13,8 +13,8 @@ use std::fmt;
 use std::sync::LazyLock;
 
 pub use millrace_wire::features::{
-    Feature, GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION, MillraceVersion, SUPPORTED,
-    TRANSACTION_VERSION,
+    Feature, GROUP_VERSION, METADATA_VERSION, MILLRACE_VERSION, MillraceVersion, SHARE_VERSION,
+    SUPPORTED, TRANSACTION_VERSION,
 };
 
 /// A level of `millrace.version` that stands in for the next release, so that one build can test
@@ -266,7 +266,7 @@ mod tests {
             "The levels supported by controller 7 are 30."
         );
         assert_eq!(
-            update_outcome("share.version", 2, up),
+            update_outcome("streams.version", 2, up),
             "This feature is unknown to controller 7."
         );
         assert_eq!(

@@ -48,6 +48,13 @@ pub const GROUP_VERSION: Feature = Feature {
     max: 1,
 };
 
+/// Level 1 enables share groups (KIP-932), and level 2 their dead-letter topics (KIP-1191).
+pub const SHARE_VERSION: Feature = Feature {
+    name: "share.version",
+    min: 0,
+    max: 2,
+};
+
 /// Level 2 tells clients to use the second transaction protocol (KIP-890). The broker itself picks
 /// the protocol by each request's version.
 pub const TRANSACTION_VERSION: Feature = Feature {
@@ -56,19 +63,16 @@ pub const TRANSACTION_VERSION: Feature = Feature {
     max: 2,
 };
 
-pub const SUPPORTED: [Feature; 4] = [
+pub const SUPPORTED: [Feature; 5] = [
     GROUP_VERSION,
     METADATA_VERSION,
     MILLRACE_VERSION,
+    SHARE_VERSION,
     TRANSACTION_VERSION,
 ];
 
 /// Kafka's features that this release lacks. Their level is always 0, which means disabled.
-pub const DISABLED: [&str; 3] = [
-    "eligible.leader.replicas.version",
-    "share.version",
-    "streams.version",
-];
+pub const DISABLED: [&str; 2] = ["eligible.leader.replicas.version", "streams.version"];
 
 pub fn find(name: &str) -> Option<Feature> {
     SUPPORTED.into_iter().find(|feature| feature.name == name)

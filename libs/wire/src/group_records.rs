@@ -21,6 +21,10 @@ pub const EXPIRE_TIMESTAMP_TAG: i32 = 10_000;
 /// The tag of an empty field that marks a [`GroupMetadataValue`] whose group must rebalance.
 pub const NEEDS_REBALANCE_TAG: i32 = 10_001;
 
+/// The tag of a share group's state epoch in a [`ShareGroupStatePartitionMetadataValue`], and of
+/// the pending changes in each of its topics.
+pub const SHARE_STATE_TAG: i32 = 10_004;
+
 macro_rules! group_records {
     ($($at:literal $name:ident = $kind:literal, $last:literal: $key:ident $value:ident;)*) => {
         /// A `__consumer_offsets` record. A value of `None` is a tombstone.

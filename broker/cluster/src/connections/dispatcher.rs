@@ -40,6 +40,7 @@ pub(crate) const BALANCER: u16 = 14;
 pub(crate) const LOG_RANGES: u16 = 15;
 pub(crate) const LEADER_CHANGES: u16 = 16;
 pub(crate) const SHUTDOWN_NOTICE: u16 = 17;
+pub(crate) const SHARE_STATE: u16 = 18;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -279,6 +280,13 @@ impl PeerHandler for Dispatcher {
                 }
                 TRANSACTION => {
                     let response = match cluster.transaction_handler.get() {
+                        Some(handler) => handler(body).await,
+                        None => Bytes::new(),
+                    };
+                    responder.send(response);
+                }
+                SHARE_STATE => {
+                    let response = match cluster.share_state_handler.get() {
                         Some(handler) => handler(body).await,
                         None => Bytes::new(),
                     };

@@ -149,13 +149,24 @@ metrics! {
         "Consumer groups coordinated by this broker, by state."
         ; "kafka.server:type=group-coordinator-metrics,name=group-count",
     GROUP_MEMBERS: Gauge "millrace_group_members" []
-        "Members of the groups that this broker coordinates.",
+        "Members of the consumer groups that this broker coordinates.",
     GROUP_LAG: Gauge "millrace_group_lag_records" ["group", "topic"]
         "Consumer lag: records between a group's committed offsets and the end of the topic's \
          partitions. The group's coordinator reports it.",
     GROUP_LAG_UNKNOWN: Gauge "millrace_group_lag_unknown_offsets" ["group", "topic"]
         "Committed offsets that millrace_group_lag_records leaves out, because the coordinator has \
          no in-sync replica of the partition and cannot reach a leader.",
+    SHARE_GROUPS: Gauge "millrace_share_groups" ["state"]
+        "Share groups coordinated by this broker, by state."
+        ; "kafka.server:type=group-coordinator-metrics,name=share-group-count",
+    SHARE_GROUP_MEMBERS: Gauge "millrace_share_group_members" []
+        "Members of the share groups that this broker coordinates.",
+    SHARE_GROUP_LAG: Gauge "millrace_share_group_lag_records" ["group", "topic"]
+        "Records that a share group has not finished. The group's coordinator asks the partitions' \
+         leaders every five seconds.",
+    SHARE_GROUP_LAG_UNKNOWN: Gauge "millrace_share_group_lag_unknown_partitions" ["group", "topic"]
+        "Partitions that millrace_share_group_lag_records leaves out, because their leader does \
+         not answer or has yet to create, reset or delete the group's state.",
     TRANSACTIONS: Gauge "millrace_transactions" ["state"]
         "Transactional IDs coordinated by this broker, by the state of their latest transaction. \
          Open transactions have the state Ongoing.",

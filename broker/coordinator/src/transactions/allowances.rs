@@ -1,14 +1,12 @@
 //! Each principal's allowance of the memory for transactions, and of the requests between brokers.
 
 use super::{COMPLETION_WAIT_TIMEOUT, TransactionCoordinators};
+use crate::peers::RequestPools;
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger, Pool, Reservation};
-use millrace_metadata::BrokerId;
 use millrace_transaction::{Partitions, Rejection, Usage};
 use millrace_wire::ErrorCode;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Semaphore;
@@ -41,10 +39,7 @@ pub(crate) struct TransactionBudgets {
 impl TransactionBudgets {
     pub fn new(memory: MemoryPlan, rule: AllowanceRule) -> TransactionBudgets {
         let bytes = memory.share(MemoryHolder::Transactions);
-        let requests = || RequestPools {
-            rule,
-            by_broker: Mutex::default(),
-        };
+        let requests = || RequestPools::new(MAX_REQUESTS_PER_BROKER, rule);
         TransactionBudgets {
             ids: StateBudget::new("transactional_ids", bytes / 4 * 3, rule),
             partitions: StateBudget::new("transaction_partitions", bytes, rule),
@@ -77,32 +72,6 @@ impl TransactionBudgets {
             Ok(reservation) if measure() <= 2 * bytes => Ok(Some(reservation)),
             _ => Err(Rejection::Completing),
         }
-    }
-}
-
-/// The requests in flight, with a pool for each broker so that a silent broker delays no other.
-pub(super) struct RequestPools {
-    rule: AllowanceRule,
-    by_broker: Mutex<BTreeMap<BrokerId, Pool>>,
-}
-
-impl RequestPools {
-    pub fn to(&self, broker: BrokerId) -> Pool {
-        let new = || Pool::new(MAX_REQUESTS_PER_BROKER, self.rule);
-        self.by_broker
-            .lock()
-            .entry(broker)
-            .or_insert_with(new)
-            .clone()
-    }
-
-    fn fullest(&self) -> Ledger {
-        let pools = self.by_broker.lock();
-        let fullest = pools.values().max_by_key(|pool| pool.used());
-        fullest.map_or(
-            Ledger::new(MAX_REQUESTS_PER_BROKER, self.rule),
-            Pool::ledger,
-        )
     }
 }
 

@@ -4,10 +4,11 @@
 //! **Invariant:** a prepared transaction's markers are retried until they are all written or the
 //! coordinator is unloaded. Its successor then starts over.
 
-use super::rpc::{RPC_TIMEOUT, Request};
+use super::rpc::Request;
 use super::{TransactionCoordinator, TransactionCoordinators};
 use crate::OFFSETS_TOPIC;
 use crate::coordinator::CommitBarrier;
+use crate::peers::{RPC_TIMEOUT, holder_of, leader_of};
 use futures_util::future::join_all;
 use millrace_common::ports::Ack;
 use millrace_limits::Holder;
@@ -99,7 +100,8 @@ impl TransactionCoordinators {
         let coordinator_epoch = leader_epoch_of(coordinator.term).unwrap_or(0);
         let mut backoff = MIN_RETRY_BACKOFF;
         let mut warned_at = Instant::now();
-        let holder = holder_of(coordinator, id);
+        let owner = coordinator.inspect(|transactions| Some(transactions.get(id)?.owner.clone()));
+        let holder = holder_of(&owner.unwrap_or_default());
 
         while !coordinator.has_failed() {
             self.remove_deleted(&mut remaining).await;
@@ -181,8 +183,9 @@ impl TransactionCoordinators {
         let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (name, indexes) in partitions {
             for index in indexes {
-                if let Some((broker, epoch)) =
-                    hosted.topic(name).and_then(|it| self.leader_of(it, *index))
+                if let Some((broker, epoch)) = hosted
+                    .topic(name)
+                    .and_then(|it| leader_of(&self.replicas, it, *index))
                 {
                     by_leader
                         .entry(broker)
@@ -315,14 +318,6 @@ impl TransactionCoordinators {
             }
         }
         result
-    }
-}
-
-/// Returns the holder that is charged for the markers of a transactional ID.
-fn holder_of(coordinator: &TransactionCoordinator, id: &str) -> Holder {
-    match coordinator.inspect(|transactions| Some(transactions.get(id)?.owner.clone())) {
-        Some(owner) if !owner.is_empty() => Holder::tenant(owner),
-        _ => Holder::administrator(Name::default()),
     }
 }
 

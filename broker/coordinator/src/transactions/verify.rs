@@ -3,6 +3,7 @@
 
 use super::rpc::Request;
 use super::{TRANSACTION_STATE_TOPIC, TransactionCoordinators};
+use crate::peers::leader_of;
 use millrace_group::placement::partition_of;
 use millrace_limits::Holder;
 use millrace_partition::PartitionView;
@@ -122,7 +123,7 @@ impl TransactionCoordinators {
         let hosted = self.replicas.hosted();
         let topic = hosted.topic(TRANSACTION_STATE_TOPIC).ok_or(unavailable)?;
         let partition = partition_of(&request.write.transactional_id, topic.partitions.len());
-        let (broker, _) = self.leader_of(topic, partition).ok_or(unavailable)?;
+        let (broker, _) = leader_of(&self.replicas, topic, partition).ok_or(unavailable)?;
         let response = if broker == self.replicas.cluster().me() {
             self.handle_verify(&request).await
         } else {

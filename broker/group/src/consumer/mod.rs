@@ -23,7 +23,7 @@ mod memory;
 mod migration;
 pub mod pattern;
 mod reconcile;
-mod record;
+pub(crate) mod record;
 mod target;
 
 pub use commit::CommitValidator;

@@ -22,11 +22,11 @@ use millrace_wire::group_records::{
 use millrace_wire::messages::StrBytes;
 use millrace_wire::owner_tag;
 
-fn text(name: &str) -> StrBytes {
+pub(crate) fn text(name: &str) -> StrBytes {
     StrBytes::from_string(name.to_owned())
 }
 
-fn name(text: &StrBytes) -> Name {
+pub(crate) fn name(text: &StrBytes) -> Name {
     Name::from(&**text)
 }
 

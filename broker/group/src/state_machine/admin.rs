@@ -1,5 +1,6 @@
 //! ListGroups, DescribeGroups, DeleteGroups.
 
+use super::share::share_group_rejection;
 use super::{Group, GroupStateMachine, not_found};
 use crate::classic::ClassicGroupState;
 use crate::effects::Effects;
@@ -51,6 +52,12 @@ impl GroupStateMachine {
                     state: group.state().name(),
                     kind: "consumer",
                 },
+                Group::Share(group) => GroupListing {
+                    id: id.clone(),
+                    protocol_type: "share".into(),
+                    state: group.state(),
+                    kind: "share",
+                },
             })
             .collect()
     }
@@ -65,6 +72,7 @@ impl GroupStateMachine {
                 );
                 return Err(GroupRejection::new(ErrorCode::GroupIdNotFound, message));
             }
+            Some(Group::Share(_)) => return Err(share_group_rejection(group)),
             None => return Err(not_found(group)),
         };
 
@@ -96,7 +104,8 @@ impl GroupStateMachine {
         })
     }
 
-    /// Deletes an empty group and its offsets.
+    /// Deletes an empty group and its offsets. A share group remains until the leaders of its
+    /// partitions have deleted its delivery state.
     pub fn delete(&mut self, effects: &mut Effects, group: &str) -> Result<(), ErrorCode> {
         let (id, group) = self
             .groups
@@ -107,6 +116,14 @@ impl GroupStateMachine {
         }
         let id = id.clone();
         let tombstones = group.tombstones(&id);
+
+        if let Some(Group::Share(group)) = self.groups.get_mut(&id) {
+            group.begin_deletion(effects);
+            if !group.is_deleted() {
+                return Ok(());
+            }
+        }
+
         self.delete_pending(effects, &id, self.pending.partitions(&id));
         self.offsets
             .remove_if(&id, &mut effects.records, |_, _, _| true);

@@ -78,6 +78,7 @@ impl GroupStateMachine {
         let catalog = self.catalog.clone();
         let validator = match self.group_with_context(now, effects, &id) {
             None => return Err(ErrorCode::UnknownServerError),
+            Some((Group::Share(_), _)) => return Err(ErrorCode::GroupIdNotFound),
             Some((Group::Classic(group), mut ctx)) => {
                 group.check_commit(&mut ctx, commit.identity, producer_id.is_some())?;
                 CommitValidator::AcceptAll
@@ -166,6 +167,7 @@ impl GroupStateMachine {
         let (id, group) = self
             .groups
             .get_key_value(group)
+            .filter(|(_, group)| group.as_share().is_none())
             .ok_or(ErrorCode::GroupIdNotFound)?;
         let uses_consumer_protocol = group.uses_consumer_protocol();
         if group.member_count() > 0 && !uses_consumer_protocol {

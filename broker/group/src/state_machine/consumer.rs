@@ -1,5 +1,6 @@
 //! ConsumerGroupHeartbeat and ConsumerGroupDescribe.
 
+use super::share::share_group_rejection;
 use super::{Group, GroupStateMachine, not_found};
 use crate::classic::{self, ClassicGroup, ClassicGroupState};
 use crate::consumer::{
@@ -71,6 +72,7 @@ impl GroupStateMachine {
         match self.groups.get(group) {
             Some(Group::Consumer(group)) => Ok(group.describe(&self.settings)),
             Some(Group::Classic(_)) => Err(not_consumer_group(group)),
+            Some(Group::Share(_)) => Err(share_group_rejection(group)),
             None => Err(not_found(group)),
         }
     }
@@ -120,6 +122,7 @@ impl GroupStateMachine {
         match self.groups.get_key_value(group) {
             Some((id, Group::Consumer(_))) => Ok(id.clone()),
             Some((_, Group::Classic(_))) => Err(not_consumer_group(group)),
+            Some((_, Group::Share(_))) => Err(share_group_rejection(group)),
             None => Err(not_found(group)),
         }
     }
@@ -135,6 +138,7 @@ impl GroupStateMachine {
     ) -> Result<(), GroupRejection> {
         match self.groups.get(group) {
             Some(Group::Consumer(_)) => return Ok(()),
+            Some(Group::Share(_)) => return Err(share_group_rejection(group)),
             Some(Group::Classic(classic)) => {
                 if classic.state() == ClassicGroupState::Empty && classic.has_no_pending_members() {
                     effects.records.push(classic::tombstone(group));

@@ -55,7 +55,8 @@ impl GroupStateMachine {
         let Some(group) = self.groups.get(id) else {
             return;
         };
-        if self.pending.has_group(id) {
+        // A share group never expires.
+        if self.pending.has_group(id) || group.as_share().is_some() {
             return;
         }
 

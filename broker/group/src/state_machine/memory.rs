@@ -39,6 +39,10 @@ impl GroupStateMachine {
                     group.measure_members(&self.catalog, usage);
                     group.has_had_commit
                 }
+                Group::Share(group) => {
+                    group.measure(usage);
+                    false
+                }
             };
             // A commit admits its group to the larger pool for offsets. If the group returned here when it
             // lost its offsets, its owner could exceed its allowance.
@@ -52,6 +56,7 @@ impl GroupStateMachine {
         match self.groups.get(group) {
             Some(Group::Classic(group)) => group.join_growth(holder, join),
             Some(Group::Consumer(group)) => group.join_growth(holder, join),
+            Some(Group::Share(_)) => MemberGrowth::default(),
             None => MemberGrowth {
                 state_bytes: group_bytes(group, holder.name())
                     + join.member_bytes(group)

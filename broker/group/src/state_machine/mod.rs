@@ -11,6 +11,7 @@ mod expiry;
 mod memory;
 mod release;
 mod replay;
+mod share;
 mod transaction;
 
 pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};
@@ -26,6 +27,7 @@ use super::effects::{Effects, JoinResult, SyncResult};
 use super::offsets::OffsetStore;
 use super::pending::PendingOffsets;
 use super::settings::CoordinatorSettings;
+use super::share::ShareGroup;
 use super::timers::{Timer, Timers};
 use super::{GroupRejection, Name, Now, StepContext};
 use millrace_wire::ErrorCode;
@@ -43,19 +45,28 @@ pub struct GroupStateMachine {
     timers: Timers,
 }
 
-/// A group of either protocol.
+/// A group of any type.
 #[derive(Debug)]
 pub enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
+    Share(ShareGroup),
 }
 
 impl Group {
+    pub fn as_share(&self) -> Option<&ShareGroup> {
+        match self {
+            Group::Share(group) => Some(group),
+            Group::Classic(_) | Group::Consumer(_) => None,
+        }
+    }
+
     /// Returns the state's name as Kafka's tools print it.
     pub fn state(&self) -> &'static str {
         match self {
             Group::Classic(group) => group.state().name(),
             Group::Consumer(group) => group.state().name(),
+            Group::Share(group) => group.state(),
         }
     }
 
@@ -63,6 +74,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.members().len(),
             Group::Consumer(group) => group.members().len(),
+            Group::Share(group) => group.members.len(),
         }
     }
 
@@ -70,6 +82,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.has_had_commit = true,
             Group::Consumer(group) => group.has_had_commit = true,
+            Group::Share(_) => {}
         }
     }
 
@@ -77,6 +90,7 @@ impl Group {
         match self {
             Group::Classic(group) => &group.owner,
             Group::Consumer(group) => &group.owner,
+            Group::Share(group) => &group.owner,
         }
     }
 
@@ -87,6 +101,7 @@ impl Group {
                 group.state() == classic::ClassicGroupState::Empty && group.has_no_pending_members()
             }
             Group::Consumer(group) => group.state() == GroupState::Empty,
+            Group::Share(group) => group.members.is_empty(),
         }
     }
 
@@ -95,6 +110,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.uses_consumer_protocol(),
             Group::Consumer(_) => true,
+            Group::Share(_) => false,
         }
     }
 
@@ -103,6 +119,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.subscribed_topics(),
             Group::Consumer(group) => Some(group.subscribed_topics()),
+            Group::Share(_) => None,
         }
     }
 
@@ -111,6 +128,7 @@ impl Group {
         match self {
             Group::Classic(_) => vec![classic::tombstone(id)],
             Group::Consumer(group) => group.tombstones(),
+            Group::Share(group) => group.tombstones(),
         }
     }
 }
@@ -187,6 +205,10 @@ impl GroupStateMachine {
 
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.join(&mut ctx, join),
+            Some((Group::Share(_), _)) => {
+                let error = ErrorCode::InconsistentGroupProtocol;
+                effects.respond_to_join(join.ticket, JoinResult::failed(error, join.member_id));
+            }
             _ => {
                 let response = JoinResult::failed(ErrorCode::UnknownMemberId, join.member_id);
                 effects.respond_to_join(join.ticket, response);
@@ -198,7 +220,7 @@ impl GroupStateMachine {
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.sync(&mut ctx, sync),
             Some((Group::Consumer(group), mut ctx)) => group.sync(&mut ctx, &sync),
-            None => {
+            Some((Group::Share(_), _)) | None => {
                 effects.respond_to_sync(sync.ticket, SyncResult::failed(ErrorCode::UnknownMemberId))
             }
         }
@@ -214,7 +236,7 @@ impl GroupStateMachine {
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.heartbeat(&mut ctx, identity),
             Some((Group::Consumer(group), mut ctx)) => group.classic_heartbeat(&mut ctx, identity),
-            None => Err(ErrorCode::UnknownMemberId),
+            Some((Group::Share(_), _)) | None => Err(ErrorCode::UnknownMemberId),
         }
     }
 
@@ -233,7 +255,7 @@ impl GroupStateMachine {
                 self.maybe_downgrade(now, effects, &id);
                 Ok(results)
             }
-            None => Err(ErrorCode::UnknownMemberId),
+            Some((Group::Share(_), _)) | None => Err(ErrorCode::UnknownMemberId),
         }
     }
 
@@ -263,6 +285,11 @@ impl GroupStateMachine {
 
             match self.group_with_context(now, effects, group) {
                 None => {}
+                Some((Group::Share(group), mut ctx)) => {
+                    if let Timer::Session { member, .. } = &timer {
+                        group.remove_members(&mut ctx, std::slice::from_ref(member));
+                    }
+                }
                 Some((Group::Classic(group), mut ctx)) => match &timer {
                     Timer::Session { member, .. } => group.session_timed_out(&mut ctx, member),
                     Timer::Pending { member, .. } => group.pending_timed_out(&mut ctx, member),

@@ -5,6 +5,7 @@
 
 use super::{Group, GroupStateMachine};
 use crate::effects::Effects;
+use crate::share::ShareGroup;
 use crate::{Name, Now};
 use std::collections::HashMap;
 
@@ -26,6 +27,11 @@ impl Group {
             Group::Consumer(group) => group
                 .members()
                 .map(|member| (&member.id, &member.metadata.client.owner))
+                .collect(),
+            Group::Share(group) => group
+                .members
+                .iter()
+                .map(|(id, member)| (id, &member.client.owner))
                 .collect(),
         }
     }
@@ -124,6 +130,7 @@ impl GroupStateMachine {
             _ if members.is_empty() => return 0,
             Group::Classic(group) => group.remove_members(&mut ctx, &members),
             Group::Consumer(group) => group.remove_members(&mut ctx, &members),
+            Group::Share(group) => group.remove_members(&mut ctx, &members),
         }
         self.maybe_downgrade(now, effects, id);
         members.len()
@@ -135,7 +142,8 @@ impl GroupStateMachine {
             .count()
     }
 
-    /// Returns the owner of each committed and pending offset of a group.
+    /// Returns the owner of each committed and pending offset of a group, or of each start offset
+    /// of a share group.
     fn offset_owners(&self, id: &str) -> impl Iterator<Item = &Name> {
         let committed = self
             .offsets
@@ -144,6 +152,10 @@ impl GroupStateMachine {
             .flatten()
             .flat_map(|(_, partitions)| partitions.values());
         let pending = self.pending.offsets(id).map(|(_, offset)| offset);
-        committed.chain(pending).map(|offset| &offset.owner)
+        let share_group = self.groups.get(id).and_then(Group::as_share);
+        committed
+            .chain(pending)
+            .map(|offset| &offset.owner)
+            .chain(share_group.into_iter().flat_map(ShareGroup::state_owners))
     }
 }

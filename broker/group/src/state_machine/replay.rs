@@ -4,6 +4,7 @@ use super::{Group, GroupStateMachine};
 use crate::classic::ClassicGroup;
 use crate::consumer::ConsumerGroup;
 use crate::effects::Effects;
+use crate::share::ShareGroup;
 use crate::{Name, Now, StepContext};
 use millrace_wire::group_records::GroupRecord;
 use millrace_wire::owner_tag;
@@ -13,6 +14,9 @@ impl GroupStateMachine {
     pub fn replay(&mut self, record: &GroupRecord) {
         if let Some(group) = ConsumerGroup::group_id_of(record) {
             return self.replay_consumer(&Name::from(group), record);
+        }
+        if let Some((id, has_value)) = ShareGroup::identify(record) {
+            return self.replay_share(&id, has_value, record);
         }
 
         match record {
@@ -104,6 +108,7 @@ impl GroupStateMachine {
             match group {
                 Group::Classic(group) => group.resume(&mut ctx),
                 Group::Consumer(group) => group.resume(&mut ctx),
+                Group::Share(group) => group.resume(&mut ctx),
             }
         }
     }

@@ -25,7 +25,7 @@ use crate::catalog::{TopicCatalog, TopicInfo};
 use crate::classic::{ClientInfo, JoinParams, LeavingMember, MemberIdentity, SyncParams};
 use crate::consumer::{HeartbeatParams, HeartbeatResult, JOIN_EPOCH, LeaveParams, Partitions};
 use crate::effects::{DeferredResponse, Effects, Ticket};
-use crate::settings::{ConsumerSettings, CoordinatorSettings};
+use crate::settings::{ConsumerSettings, CoordinatorSettings, ShareSettings};
 use crate::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
 use crate::{GroupRejection, Name, Now};
 use bytes::Bytes;
@@ -63,6 +63,10 @@ pub fn settings() -> CoordinatorSettings {
         max_offset_metadata_bytes: 8,
         offsets_retention_ms: 1_000_000,
         consumer: ConsumerSettings::default(),
+        share: ShareSettings {
+            max_size: 3,
+            timing: ConsumerSettings::default().timing,
+        },
         overrides: Arc::default(),
     }
 }
@@ -402,7 +406,7 @@ impl Harness {
     }
 
     /// Formats partitions as `t/0,2`, using the names in the catalog.
-    fn format_partitions(&self, partitions: &Partitions) -> String {
+    pub fn format_partitions(&self, partitions: &Partitions) -> String {
         let topics = partitions.iter().map(|(id, partitions)| {
             let topic = self.state_machine.catalog().topic_by_id(id);
             let name = topic.map_or_else(|| "?".to_owned(), |topic| topic.name.to_string());

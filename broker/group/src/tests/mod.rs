@@ -13,3 +13,4 @@ mod patterns;
 mod pending_rebalance;
 mod principals;
 mod replay;
+mod share;

@@ -86,6 +86,7 @@ pub fn all(
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
         super::groups::groups(&mut families, &broker, remote);
+        super::groups::share_groups(&mut families, &broker);
         super::transactions::transactions(&mut families, &broker);
         super::clients::clients(&mut families, &broker);
         directories(&mut families, &broker);

@@ -1,4 +1,4 @@
-//! Consumer group metrics.
+//! Metrics of consumer groups and share groups.
 //!
 //! Only a group's coordinator has its committed offsets, so the coordinator reports the whole lag.
 //! It takes a partition's end from its own replica if that is in sync. For the other partitions, a
@@ -43,7 +43,10 @@ pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker, remote: &Remote
     let mut members = 0;
     for coordinator in broker.groups.ready() {
         coordinator.inspect(|state_machine| {
-            for group in state_machine.groups() {
+            for group in state_machine
+                .groups()
+                .filter(|group| group.as_share().is_none())
+            {
                 *states.entry(group.state()).or_default() += 1;
                 members += group.member_count() as u64;
             }
@@ -74,6 +77,48 @@ pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker, remote: &Remote
         ),
         MetricFamily::new(&table::GROUP_LAG, bounded(lags, max_series)),
         MetricFamily::new(&table::GROUP_LAG_UNKNOWN, bounded(unknown, max_series)),
+    ]);
+}
+
+pub fn share_groups(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let mut states = BTreeMap::from([("Empty", 0_u64), ("Stable", 0)]);
+    let mut members = 0;
+    for coordinator in broker.groups.ready() {
+        coordinator.inspect(|state_machine| {
+            for group in state_machine.share_groups() {
+                *states.entry(group.state()).or_default() += 1;
+                members += group.members.len() as u64;
+            }
+        });
+    }
+    let states = states
+        .into_iter()
+        .map(|(state, count)| (vec![state.to_owned()], MetricValue::Integer(count)));
+
+    // A topic for which no leader answered has no series, instead of a lag of 0.
+    let mut lags = BTreeMap::new();
+    let mut unknown = BTreeMap::new();
+    for (key, lag) in broker.groups.share_lags() {
+        if lag.unknown_partitions > 0 {
+            unknown.insert(key.clone(), lag.unknown_partitions);
+        }
+        if lag.unknown_partitions == 0 || lag.records > 0 {
+            lags.insert(key, lag.records);
+        }
+    }
+
+    let max_series = broker.static_config.metrics_max_group_topics;
+    families.extend([
+        MetricFamily::new(&table::SHARE_GROUPS, states),
+        MetricFamily::new(
+            &table::SHARE_GROUP_MEMBERS,
+            [(Vec::new(), MetricValue::Integer(members))],
+        ),
+        MetricFamily::new(&table::SHARE_GROUP_LAG, bounded(lags, max_series)),
+        MetricFamily::new(
+            &table::SHARE_GROUP_LAG_UNKNOWN,
+            bounded(unknown, max_series),
+        ),
     ]);
 }
 

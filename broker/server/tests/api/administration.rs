@@ -171,6 +171,7 @@ async fn only_supported_features_are_advertised() {
         feature("group.version", 1),
         feature("metadata.version", 30),
         feature("millrace.version", latest),
+        feature("share.version", 2),
         feature("transaction.version", 2),
     ];
     let (supported, finalized, epoch) = features(&mut client, 3).await;
@@ -191,6 +192,7 @@ async fn only_supported_features_are_advertised() {
             group_feature,
             ("metadata.version".to_owned(), 30, 30),
             ("millrace.version".to_owned(), 1, latest),
+            ("share.version".to_owned(), 0, 2),
             ("transaction.version".to_owned(), 0, 2)
         ]
     );
@@ -199,6 +201,17 @@ async fn only_supported_features_are_advertised() {
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_groups_require_share_version() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    update_feature(&mut client, 1, "share.version", 0, SAFE_DOWNGRADE, false).await;
+
+    let joined = crate::share_groups::heartbeat(&mut client, "t", 0).await;
+    assert_eq!(error(joined.error_code), ErrorCode::UnsupportedVersion);
+    assert_eq!(joined.error_message, None);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_groups_require_group_version() {
@@ -311,7 +324,7 @@ async fn invalid_feature_updates_are_rejected() {
         ),
         (
             2,
-            "share.version",
+            "streams.version",
             2,
             UPGRADE,
             "This feature is unknown to controller 1.",

@@ -145,10 +145,10 @@ fn format_validates_and_stores_feature_levels() {
     }
     node.check(
         &format!(
-            "-t {ID} --feature millrace.version=1 -f transaction.version=1 -f share.version=1"
+            "-t {ID} --feature millrace.version=1 -f transaction.version=1 -f streams.version=1"
         ),
         expect![[r#"
-            Ignoring share.version, which has no effect in Millrace.
+            Ignoring streams.version, which has no effect in Millrace.
             Formatting metadata directory DIR/a.
             Formatting data directory DIR/b.
         "#]],

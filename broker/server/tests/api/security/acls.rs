@@ -5,6 +5,7 @@ use super::{connect_as, start};
 use crate::harness::{
     Broker, Client, batch, error, fetch_request, name, text, wait_for_coordinator,
 };
+use crate::share_groups;
 use millrace_metadata::acls::Operation::{Read, Write};
 use millrace_metadata::acls::ResourceType::{Group, Topic};
 use millrace_wire::ErrorCode::{self, TopicAuthorizationFailed};
@@ -54,6 +55,33 @@ async fn acls_are_enforced_after_a_restart() {
         TopicAuthorizationFailed
     );
     assert_eq!(alice.values("open", 0, 0).await, ["v"]);
+}
+
+#[tokio::test]
+async fn share_group_offsets_of_hidden_topics_are_protected() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    wait_for_coordinator(&mut admin, "g").await;
+    assert_eq!(
+        share_groups::reset(&mut admin, "hidden", 0).await,
+        ErrorCode::None
+    );
+    assert_eq!(
+        share_groups::reset(&mut alice, "open", 0).await,
+        ErrorCode::GroupAuthorizationFailed
+    );
+
+    admin.allow("alice", Read, Group, "g").await;
+    assert!(share_groups::offsets(&mut alice).await.is_empty());
+    assert_eq!(
+        share_groups::reset(&mut alice, "hidden", 0).await,
+        TopicAuthorizationFailed
+    );
+    let joined = share_groups::heartbeat(&mut alice, "hidden", 0).await;
+    assert_eq!(error(joined.error_code), TopicAuthorizationFailed);
+    assert_eq!(
+        share_groups::delete_offsets(&mut alice, "open").await,
+        ErrorCode::GroupAuthorizationFailed
+    );
 }
 
 #[tokio::test]
