@@ -200,7 +200,12 @@ impl FieldValues for ExtremeValues {
         };
         let mut text = match (name, index) {
             // These would make the broker reject the request before it does any work.
-            ("MemberId", None) if self.case.api != ApiKey::ConsumerGroupHeartbeat => {
+            ("MemberId", None)
+                if !matches!(
+                    self.case.api,
+                    ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat
+                ) =>
+            {
                 return Some(String::new());
             }
             ("GroupInstanceId" | "ServerAssignor" | "TransactionalId", None) if is_nullable => {
