@@ -314,8 +314,8 @@ fn membership_changes_keep_a_live_majority_and_finish_or_name_their_blocker() {
 
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
 /// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_ADMINISTRATION`,
-/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS`, `MILLRACE_TIERED` or `MILLRACE_QUEUES` (the
-/// share group) for those scenarios.
+/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS`, `MILLRACE_TIERED` or `MILLRACE_QUEUES`
+/// (the share group) for those scenarios.
 ///
 /// Without a seed, checks determinism by running several seeds twice and comparing their traces.
 #[test]
