@@ -6,9 +6,9 @@ use super::topics::duplicates;
 use super::work::Executor;
 use super::{RequestContext, disable_tiering, loggers};
 use millrace_config::{
-    ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
-    DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, name_limits, table,
-    topic_name,
+    ClientMetricsError, ClientMetricsSettings, ConfigChange, DEAD_LETTER_COPY_CONFIG,
+    DEAD_LETTER_TOPIC_CONFIG, DynamicConfigError, DynamicLevel, DynamicSettings, GroupSettings,
+    TopicConfigError, TopicSettings, name_limits, table, topic_name,
 };
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::remote::{DELETE_ON_DISABLE_CONFIG, ENABLE_CONFIG};
@@ -430,6 +430,17 @@ fn plan_group(
         .alter(alteration.changes.list(), &ctx.broker.config())
         .map_err(|error| ApiError::new(ErrorCode::InvalidConfig, error.to_string()))?;
     let after = owned(altered.iter());
+
+    // The broker writes dead letters on behalf of the principal that configures them.
+    let changes_dead_letters = [DEAD_LETTER_TOPIC_CONFIG, DEAD_LETTER_COPY_CONFIG]
+        .into_iter()
+        .any(|config| before.get(config) != after.get(config));
+    if changes_dead_letters
+        && let Some(topic) = after.get(DEAD_LETTER_TOPIC_CONFIG)
+        && !topic.is_empty()
+    {
+        ctx.authorize(Operation::Write, ResourceType::Topic, topic)?;
+    }
     Ok((resource, before, after))
 }
 

@@ -8,7 +8,7 @@ use millrace_metadata as metadata;
 use millrace_partition::{PartitionRejection, ProducerRejection};
 use millrace_raft::RaftError;
 use millrace_replica::{AppendError, ReadError};
-use millrace_share::ShareRejection;
+use millrace_share::{AcknowledgeError, ShareRejection};
 use millrace_storage as storage;
 use millrace_wire::ErrorCode;
 
@@ -67,6 +67,18 @@ impl From<AppendError> for ApiError {
 impl From<RaftError<PartitionRejection>> for ApiError {
     fn from(failure: RaftError<PartitionRejection>) -> ApiError {
         ApiError::new(failure_code(&failure, partition_code), failure.to_string())
+    }
+}
+
+impl From<AcknowledgeError> for ApiError {
+    fn from(error: AcknowledgeError) -> ApiError {
+        let code = match error {
+            AcknowledgeError::Malformed | AcknowledgeError::BeyondDelivered => {
+                ErrorCode::InvalidRequest
+            }
+            AcknowledgeError::NotHeld => ErrorCode::InvalidRecordState,
+        };
+        ApiError::new(code, error.to_string())
     }
 }
 

@@ -9,6 +9,7 @@ use super::metadata_changes;
 use super::net::ConnectionLimits;
 use super::pools;
 use super::raft_commands::MAX_RAFT_COMMANDS;
+use super::share::ShareService;
 use super::throttle::Quotas;
 use super::work::WorkPools;
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
@@ -73,6 +74,7 @@ pub struct Broker {
     /// Rate-limits log lines about slow requests, rejected names and failed auto-creation of topics.
     pub(super) log_limiter: LogLimiter,
     pub sessions: FetchSessions,
+    pub share: ShareService,
     pub(super) producer_ids: ProducerIds,
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
@@ -103,6 +105,7 @@ impl Broker {
             metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),
             metadata_barriers: Pool::new(metadata_barrier::MAX_BARRIERS, rule),
             raft_commands: Pool::new(MAX_RAFT_COMMANDS, rule),
+            share: ShareService::new(config, parts.memory.plan, rule),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,

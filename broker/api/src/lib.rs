@@ -86,6 +86,9 @@ mod response_errors;
 mod response_frame;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod share;
+mod share_acknowledge;
+mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
 mod sync_group;
@@ -105,6 +108,7 @@ pub use broker::{Broker, BrokerParts};
 pub use fetch::ReadAhead;
 pub use memory::{MemoryPools, request_cost};
 pub use produce::DeferredAppends;
+pub use share::{ShareService, ShareStats, run_share_delivery};
 pub use table::SERVED;
 pub use throttle::{Mute, watch_quotas as follow_quotas};
 
@@ -144,7 +148,8 @@ pub struct Caller {
     pub anonymous_name: Option<Arc<str>>,
     /// Present on a SASL listener.
     pub sasl: Option<tokio::sync::Mutex<SaslSession>>,
-    /// Once this is canceled, the connection sends its pending responses and closes.
+    /// Once this is canceled, the connection sends its pending responses and closes. The connection
+    /// also cancels it when the client disconnects.
     pub closing: CancellationToken,
     /// Cancels the connection's `ended` token when this struct is dropped. The connection and every
     /// running request handler share the struct, so a release of the principal can wait for them.

@@ -79,7 +79,9 @@ impl MemoryPools {
 
     pub(crate) fn for_api(&self, api_key: i16) -> &RequestPools {
         match ApiKey::try_from(api_key) {
-            Ok(ApiKey::Produce | ApiKey::Fetch) => &self.data,
+            Ok(ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge) => {
+                &self.data
+            }
             _ => &self.control,
         }
     }
@@ -137,7 +139,7 @@ pub fn request_cost(api: ApiKey, shape: &MessageShape) -> usize {
         | ApiKey::DeleteRecords
         | ApiKey::DeleteTopics
         | ApiKey::ElectLeaders => 1536,
-        ApiKey::Produce | ApiKey::Fetch => 1024,
+        ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => 1024,
         // This handler skips repeated partitions and reserves memory for its response itself.
         ApiKey::OffsetFetch => 128,
         _ => 512,
@@ -258,6 +260,11 @@ impl RequestContext {
             .reserve(&self.memory_holder, bytes)
             .await;
         self.memory.lock().records = SizedReservation::new(reservation, bytes);
+    }
+
+    /// Releases the memory from [`Self::reserve_records`], so that the request may reserve again.
+    pub(crate) fn release_records(&self) {
+        self.memory.lock().records = SizedReservation::default();
     }
 
     /// Releases all but `bytes` of the memory for the records of a Fetch response.

@@ -3,7 +3,7 @@
 
 use super::{Broker, RequestContext};
 use futures_util::future::join_all;
-use millrace_limits::Ledger;
+use millrace_limits::{Holder, Ledger};
 use std::time::Duration;
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
@@ -27,6 +27,7 @@ impl Broker {
         let mut pools = self.memory.pools();
         pools.extend(self.connections.pools(&self.config()));
         pools.extend(self.sessions.pools());
+        pools.extend(self.share.pools());
         pools.extend(self.quotas.limiter.pools(self.quotas.now_ms()));
         pools.push(("disk_reads", self.disk_reads.ledger()));
         pools.push(("metadata_barriers", self.metadata_barriers.ledger()));
@@ -52,19 +53,28 @@ impl Broker {
             has_running_requests: waited.is_err(),
         }
     }
-}
 
-impl RequestContext {
-    /// Runs `read` on a blocking thread, within the caller's allowance of these threads.
+    /// Runs `read` on a blocking thread, within the holder's allowance of these threads.
     pub(crate) async fn read_from_disk<T: Send + 'static>(
         &self,
+        holder: &Holder,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        let thread = self.broker.disk_reads.reserve(&self.memory_holder, 1).await;
+        let thread = self.disk_reads.reserve(holder, 1).await;
         let task = tokio::task::spawn_blocking(move || {
             let _thread = thread;
             read()
         });
         task.await
+    }
+}
+
+impl RequestContext {
+    /// Runs [`Broker::read_from_disk`] for the caller.
+    pub(crate) async fn read_from_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        self.broker.read_from_disk(&self.memory_holder, read).await
     }
 }

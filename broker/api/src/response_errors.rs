@@ -89,6 +89,8 @@ error_codes! {
     RemoveRaftVoterResponse: error_code;
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;
+    ShareAcknowledgeResponse: error_code, responses.partitions.error_code;
+    ShareFetchResponse: error_code, responses.partitions.error_code, responses.partitions.acknowledge_error_code;
     ShareGroupDescribeResponse: groups.error_code;
     ShareGroupHeartbeatResponse: error_code;
     SyncGroupResponse: error_code;

@@ -156,7 +156,7 @@ apis! {
          handler(DescribeConfigs, Cluster)];
     AlterConfigs: AlterConfigsRequest => alter_configs,
         [handler(AlterConfigs, Topic), handler(AlterConfigs, Group),
-         handler(AlterConfigs, Cluster)];
+         handler(AlterConfigs, Cluster), handler(Write, Topic)];
     AlterReplicaLogDirs: AlterReplicaLogDirsRequest => alter_replica_log_dirs,
         [request(Alter, Cluster)];
     DescribeLogDirs: DescribeLogDirsRequest => describe_log_dirs, [request(Describe, Cluster)];
@@ -168,7 +168,7 @@ apis! {
         [request(Alter, Cluster)];
     IncrementalAlterConfigs: IncrementalAlterConfigsRequest => incremental_alter_configs,
         [handler(AlterConfigs, Topic), handler(AlterConfigs, Group),
-         handler(AlterConfigs, Cluster)];
+         handler(AlterConfigs, Cluster), handler(Write, Topic)];
     AlterPartitionReassignments: AlterPartitionReassignmentsRequest =>
         alter_partition_reassignments after metadata_barrier,
         [request(Alter, Cluster)];
@@ -212,6 +212,9 @@ apis! {
         [request(Read, Group, group_id), handler(Describe, Topic), names()];
     ShareGroupDescribe: ShareGroupDescribeRequest => share_group_describe,
         [handler(Describe, Group), handler(Describe, Topic)];
+    ShareFetch: ShareFetchRequest => share_fetch, [handler(Read, Group), handler(Read, Topic)];
+    ShareAcknowledge: ShareAcknowledgeRequest => share_acknowledge,
+        [handler(Read, Group), handler(Read, Topic)];
     AddRaftVoter: AddRaftVoterRequest => add_raft_voter, [request(Alter, Cluster)];
     RemoveRaftVoter: RemoveRaftVoterRequest => remove_raft_voter, [request(Alter, Cluster)];
     UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter, [request(ClusterAction, Cluster)];

@@ -499,6 +499,8 @@ throttled! {
     PushTelemetryResponse,
     ReleasePrincipalResponse,
     RemoveRaftVoterResponse,
+    ShareAcknowledgeResponse,
+    ShareFetchResponse,
     ShareGroupDescribeResponse,
     ShareGroupHeartbeatResponse,
     SyncGroupResponse,

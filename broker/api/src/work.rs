@@ -34,7 +34,7 @@ const LOOKUP_THREADS: usize = 4;
 /// can occupy the threads that handle requests.
 pub struct WorkPools {
     requests: WorkPool,
-    lookups: WorkPool,
+    pub(crate) lookups: WorkPool,
     pub(crate) logins: WorkPool,
 }
 
@@ -88,6 +88,8 @@ fn is_inline(api: ApiKey) -> bool {
             | ApiKey::OffsetForLeaderEpoch
             | ApiKey::Produce
             | ApiKey::SaslHandshake
+            | ApiKey::ShareAcknowledge
+            | ApiKey::ShareFetch
             | ApiKey::SyncGroup
             | ApiKey::TxnOffsetCommit
     )

@@ -130,11 +130,12 @@ struct Components {
     balancer: Balancer,
     snapshot_transfer: SnapshotTransfer,
     metadata_snapshots: Arc<MetadataSnapshots>,
+    dead_letter_handler: OnceLock<CoordinatorHandler>,
     transaction_handler: OnceLock<CoordinatorHandler>,
     share_state_handler: OnceLock<CoordinatorHandler>,
 }
 
-/// Handles another broker's request whose format belongs to the coordinator runtime.
+/// Handles another broker's request whose format belongs to a higher layer.
 pub type CoordinatorHandler =
     Box<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
 
@@ -201,6 +202,7 @@ impl Cluster {
                 context.clone(),
                 settings.peers.max_frame_bytes,
             )),
+            dead_letter_handler: OnceLock::new(),
             transaction_handler: OnceLock::new(),
             share_state_handler: OnceLock::new(),
             context,
@@ -463,6 +465,23 @@ impl Cluster {
     ) -> Result<Bytes, RpcError> {
         self.peers()
             .request(broker, dispatcher::SHARE_STATE, body, timeout)
+            .await
+    }
+
+    /// Sets the handler for [`Cluster::dead_letter_request`]. Until then, responses are empty.
+    pub fn set_dead_letter_handler(&self, handler: CoordinatorHandler) {
+        // A broker sets this handler only once.
+        let _ = self.components.dead_letter_handler.set(handler);
+    }
+
+    pub async fn dead_letter_request(
+        &self,
+        broker: BrokerId,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RpcError> {
+        self.peers()
+            .bulk_request(broker, dispatcher::DEAD_LETTERS, body, timeout)
             .await
     }
 

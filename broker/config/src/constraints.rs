@@ -34,6 +34,55 @@ const LESS_OR_EQUAL: &[(&str, &str)] = &[
         "group.consumer.max.assignment.interval.ms",
     ),
     (
+        "group.share.min.heartbeat.interval.ms",
+        "group.share.heartbeat.interval.ms",
+    ),
+    (
+        "group.share.heartbeat.interval.ms",
+        "group.share.max.heartbeat.interval.ms",
+    ),
+    (
+        "group.share.min.session.timeout.ms",
+        "group.share.session.timeout.ms",
+    ),
+    (
+        "group.share.session.timeout.ms",
+        "group.share.max.session.timeout.ms",
+    ),
+    (
+        "group.share.min.record.lock.duration.ms",
+        "group.share.record.lock.duration.ms",
+    ),
+    (
+        "group.share.record.lock.duration.ms",
+        "group.share.max.record.lock.duration.ms",
+    ),
+    (
+        "group.share.min.delivery.count.limit",
+        "group.share.delivery.count.limit",
+    ),
+    (
+        "group.share.delivery.count.limit",
+        "group.share.max.delivery.count.limit",
+    ),
+    (
+        "group.share.min.partition.max.record.locks",
+        "group.share.partition.max.record.locks",
+    ),
+    (
+        "group.share.partition.max.record.locks",
+        "group.share.max.partition.max.record.locks",
+    ),
+    (
+        "group.share.min.assignment.interval.ms",
+        "group.share.assignment.interval.ms",
+    ),
+    (
+        "group.share.assignment.interval.ms",
+        "group.share.max.assignment.interval.ms",
+    ),
+    ("group.share.max.size", "group.share.max.share.sessions"),
+    (
         "log.cleaner.min.compaction.lag.ms",
         "log.cleaner.max.compaction.lag.ms",
     ),
@@ -43,10 +92,16 @@ const LESS_OR_EQUAL: &[(&str, &str)] = &[
 
 /// Pairs in which the first setting must be less than the second. With a heartbeat interval as long
 /// as the session timeout, every session would expire.
-const STRICTLY_LESS: &[(&str, &str)] = &[(
-    "group.consumer.heartbeat.interval.ms",
-    "group.consumer.session.timeout.ms",
-)];
+const STRICTLY_LESS: &[(&str, &str)] = &[
+    (
+        "group.consumer.heartbeat.interval.ms",
+        "group.consumer.session.timeout.ms",
+    ),
+    (
+        "group.share.heartbeat.interval.ms",
+        "group.share.session.timeout.ms",
+    ),
+];
 
 pub(super) fn check(reader: &mut SettingsReader<'_>) {
     for (low, high) in LESS_OR_EQUAL {

@@ -3,8 +3,9 @@
 use super::broker::BrokerConfig;
 use super::overrides::{ConfigChange, Overrides};
 use super::setting::Support;
-use super::table;
+use super::share_group::{AUTO_OFFSET_RESET, DEAD_LETTER_TOPIC_CONFIG, ShareOffsetReset};
 use super::value::{InvalidValue, Value};
+use super::{table, topic_name};
 
 /// A rejected change of group settings. All variants map to `INVALID_CONFIG`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +30,11 @@ pub enum GroupConfigError {
         longer: &'static str,
         shorter: &'static str,
     },
+    #[error("Invalid value for {name}: expected {expected}")]
+    Malformed {
+        name: &'static str,
+        expected: &'static str,
+    },
     #[error("{name} is not supported: {reason}")]
     Unsupported {
         name: &'static str,
@@ -38,14 +44,14 @@ pub enum GroupConfigError {
 
 /// Bounded group settings, each with the broker settings for its minimum and maximum. Listed in the
 /// order in which Kafka checks them.
-const RANGES: [(&str, &str, &str); 3] = [
+const RANGES: [(&str, &str, &str); 9] = [
     (
-        HEARTBEAT,
+        "consumer.heartbeat.interval.ms",
         "group.consumer.min.heartbeat.interval.ms",
         "group.consumer.max.heartbeat.interval.ms",
     ),
     (
-        SESSION,
+        "consumer.session.timeout.ms",
         "group.consumer.min.session.timeout.ms",
         "group.consumer.max.session.timeout.ms",
     ),
@@ -54,10 +60,46 @@ const RANGES: [(&str, &str, &str); 3] = [
         "group.consumer.min.assignment.interval.ms",
         "group.consumer.max.assignment.interval.ms",
     ),
+    (
+        "share.heartbeat.interval.ms",
+        "group.share.min.heartbeat.interval.ms",
+        "group.share.max.heartbeat.interval.ms",
+    ),
+    (
+        "share.session.timeout.ms",
+        "group.share.min.session.timeout.ms",
+        "group.share.max.session.timeout.ms",
+    ),
+    (
+        "share.record.lock.duration.ms",
+        "group.share.min.record.lock.duration.ms",
+        "group.share.max.record.lock.duration.ms",
+    ),
+    (
+        "share.delivery.count.limit",
+        "group.share.min.delivery.count.limit",
+        "group.share.max.delivery.count.limit",
+    ),
+    (
+        "share.partition.max.record.locks",
+        "group.share.min.partition.max.record.locks",
+        "group.share.max.partition.max.record.locks",
+    ),
+    (
+        "share.assignment.interval.ms",
+        "group.share.min.assignment.interval.ms",
+        "group.share.max.assignment.interval.ms",
+    ),
 ];
 
-const SESSION: &str = "consumer.session.timeout.ms";
-const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
+/// The session timeout and the heartbeat interval of each type of group.
+const SESSIONS: [(&str, &str); 2] = [
+    (
+        "consumer.session.timeout.ms",
+        "consumer.heartbeat.interval.ms",
+    ),
+    ("share.session.timeout.ms", "share.heartbeat.interval.ms"),
+];
 
 /// The settings overridden for one group. Each value is individually valid and in canonical form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -174,18 +216,32 @@ impl GroupSettings {
                 return Err(GroupConfigError::OutOfRange { name, min, max });
             }
         }
-        let session = self.number(SESSION);
-        let heartbeat = self.number(HEARTBEAT);
-        let is_set = session.is_some() || heartbeat.is_some();
-        let session =
-            session.unwrap_or_else(|| broker_number(broker, "group.consumer.session.timeout.ms"));
-        let heartbeat = heartbeat
-            .unwrap_or_else(|| broker_number(broker, "group.consumer.heartbeat.interval.ms"));
-        if is_set && session <= heartbeat {
-            return Err(GroupConfigError::NotLonger {
-                longer: SESSION,
-                shorter: HEARTBEAT,
-            });
+
+        let effective = |name: &str| {
+            self.number(name)
+                .unwrap_or_else(|| broker_number(broker, &format!("group.{name}")))
+        };
+        for (longer, shorter) in SESSIONS {
+            if effective(longer) <= effective(shorter) {
+                return Err(GroupConfigError::NotLonger { longer, shorter });
+            }
+        }
+        self.check_formats()
+    }
+
+    fn check_formats(&self) -> Result<(), GroupConfigError> {
+        let is_user_topic = |name: &str| topic_name::check(name).is_ok() && !name.starts_with("__");
+        for (name, value) in self.iter() {
+            let expected = match name {
+                AUTO_OFFSET_RESET if ShareOffsetReset::parse(value).is_none() => {
+                    "earliest, latest, or a duration such as by_duration:PT1H"
+                }
+                DEAD_LETTER_TOPIC_CONFIG if !value.is_empty() && !is_user_topic(value) => {
+                    "a topic name that does not start with two underscores"
+                }
+                _ => continue,
+            };
+            return Err(GroupConfigError::Malformed { name, expected });
         }
         Ok(())
     }

@@ -29,6 +29,7 @@ mod providers;
 mod quorum;
 pub mod reference;
 mod sasl;
+mod share_group;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -51,6 +52,10 @@ pub use per_listener::ListenerSettings;
 pub use quorum::{QuorumVoter, is_wildcard};
 pub use sasl::SaslSettings;
 pub use setting::{Importance, Scope, Setting, Support};
+pub use share_group::{
+    DEAD_LETTER_COPY_CONFIG, DEAD_LETTER_ENABLE_CONFIG, DEAD_LETTER_TOPIC_CONFIG, ShareGroupConfig,
+    ShareOffsetReset,
+};
 pub use sources::{ConfigSources, SettingsFile, SettingsFileError};
 pub use tiering::{Tiering, check_tiering_change};
 pub use topic::{

@@ -5,6 +5,7 @@ use super::broker::BrokerConfig;
 use super::layers::Layers;
 use super::overrides::{ConfigChange, Overrides};
 use super::setting::Support;
+use super::share_group::DEAD_LETTER_ENABLE_CONFIG;
 use super::table;
 use super::tiering::{self, Tiering};
 use super::value::{InvalidValue, Value};
@@ -211,6 +212,7 @@ impl ThrottledReplicas {
 /// The effective configuration of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
+    pub accepts_dead_letters: bool,
     pub cleanup_policy: CleanupPolicy,
     pub compression_type: CompressionType,
     pub delete_retention_ms: i64,
@@ -253,6 +255,7 @@ impl TopicConfig {
         let policy = text("cleanup.policy");
         let mut policies = policy.split(',');
         TopicConfig {
+            accepts_dead_letters: value(DEAD_LETTER_ENABLE_CONFIG) == Value::Boolean(true),
             cleanup_policy: CleanupPolicy {
                 deletes: policies.clone().any(|policy| policy == "delete"),
                 compacts: policies.any(|policy| policy == "compact"),

@@ -22,7 +22,7 @@ pub struct ShareState {
     pub revision: u64,
     /// `None` until a start offset is chosen.
     pub progress: Option<Progress>,
-    tenant: Option<Arc<str>>,
+    pub tenant: Option<Arc<str>>,
 }
 
 /// A group's position in a partition, for DescribeShareGroupOffsets and metrics.

@@ -369,6 +369,32 @@ groups:
             MillraceConsumerLagGrowing may resolve or fail to fire.
           runbook: docs/operations/runbooks.md#millraceconsumerlagunknown
 
+      - alert: MillraceShareGroupLagGrowing
+        expr: |
+          sum by (namespace, job, group, topic) (millrace_share_group_lag_records) > 1000
+          and
+          sum by (namespace, job, group, topic) (millrace_share_group_lag_records)
+            > sum by (namespace, job, group, topic) (millrace_share_group_lag_records offset 15m)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The backlog of a share group keeps growing.
+          description: >-
+            Share group {{ $labels.group }} of {{ $labels.job }} has {{ $value | humanize }}
+            unfinished records in topic {{ $labels.topic }}.
+          runbook: docs/operations/runbooks.md#millracesharegrouplaggrowing
+
+      - alert: MillraceDeadLettersBlocked
+        expr: sum by (namespace, job) (millrace_share_blocked_dead_letters) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A dead-letter topic cannot be written.
+          description: >-
+            {{ $value }} failed record(s) in {{ $labels.job }} wait for a dead-letter topic, and
+            hold up their share group.
+          runbook: docs/operations/runbooks.md#millracedeadlettersblocked
+
       # 900 seconds is the default of transaction.max.timeout.ms.
       - alert: MillraceTransactionStuck
         expr: millrace_oldest_transaction_age_seconds > 900

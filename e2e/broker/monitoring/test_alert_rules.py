@@ -193,6 +193,10 @@ CASES = {
     "ConsumerLagUnknown": single(
         "group_lag_unknown_offsets", 1, 0, briefly(9, 3), group="billing", topic="orders"
     ),
+    "ShareGroupLagGrowing": single(
+        "share_group_lag_records", rising(50), rising(10), 50_000, group="billing", topic="orders"
+    ),
+    "DeadLettersBlocked": single("share_blocked_dead_letters", 1, 0, briefly(9, 3)),
     "TransactionStuck": single("oldest_transaction_age_seconds", rising(60), "0+60x15 0x50"),
     "HangingTransaction": [
         {HIDDEN: rising(10, start=1), OLDEST: 0},

@@ -343,7 +343,7 @@ pub(super) fn limit_to_estimates(partitions: &mut [PartitionLookup], limits: &Fe
 /// Estimates the size of the batch at `offset`. The size of a sealed batch is unknown until it is
 /// read. Its estimate is capped, so that a generous `max.message.bytes` does not make the topic's
 /// consumers take turns.
-pub(super) fn batch_bytes_at(replica: &LocalReplica, offset: Offset) -> u64 {
+pub fn batch_bytes_at(replica: &LocalReplica, offset: Offset) -> u64 {
     if replica.handle.is_sealed(offset) {
         u64::from(replica.topic.config.max_message_bytes)
             .clamp(MIN_SEALED_BATCH_ESTIMATE_BYTES, MEDIUM_CLASS_BYTES as u64)

@@ -16,6 +16,7 @@ mod replica_selector;
 mod session;
 mod session_cache;
 
+pub use lookup::batch_bytes_at;
 pub use read_ahead::ReadAhead;
 pub use session_cache::FetchSessions;
 
@@ -25,6 +26,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::select_all;
 use lookup::{FetchLimits, LookupEnv, PartitionLookup};
 use millrace_common::injected::{self, InjectedBug};
+use millrace_limits::Reservation;
 use millrace_metadata::acls::Operation;
 use millrace_partition::FetchIsolation;
 use millrace_quota::QuotaKind;
@@ -69,13 +71,13 @@ const SOFT_MAX_RESPONSE_BYTES: u64 = 8 << 20;
 
 /// Upper bound on `max_wait_ms`. The client then gets an empty response and fetches again. This
 /// limits how long a dead client holds its connection slot.
-const MAX_WAIT: Duration = Duration::from_secs(60);
+pub const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// The maximum wait of a fetch that does not fit in the memory for waiting fetches.
 const MAX_CONTENDED_WAIT: Duration = Duration::from_millis(50);
 
 /// The memory that a fetch needs for each partition, without the topic name and the records.
-const PARTITION_BYTES: usize = 768;
+pub const PARTITION_BYTES: usize = 768;
 
 /// Identifies a partition in a request or session: by topic name before
 /// [`FIRST_VERSION_WITH_TOPIC_IDS`], and by topic ID from then on.
@@ -120,23 +122,10 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         .iter()
         .map(|target| PARTITION_BYTES + target.key.name.len())
         .sum();
-    let waiting = ctx
-        .broker
-        .memory
-        .waiting_fetches
-        .try_reserve(&ctx.memory_holder, bytes);
-    let is_contended = waiting.is_err() && bytes > memory::UNRESERVED_BYTES;
-    if is_contended {
-        // Other requests may need this memory, so the client has to poll instead.
-        wait = wait.min(MAX_CONTENDED_WAIT);
-        if let Err(error) = ctx
-            .grow_response(bytes, fetch_context.allocated_bytes())
-            .await
-        {
-            return error.into();
-        }
-    }
-    ctx.offload_by_cost(bytes).await;
+    let waiting = match reserve_wait(ctx, bytes, fetch_context.allocated_bytes(), &mut wait).await {
+        Ok(waiting) => waiting,
+        Err(error) => return error.into(),
+    };
 
     let deadline = Instant::now() + wait;
     let plan = FetchPlan {
@@ -145,7 +134,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         is_consumer,
         min_bytes,
         deadline,
-        may_wait_longer: !is_contended,
+        may_wait_longer: !waiting.is_contended,
     };
     let parts = fetch(ctx, &plan, &limits).await;
 
@@ -158,6 +147,37 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         return Reply::Response(response);
     }
     build_response(ctx, fetch_context, parts)
+}
+
+/// The memory that a fetch holds while it waits for records.
+pub struct WaitMemory {
+    _reservation: Option<Reservation>,
+    /// Whether the fetch did not fit in the pool for waiting fetches.
+    is_contended: bool,
+}
+
+/// Reserves `bytes` for a waiting fetch, of which `allocated_bytes` are already in use. Shortens
+/// `wait` if the memory is contended.
+pub async fn reserve_wait(
+    ctx: &RequestContext,
+    bytes: usize,
+    allocated_bytes: usize,
+    wait: &mut Duration,
+) -> Result<WaitMemory, memory::MemoryError> {
+    let pool = &ctx.broker.memory.waiting_fetches;
+    let reservation = pool.try_reserve(&ctx.memory_holder, bytes).ok();
+    let is_contended = reservation.is_none() && bytes > memory::UNRESERVED_BYTES;
+    if is_contended {
+        // Other requests may need this memory, so the client has to poll instead.
+        *wait = MAX_CONTENDED_WAIT.min(*wait);
+        ctx.grow_response(bytes, allocated_bytes).await?;
+    }
+
+    ctx.offload_by_cost(bytes).await;
+    Ok(WaitMemory {
+        _reservation: reservation,
+        is_contended,
+    })
 }
 
 /// Returns the soft limit on the response size, raised if the request's `min_bytes` or
@@ -265,7 +285,7 @@ async fn fetch(
 }
 
 /// Waits for `wait` or for the broker's shutdown. The time does not count as work on the request.
-async fn wait_unless_stopping(ctx: &RequestContext, wait: impl Future) {
+pub async fn wait_unless_stopping(ctx: &RequestContext, wait: impl Future) {
     let started = Instant::now();
     ctx.broker.stopping.run_until_cancelled(wait).await;
     ctx.record_wait(started.elapsed());

@@ -24,6 +24,9 @@ use tokio_util::sync::CancellationToken;
 /// Maximum requests per connection awaiting a response. At this limit, reading pauses.
 const MAX_IN_FLIGHT: usize = 32;
 
+/// The APIs whose responses carry records.
+const FETCH_APIS: [i16; 2] = [ApiKey::Fetch as i16, ApiKey::ShareFetch as i16];
+
 /// Serves a connection until the client disconnects, an error occurs or [`Caller::closing`] is
 /// canceled. Requests in flight still get their responses, unless they wait for the request quota.
 /// Returns the reason for closing, if it should be logged.
@@ -115,6 +118,8 @@ async fn read_all<R: AsyncRead + Unpin>(
     queue: mpsc::Sender<InFlight>,
 ) -> Result<(), ReadFrameError> {
     let stop = &caller.closing;
+    // Share sessions end as soon as the client is gone, even if a long poll is still pending.
+    let _closing = stop.clone().drop_guard();
     let pipeline_lock = Arc::new(RwLock::new(()));
     loop {
         let length = tokio::select! {
@@ -162,7 +167,7 @@ async fn read_all<R: AsyncRead + Unpin>(
             PipelineGuard::Exclusive {
                 _guard: pipeline_lock.clone().write_owned().await,
                 pace: match &header {
-                    Ok(header) if header.api_key == ApiKey::Fetch as i16 => {
+                    Ok(header) if FETCH_APIS.contains(&header.api_key) => {
                         RequiredPace::FETCH_RESPONSE
                     }
                     _ => RequiredPace::DEFAULT,

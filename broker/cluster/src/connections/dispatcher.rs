@@ -1,11 +1,11 @@
 //! Dispatches connection events, raft messages, notifications and requests from other brokers to
 //! their handlers.
 
-use crate::Components;
 use crate::leadership::preferred_leader::TransferRequest;
 use crate::log_ranges::led_log_ranges;
 use crate::quorum::history::HistoryClaim;
 use crate::snapshot::SnapshotTransfer;
+use crate::{Components, CoordinatorHandler};
 use bytes::Bytes;
 use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId};
@@ -41,6 +41,7 @@ pub(crate) const LOG_RANGES: u16 = 15;
 pub(crate) const LEADER_CHANGES: u16 = 16;
 pub(crate) const SHUTDOWN_NOTICE: u16 = 17;
 pub(crate) const SHARE_STATE: u16 = 18;
+pub(crate) const DEAD_LETTERS: u16 = 19;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -77,6 +78,14 @@ pub(crate) fn decode<T: for<'a> Deserialize<'a>>(from: BrokerId, body: &[u8]) ->
             |error| tracing::warn!(from, %error, "cannot decode a message from another broker"),
         )
         .ok()
+}
+
+/// Passes a request to a higher layer. The response is empty until that layer has started.
+async fn delegate(handler: Option<&CoordinatorHandler>, body: Bytes) -> Bytes {
+    match handler {
+        Some(handler) => handler(body).await,
+        None => Bytes::new(),
+    }
 }
 
 impl PeerHandler for Dispatcher {
@@ -279,18 +288,13 @@ impl PeerHandler for Dispatcher {
                     }
                 }
                 TRANSACTION => {
-                    let response = match cluster.transaction_handler.get() {
-                        Some(handler) => handler(body).await,
-                        None => Bytes::new(),
-                    };
-                    responder.send(response);
+                    responder.send(delegate(cluster.transaction_handler.get(), body).await)
                 }
                 SHARE_STATE => {
-                    let response = match cluster.share_state_handler.get() {
-                        Some(handler) => handler(body).await,
-                        None => Bytes::new(),
-                    };
-                    responder.send(response);
+                    responder.send(delegate(cluster.share_state_handler.get(), body).await)
+                }
+                DEAD_LETTERS => {
+                    responder.send(delegate(cluster.dead_letter_handler.get(), body).await)
                 }
                 LOAD_REPORT => {
                     if let Some(request) = decode(from, &body) {

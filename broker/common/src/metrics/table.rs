@@ -167,6 +167,20 @@ metrics! {
     SHARE_GROUP_LAG_UNKNOWN: Gauge "millrace_share_group_lag_unknown_partitions" ["group", "topic"]
         "Partitions that millrace_share_group_lag_records leaves out, because their leader does \
          not answer or has yet to create, reset or delete the group's state.",
+    SHARE_SESSIONS: Gauge "millrace_share_sessions" []
+        "Open sessions of share consumers."
+        ; "kafka.server:type=ShareSessionCache,name=ShareSessionsCount",
+    SHARE_RECORDS: Counter "millrace_share_records" ["event"]
+        "Records of share groups that were delivered, redelivered (a part of delivered), accepted, \
+         released, rejected, renewed, expired (their lock ran out), exhausted (they reached the \
+         delivery limit) or dead_lettered."
+        ; "kafka.server:type=ShareGroupMetrics,name=RecordAcknowledgementsPerSec",
+    SHARE_LOCKED: Gauge "millrace_share_locked_records" []
+        "Records that share consumers have acquired and not yet acknowledged.",
+    SHARE_DELETED: Counter "millrace_share_deleted_records" []
+        "Offsets that retention or DeleteRecords removed before a share group had finished them.",
+    SHARE_BLOCKED_DEAD_LETTERS: Gauge "millrace_share_blocked_dead_letters" []
+        "Records that wait because their share group's dead-letter topic cannot be written.",
     TRANSACTIONS: Gauge "millrace_transactions" ["state"]
         "Transactional IDs coordinated by this broker, by the state of their latest transaction. \
          Open transactions have the state Ongoing.",

@@ -113,11 +113,12 @@ fn invalid_group_settings_are_rejected() {
             "group.consumer.session.timeout.ms=50000",
             "consumer.session.timeout.ms=",
             "consumer.session.timeout.ms=1.5",
-            "share.record.lock.duration.ms=20000",
+            "share.record.lock.duration.ms=14999",
             "share.record.lock.duration.ms=1",
             "share.isolation.level=none",
             "streams.num.standby.replicas=1",
-            "errors.deadletterqueue.topic.name=dlq.x",
+            "errors.deadletterqueue.topic.name=__x",
+            "share.auto.offset.reset=by_duration",
         ],
         expect![[r#"
             retention.ms=5
@@ -128,16 +129,18 @@ fn invalid_group_settings_are_rejected() {
                 Invalid value  for consumer.session.timeout.ms: expected a number of type INT
             consumer.session.timeout.ms=1.5
                 Invalid value 1.5 for consumer.session.timeout.ms: expected a number of type INT
-            share.record.lock.duration.ms=20000
-                share.record.lock.duration.ms is not supported: share groups are not supported yet
+            share.record.lock.duration.ms=14999
+                share.record.lock.duration.ms is out of range: this broker allows 15000 to 60000
             share.record.lock.duration.ms=1
                 Invalid value 1 for share.record.lock.duration.ms: the minimum is 1000
             share.isolation.level=none
                 Invalid value none for share.isolation.level: expected one of read_committed, read_uncommitted
             streams.num.standby.replicas=1
                 streams.num.standby.replicas is not supported: streams groups are not supported yet
-            errors.deadletterqueue.topic.name=dlq.x
-                errors.deadletterqueue.topic.name is not supported: share groups are not supported yet
+            errors.deadletterqueue.topic.name=__x
+                Invalid value for errors.deadletterqueue.topic.name: expected a topic name that does not start with two underscores
+            share.auto.offset.reset=by_duration
+                Invalid value for share.auto.offset.reset: expected earliest, latest, or a duration such as by_duration:PT1H
         "#]],
     );
     let change = ConfigChange::Append("5".to_owned());

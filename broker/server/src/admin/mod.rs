@@ -28,6 +28,7 @@ mod remote_storage;
 pub mod request_file;
 mod restart_impact;
 pub mod restore;
+mod share_delivery;
 pub mod strays;
 mod transactions;
 

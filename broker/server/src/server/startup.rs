@@ -201,6 +201,7 @@ impl Server {
             stopping: stop.clone(),
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
+        tasks.spawn(api::run_share_delivery(broker.clone()));
         tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
 
         // Registering has brought the local metadata up to date, so the ACLs are loaded by now.

@@ -127,9 +127,9 @@ async fn group_configs_must_be_within_broker_bounds() {
         (
             "g",
             "share.session.timeout.ms",
-            "50000",
+            "44999",
             ErrorCode::InvalidConfig,
-            "share.session.timeout.ms is not supported: share groups are not supported yet",
+            "share.session.timeout.ms is out of range: this broker allows 45000 to 60000",
         ),
         (
             "g",

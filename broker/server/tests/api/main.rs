@@ -22,6 +22,7 @@ mod producers;
 mod quotas;
 mod records;
 mod security;
+mod share_delivery;
 mod share_groups;
 mod telemetry;
 mod throttling;

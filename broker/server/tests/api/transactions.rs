@@ -5,6 +5,8 @@ use crate::harness::{
     Broker, Client, batch_with, error, fetch_request, name, produce_request, text,
     wait_for_coordinator,
 };
+use crate::share_delivery::EARLIEST;
+use crate::share_delivery::member::{Member, create_group};
 use millrace_common::ids::Offset;
 use millrace_wire::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use millrace_wire::messages::txn_offset_commit_request::{
@@ -247,4 +249,21 @@ async fn aborted_transactions_move_from_memory_to_disk() {
     producer.client.wait_for_leaders("t").await;
     let (_, aborted) = producer.read_committed(601).await;
     assert_eq!(aborted[..3], [600, 602, 604]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_group_with_read_committed_gets_only_committed_records() {
+    let broker = Broker::start(&SETTINGS).await;
+    let mut producer = Producer::start(&broker).await;
+    let configs = [EARLIEST, ("share.isolation.level", "read_committed")];
+    create_group(&mut producer.client, &configs).await;
+    producer.produce("t").await;
+    producer.end(false).await;
+    producer.produce("t").await;
+
+    // Offsets 1 and 3 are markers, which clients acknowledge as gaps.
+    let mut member = Member::new(broker.connect().await, "a").await;
+    assert_eq!(member.fetch().await, "1-1 x1");
+    producer.end(true).await;
+    assert_eq!(member.fetch().await, "2-3 x1");
 }

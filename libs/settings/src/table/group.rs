@@ -1,6 +1,6 @@
 //! Per-group settings and their broker fallbacks. Names and bounds are those of Apache Kafka 4.4.
 
-use super::reasons::{SHARE_GROUPS, STREAMS_GROUPS};
+use super::reasons::STREAMS_GROUPS;
 use super::settings;
 use crate::setting::Support::{Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, OneOf};
@@ -12,28 +12,34 @@ settings! {
         "How often members of the group send heartbeats." => ["group.consumer.heartbeat.interval.ms"];
     "consumer.session.timeout.ms", Int, "45000", AtLeast(1), Medium, Group, Supported,
         "How long a member may go without a heartbeat before it is removed." => ["group.consumer.session.timeout.ms"];
-    "errors.deadletterqueue.copy.record.enable", Boolean, "false", Any, Medium, Group, Rejected(SHARE_GROUPS),
+    "errors.deadletterqueue.copy.record.enable", Boolean, "false", Any, Medium, Group, Supported,
         "Whether a share group copies the full record to its dead-letter topic (Kafka 4.4).";
-    "errors.deadletterqueue.topic.name", String, "", Any, Medium, Group, Rejected(SHARE_GROUPS),
-        "The dead-letter topic for records that a share group cannot deliver (Kafka 4.4).";
-    "share.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, Group, Rejected(SHARE_GROUPS),
+    "errors.deadletterqueue.topic.name", String, "", Any, Medium, Group, Supported,
+        "The dead-letter topic for records that a share group cannot deliver (Kafka 4.4). Setting \
+         it needs Write on that topic.";
+    "millrace.share.retry.backoff.max.ms", Int, "60000", AtLeast(1), Medium, Group, Supported,
+        "The longest time that a share group waits before it delivers a record again.";
+    "millrace.share.retry.backoff.ms", Int, "0", AtLeast(0), Medium, Group, Supported,
+        "How long a share group waits before it delivers a released or expired record again. The \
+         time doubles with each delivery. With 0, the record is available at once, as in Kafka.";
+    "share.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, Group, Supported,
         "The minimum time between two computations of a share group's assignment." => ["group.share.assignment.interval.ms"];
-    "share.auto.offset.reset", String, "latest", Any, Medium, Group, Rejected(SHARE_GROUPS),
+    "share.auto.offset.reset", String, "latest", Any, Medium, Group, Supported,
         "Where a share group starts consuming: earliest, latest, or by_duration: followed by a \
          duration.";
-    "share.delivery.count.limit", Int, "5", AtLeast(2), Medium, Group, Rejected(SHARE_GROUPS),
+    "share.delivery.count.limit", Int, "5", AtLeast(2), Medium, Group, Supported,
         "How many times a share group tries to deliver a record." => ["group.share.delivery.count.limit"];
-    "share.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, Group, Rejected(SHARE_GROUPS),
+    "share.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, Group, Supported,
         "How often members of a share group send heartbeats." => ["group.share.heartbeat.interval.ms"];
-    "share.isolation.level", String, "read_uncommitted", OneOf(&["read_committed", "read_uncommitted"]), Medium, Group, Rejected(SHARE_GROUPS),
+    "share.isolation.level", String, "read_uncommitted", OneOf(&["read_committed", "read_uncommitted"]), Medium, Group, Supported,
         "Whether a share group receives records from uncommitted transactions.";
-    "share.partition.max.record.locks", Int, "2000", AtLeast(100), Medium, Group, Rejected(SHARE_GROUPS),
+    "share.partition.max.record.locks", Int, "2000", AtLeast(100), Medium, Group, Supported,
         "How many records of one partition a share group may lock at a time." => ["group.share.partition.max.record.locks"];
-    "share.record.lock.duration.ms", Int, "30000", AtLeast(1000), Medium, Group, Rejected(SHARE_GROUPS),
+    "share.record.lock.duration.ms", Int, "30000", AtLeast(1000), Medium, Group, Supported,
         "How long a record stays locked for the share group member that fetched it." => ["group.share.record.lock.duration.ms"];
-    "share.renew.acknowledge.enable", Boolean, "true", Any, Medium, Group, Rejected(SHARE_GROUPS),
+    "share.renew.acknowledge.enable", Boolean, "true", Any, Medium, Group, Supported,
         "Whether members of a share group may renew their record locks.";
-    "share.session.timeout.ms", Int, "45000", AtLeast(1), Medium, Group, Rejected(SHARE_GROUPS),
+    "share.session.timeout.ms", Int, "45000", AtLeast(1), Medium, Group, Supported,
         "How long a share group member may go without a heartbeat before it is removed." => ["group.share.session.timeout.ms"];
     "streams.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, Group, Rejected(STREAMS_GROUPS),
         "The minimum time between two computations of a streams group's assignment." => ["group.streams.assignment.interval.ms"];

@@ -34,8 +34,9 @@ settings! {
     "group.max.size", Int, "2147483647", AtLeast(1), Medium, ReadOnly, Supported,
         "How many members a classic group may have.";
     "group.coordinator.rebalance.protocols", List, "classic,consumer,streams", Items(&["consumer", "classic", "share", "streams"]), Medium, ReadOnly, Supported,
-        "The enabled group protocols, which must include classic. The share and streams protocols \
-         are not supported yet. Kafka 4.4 deprecates this setting.";
+        "The enabled group protocols, which must include classic. The streams protocol is not \
+         supported yet, and the feature share.version enables share groups. \
+         Kafka 4.4 deprecates this setting.";
     "group.coordinator.append.linger.ms", Int, "-1", AtLeast(-1), Medium, ReadOnly, Ignored(COORDINATOR_LOG),
         "How long a coordinator batches records before it writes them. With -1, the coordinator \
          decides.";

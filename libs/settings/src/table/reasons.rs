@@ -33,7 +33,8 @@ pub(super) const REMOTE_TASKS: &str =
 pub(super) const RETRIES: &str = "the broker asks the coordinator once, and clients retry";
 pub(super) const SHARED_LOG: &str =
     "partitions share one log and have no segment or index files of their own";
-pub(super) const SHARE_GROUPS: &str = "share groups are not supported yet";
+pub(super) const SHARE_STATE: &str =
+    "each partition stores the state of its share groups, so there is no share coordinator";
 pub(super) const STREAMS_GROUPS: &str = "streams groups are not supported yet";
 pub(super) const SYNCED: &str = "every record is synced to disk before it is acknowledged";
 pub(super) const THREADS: &str = "thread counts are derived from the number of cores";

@@ -1,7 +1,7 @@
 //! Topic settings. `=>` lists the broker settings that each one falls back to, in order of
 //! precedence.
 
-use super::reasons::{SHARE_GROUPS, SHARED_LOG, SYNCED};
+use super::reasons::{SHARED_LOG, SYNCED};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Between, BetweenOr, Items, OneOf, Replicas, Within};
@@ -78,7 +78,7 @@ settings! {
     "unclean.leader.election.enable", Boolean, "false", Any, Medium, Topic,
         Ignored("unclean elections are never automatic: use kafka-leader-election.sh"),
         "Whether an out-of-sync replica may become leader when no in-sync replica is available." => ["unclean.leader.election.enable"];
-    "errors.deadletterqueue.group.enable", Boolean, "false", Any, Medium, Topic, Ignored(SHARE_GROUPS),
+    "errors.deadletterqueue.group.enable", Boolean, "false", Any, Medium, Topic, Supported,
         "Whether share groups may use this topic as a dead-letter topic (Kafka 4.4).";
     "max.decompressed.message.bytes", Int, "2147483639", AtLeast(0), Medium, Topic,
         Rejected("record size is limited by max.message.bytes and the built-in decompression \

@@ -5,6 +5,7 @@ mod allowances;
 mod coordinator_allowances;
 mod metadata_allowances;
 mod sasl;
+mod share_delivery;
 mod tls;
 mod work;
 
