@@ -131,7 +131,7 @@ async fn find(
         _ => {
             return Err(ApiError::new(
                 ErrorCode::UnsupportedVersion,
-                "share groups are not supported yet",
+                "there is no share coordinator, because each partition stores its delivery state",
             ));
         }
     };
