@@ -2,6 +2,7 @@
 
 use super::api_error::ApiError;
 use super::config_rules::{check_required_config, warn_about_ignored};
+use super::share::DEAD_LETTER_LEVEL;
 use super::topics::duplicates;
 use super::work::Executor;
 use super::{RequestContext, disable_tiering, loggers};
@@ -14,6 +15,7 @@ use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::remote::{DELETE_ON_DISABLE_CONFIG, ENABLE_CONFIG};
 use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
+use millrace_wire::features::SHARE_VERSION;
 use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -440,6 +442,15 @@ fn plan_group(
         && !topic.is_empty()
     {
         ctx.authorize(Operation::Write, ResourceType::Topic, topic)?;
+
+        // At a lower level, the group would drop the failed records that it was told to keep.
+        if image.level(SHARE_VERSION.name) < DEAD_LETTER_LEVEL {
+            let reason = format!(
+                "Dead-letter topics require feature share.version at level {DEAD_LETTER_LEVEL}; \
+                 raise it with kafka-features.sh."
+            );
+            return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
+        }
     }
     Ok((resource, before, after))
 }

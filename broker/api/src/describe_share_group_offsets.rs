@@ -35,8 +35,9 @@ struct ListedTopic {
 /// The partitions to report for one group.
 struct Listing {
     topics: Vec<ListedTopic>,
-    /// The partitions in which the group has delivery state, whether or not they are reported.
-    ready: BTreeSet<PartitionId>,
+    /// The group's partitions, whether or not they are reported. Those with a pending change are
+    /// included, so that one without a leader is reported as unknown rather than as unused.
+    tracked: BTreeSet<PartitionId>,
 }
 
 pub async fn handle(
@@ -81,19 +82,19 @@ async fn list(ctx: &RequestContext, requested: RequestGroup) -> Result<Listing, 
     let needs_state = named
         .as_ref()
         .is_none_or(|topics| topics.iter().any(|topic| topic.id.is_ok()));
-    let mut ready = BTreeSet::new();
+    let mut tracked = BTreeSet::new();
     if needs_state {
         let coordinator = ctx.broker.groups.coordinator_for(id).await?;
-        ready = coordinator
+        tracked = coordinator
             .read(|groups| match groups.share_group(id) {
-                Ok(group) => group.ready_partitions().collect(),
+                Ok(group) => group.tracked_partitions().collect(),
                 Err(_) => BTreeSet::new(),
             })
             .await?;
     }
 
-    let topics = named.unwrap_or_else(|| visible_topics(ctx, &ready));
-    Ok(Listing { topics, ready })
+    let topics = named.unwrap_or_else(|| visible_topics(ctx, &tracked));
+    Ok(Listing { topics, tracked })
 }
 
 fn named_topics(ctx: &RequestContext, topics: Vec<RequestTopic>) -> Vec<ListedTopic> {
@@ -143,7 +144,7 @@ async fn describe(ctx: &RequestContext, group: &str, listing: Listing) -> Vec<Re
                 .indexes
                 .iter()
                 .map(|&index| PartitionId { topic, index });
-            wanted.extend(partitions.filter(|partition| listing.ready.contains(partition)));
+            wanted.extend(partitions.filter(|partition| listing.tracked.contains(partition)));
         }
     }
     let progress = ctx

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
 /// The level of `share.version` that enables dead letters.
-const DEAD_LETTER_LEVEL: i16 = 2;
+pub(crate) const DEAD_LETTER_LEVEL: i16 = 2;
 
 /// The batches of dead letters that one broker writes at a time.
 const MAX_DEAD_LETTER_WRITES: usize = 64;

@@ -71,10 +71,8 @@ impl GroupCoordinators {
             let group = groups.share_group(&id).ok()?;
             let reads = Vec::from_iter(group.ready_partitions().map(StateRequest::read));
             // A partition counts as unknown until its leader answers.
-            for request in group.pending_changes().chain(reads.iter().copied()) {
-                lags.entry(request.partition.topic)
-                    .or_default()
-                    .unknown_partitions += 1;
+            for partition in group.tracked_partitions() {
+                lags.entry(partition.topic).or_default().unknown_partitions += 1;
             }
             Some((holder_of(&group.owner), reads))
         })?;

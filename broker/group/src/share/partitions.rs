@@ -93,6 +93,12 @@ impl ShareGroup {
         })
     }
 
+    /// Returns the ready partitions, and those with a pending change.
+    pub fn tracked_partitions(&self) -> impl Iterator<Item = PartitionId> {
+        let pending = self.pending_changes().map(|request| request.partition);
+        self.ready_partitions().chain(pending)
+    }
+
     /// Returns true if the group was deleted and none of its delivery state is left.
     pub(crate) fn is_deleted(&self) -> bool {
         self.is_deleting && self.topics.is_empty()

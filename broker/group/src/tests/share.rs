@@ -248,6 +248,18 @@ fn reset_keeps_its_epoch_after_a_failover_and_ignores_late_answers() {
 }
 
 #[test]
+fn partition_with_a_pending_reset_is_still_listed() {
+    let script = run("topics t=2
+         share a 0 t => 3 [t/0,1]
+         share a -1
+         reset t 1 5");
+
+    let group = script.group().unwrap();
+    assert_eq!(group.ready_partitions().count(), 1);
+    assert_eq!(group.tracked_partitions().count(), 2);
+}
+
+#[test]
 fn group_is_removed_only_after_its_state() {
     run("topics t=1
          share a 0 t => 3 [t/0]

@@ -2,6 +2,8 @@
 //! broker unregistration.
 
 use crate::harness::{Broker, Client, error, name, text};
+use crate::share_delivery::member::set_config;
+use millrace_config::DEAD_LETTER_TOPIC_CONFIG;
 use millrace_metadata::{Broker as Registered, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_partition_reassignments_request::{
@@ -211,6 +213,21 @@ async fn share_groups_require_share_version() {
     let joined = crate::share_groups::heartbeat(&mut client, "t", 0).await;
     assert_eq!(error(joined.error_code), ErrorCode::UnsupportedVersion);
     assert_eq!(joined.error_message, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dead_letter_topics_require_share_version_2() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+
+    for (level, direction, expected) in [
+        (1, SAFE_DOWNGRADE, ErrorCode::InvalidConfig),
+        (2, UPGRADE, ErrorCode::None),
+    ] {
+        update_feature(&mut client, 1, "share.version", level, direction, false).await;
+        let result = set_config(&mut client, DEAD_LETTER_TOPIC_CONFIG, "dlq.jobs").await;
+        assert_eq!(result, expected);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

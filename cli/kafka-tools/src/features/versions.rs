@@ -39,7 +39,7 @@ const FEATURES: [(&str, &[(i16, i16)]); 6] = [
     ("transaction.version", &[(24, 2)]),
     ("group.version", &[(22, 1)]),
     ("eligible.leader.replicas.version", &[(26, 1)]),
-    ("share.version", &[(28, 1)]),
+    ("share.version", &[(28, 1), (31, 2)]),
     ("streams.version", &[(29, 1)]),
 ];
 
@@ -139,6 +139,8 @@ mod tests {
             .map(|(_, level)| level)
             .collect();
         assert_eq!(levels, [1, 2, 1, 0, 0, 0]);
+        assert!(features_for("4.3").contains(&("share.version", 1)));
+        assert!(features_for("4.4").contains(&("share.version", 2)));
         assert!(features_of(latest()).iter().all(|(_, level)| *level > 0));
     }
 
