@@ -179,7 +179,13 @@ impl ShareFetch<'_> {
             let OpenPartition {
                 replica, delivery, ..
             } = read.partition;
-            self.session.note_served(delivery.id);
+
+            // Only the first batch of a response may exceed the budget, so a partition has not had
+            // its turn until it has come first.
+            if budget.is_empty {
+                self.session.note_served(delivery.id);
+            }
+
             let Some(result) = self.acquire(read, &budget).await.transpose() else {
                 continue;
             };

@@ -72,7 +72,7 @@ pub struct ShareSession {
 struct SessionState {
     next_epoch: i32,
     partitions: BTreeSet<PartitionId>,
-    /// The last partition that a fetch has read. The next fetch begins after it.
+    /// The partition that came first in the last response. The next fetch begins after it.
     last_served: Option<PartitionId>,
     /// `None` once the session has ended, although a request may still refer to it.
     slot: Option<Reservation>,

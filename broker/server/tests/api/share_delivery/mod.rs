@@ -8,7 +8,7 @@ use crate::transactions::eventually;
 use member::{ACCEPT, Member, REJECT, RELEASE, RENEW, create_group, describe, set_config};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use millrace_wire::messages::share_fetch_request::AcknowledgementBatch;
+use millrace_wire::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition};
 use millrace_wire::messages::{DeleteRecordsRequest, ShareFetchRequest};
 use std::time::{Duration, Instant};
 
@@ -65,6 +65,32 @@ async fn members_share_a_batch_and_get_only_the_batches_of_their_records() {
         .await;
     assert_eq!(describe(&fetched), "0-0 x2, 4-4 x1");
     assert_eq!(values(fetched.records.unwrap()), ["x", "y", "z", "v"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_partition_does_not_starve_one_with_a_large_batch() {
+    let broker = Broker::start(&["offsets.topic.num.partitions=1"]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 2, &[]).await;
+    client.produce("t", 1, batch(&[&"v".repeat(1000)])).await;
+    create_group(&mut client, &[EARLIEST]).await;
+    let mut member = Member::new(broker.connect().await, "a").await;
+
+    let mut served = Vec::new();
+    for _ in 0..2 {
+        client.produce_records("t", 0, 1).await;
+        let mut request = member.request().with_max_bytes(500);
+        let second = FetchPartition::default().with_partition_index(1);
+        request.topics[0].partitions.push(second);
+
+        let response = member.client.call(2, &request).await;
+        for partition in &response.responses[0].partitions {
+            if !partition.acquired_records.is_empty() {
+                served.push(partition.partition_index);
+            }
+        }
+    }
+    assert_eq!(served, [0, 1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
