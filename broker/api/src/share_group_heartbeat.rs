@@ -96,7 +96,7 @@ fn validate(request: &ShareGroupHeartbeatRequest) -> Result<(), &'static str> {
         JOIN_EPOCH if topics.is_none_or(Vec::is_empty) => {
             Err("A joining member must name a topic in SubscribedTopicNames.")
         }
-        ..LEAVE_EPOCH => Err("MemberEpoch must be -1 or greater."),
+        epoch if epoch < LEAVE_EPOCH => Err("MemberEpoch must be -1 or greater."),
         _ => Ok(()),
     }
 }

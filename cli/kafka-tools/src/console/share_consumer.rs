@@ -5,7 +5,7 @@
 use super::formatter::{Formatter, FormatterArgs};
 use crate::Output;
 use crate::args::{self, Property};
-use crate::connect::{self, Connection};
+use crate::connect::Connection;
 use crate::failure::{self, Failure};
 use clap::Parser;
 use millrace_admin::outage;
