@@ -15,6 +15,7 @@ mod database;
 pub mod directory;
 mod failure;
 mod inspect;
+mod leases;
 #[cfg(test)]
 mod model;
 mod packed;
@@ -42,12 +43,8 @@ use record_files::RecordFiles;
 use rocksdb::{Cache, ColumnFamilyDescriptor, WriteBatch};
 use sst::SstReader;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use trash::Trash;
-
-/// Each extent reader holds a file descriptor until its response is sent. Beyond this many, reads
-/// go through RocksDB.
-const MAX_EXTENT_READERS: usize = 256;
 
 /// The column families of one log directory. RocksDB's lock file ensures that only one process has
 /// them open.
@@ -55,8 +52,6 @@ pub struct RocksColumnFamilies {
     /// Declared first, so that its thread stops before the database releases the lock file.
     trash: Trash,
     record_files: Mutex<RecordFiles>,
-    /// Each extent reader holds a reference to this token.
-    reader_token: Arc<()>,
     main: Database,
     packed: Vec<PackedFamily>,
     block_cache: Cache,
@@ -104,7 +99,6 @@ impl RocksColumnFamilies {
         Ok(RocksColumnFamilies {
             trash,
             record_files: Mutex::default(),
-            reader_token: Arc::default(),
             main,
             packed,
             block_cache: cache.clone(),
@@ -284,15 +278,10 @@ impl ColumnFamilies for RocksColumnFamilies {
         let ColumnFamily::Records(number) = family else {
             return None;
         };
-        let token = self.reader_token.clone();
-        let readers = Arc::strong_count(&token) - 1;
-        if readers > MAX_EXTENT_READERS {
-            return None;
-        }
 
         let db = &self.main.db;
         let file = self.record_files.lock().containing(db, number, from)?;
-        let reader = SstReader::open(&db.path().join(file), from, select, token)?;
+        let reader = SstReader::open(&db.path().join(file), from, select, self.trash.leases())?;
         if !reader.is_dense() {
             return None;
         }

@@ -170,6 +170,18 @@ fn extent_reader_keeps_its_dropped_file_and_later_readers_get_the_new_one() {
 }
 
 #[test]
+fn erasure_closes_the_file_of_a_stalled_extent_reader() {
+    // With little free space, dropped files bypass the trash.
+    for low_space_bytes in [0, u64::MAX] {
+        let (_dir, families, _) = two_runs(low_space_bytes);
+        let mut reader = open_extents(&families, "a0000").unwrap();
+        families.drop_range(RECORDS, b"a", b"b").unwrap();
+        families.purge_dropped().unwrap();
+        assert!(reader.read_blocking().is_none());
+    }
+}
+
+#[test]
 fn extent_reader_stops_at_a_corrupt_block() {
     let (_dir, families, tables) = two_runs(0);
     let mut reader = open_extents(&families, "a0001").unwrap();
@@ -202,7 +214,7 @@ fn small_part_of_a_block_is_not_read_by_extent() {
 fn extent_readers_are_limited() {
     let (_dir, families, _) = two_runs(0);
     let open = || open_extents(&families, "a0015");
-    let mut readers = Vec::from_iter((0..MAX_EXTENT_READERS).map(|_| open().unwrap()));
+    let mut readers = Vec::from_iter((0..leases::MAX_LEASES).map(|_| open().unwrap()));
     assert!(open().is_none());
     readers.pop();
     assert!(open().is_some());

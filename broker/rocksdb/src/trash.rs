@@ -7,8 +7,9 @@
 //!
 //! **Invariant:** a file is truncated only when the trash holds its last link. RocksDB keeps its
 //! own link while the manifest or an iterator needs the file. An extent reader holds a shared lock
-//! instead, and a locked file stays in the trash.
+//! instead, and a locked file stays in the trash until the reader ends or its lease is revoked.
 
+use super::leases::FileLeases;
 use parking_lot::Mutex;
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -33,6 +34,9 @@ const MAX_STEPS: u64 = 30_000;
 /// The time until a file that a reader has locked is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The thread wakes at least this often, and revokes the leases of this age.
+const LEASE_DURATION: Duration = Duration::from_secs(30);
+
 pub(super) struct Trash {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -44,6 +48,7 @@ struct Shared {
     low_space_bytes: u64,
     /// Held from linking files into the trash until RocksDB has unlinked them.
     linking: Mutex<()>,
+    leases: FileLeases,
     bytes: AtomicU64,
     stopping: AtomicBool,
 }
@@ -57,6 +62,7 @@ impl Trash {
             dir: database.join(TRASH_DIR),
             low_space_bytes,
             linking: Mutex::default(),
+            leases: FileLeases::default(),
             bytes: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
         });
@@ -88,8 +94,11 @@ impl Trash {
         unlink()
     }
 
-    /// Removes all files from the trash at once, although that delays other syncs.
+    /// Removes all files from the trash at once, although that delays other syncs. Also closes the
+    /// files of all extent readers, since some may have been deleted.
     pub fn empty(&self) -> io::Result<()> {
+        self.shared.leases.revoke_older_than(Duration::ZERO);
+
         if !self.shared.dir.is_dir() {
             return Ok(());
         }
@@ -102,6 +111,10 @@ impl Trash {
         // The thread recounts the bytes.
         self.wake();
         Ok(())
+    }
+
+    pub fn leases(&self) -> &FileLeases {
+        &self.shared.leases
     }
 
     /// Returns the bytes not yet reclaimed.
@@ -129,6 +142,8 @@ impl Drop for Trash {
 impl Shared {
     fn run(&self) {
         while !self.is_stopping() {
+            self.leases.revoke_older_than(LEASE_DURATION);
+
             // The step size never shrinks within a pass. Otherwise deletion would slow down as the
             // trash empties.
             let mut step_bytes = MIN_STEP_BYTES;
@@ -156,7 +171,7 @@ impl Shared {
             if has_locked_files {
                 thread::park_timeout(RETRY_INTERVAL);
             } else {
-                thread::park();
+                thread::park_timeout(LEASE_DURATION);
             }
         }
     }

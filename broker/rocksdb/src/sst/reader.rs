@@ -7,6 +7,7 @@
 
 use super::extents::{BlockHandle, EXTENTS_BLOCK, Extent};
 use super::{BLOCK_TRAILER_BYTES, FOOTER_BYTES, stored_checksum};
+use crate::leases::{FileLease, FileLeases};
 use bytes::{Buf as _, Bytes};
 use crc32c::crc32c;
 use millrace_common::varint;
@@ -25,8 +26,6 @@ pub(crate) struct SstReader {
     extents: VecDeque<Extent>,
     /// The block of the previous value, which may hold the next value too.
     last_block: Option<(BlockHandle, Bytes)>,
-    /// The references to this token count the open readers.
-    _token: Arc<()>,
 }
 
 #[derive(Clone, Copy)]
@@ -41,9 +40,9 @@ impl SstReader {
         path: &Path,
         from: &[u8],
         select: &mut dyn FnMut(&[u8], u64) -> bool,
-        token: Arc<()>,
+        leases: &FileLeases,
     ) -> Option<SstReader> {
-        let file = SstFile::open(path)?;
+        let file = SstFile::open(path, leases)?;
         let block = file.read_extents_block()?;
 
         let mut extents = VecDeque::new();
@@ -58,12 +57,11 @@ impl SstReader {
         let first = extents.front()?.block;
         let last = extents.back()?.block;
         let end = last.offset + last.bytes + BLOCK_TRAILER_BYTES as u64;
-        load_into_page_cache(&file.file.0, first.offset..end)?;
+        load_into_page_cache(&file.lease.file()?.0, first.offset..end)?;
         Some(SstReader {
             file,
             extents,
             last_block: None,
-            _token: token,
         })
     }
 
@@ -104,13 +102,13 @@ impl ExtentReader for SstReader {
 
 /// An open file, and the contents of its footer.
 struct SstFile {
-    file: OsFile,
+    lease: Arc<FileLease>,
     context: u32,
     metaindex: BlockHandle,
 }
 
 impl SstFile {
-    fn open(path: &Path) -> Option<SstFile> {
+    fn open(path: &Path, leases: &FileLeases) -> Option<SstFile> {
         // The lock keeps the trash from truncating the file.
         let file = OsFile(File::open(path).ok()?);
         file.0.try_lock_shared().ok()?;
@@ -130,7 +128,7 @@ impl SstFile {
         let bytes = u64::from((&footer[13..17]).get_u32_le());
         let offset = offset.checked_sub(bytes + BLOCK_TRAILER_BYTES as u64)?;
         Some(SstFile {
-            file,
+            lease: leases.grant(file)?,
             context,
             metaindex: BlockHandle { offset, bytes },
         })
@@ -145,11 +143,12 @@ impl SstFile {
 
     /// Reads and verifies a block, and returns it without its trailer.
     fn read_block(&self, handle: BlockHandle, mode: ReadMode) -> Option<Bytes> {
+        let file = self.lease.file()?;
         let len = handle.bytes as usize;
         let mut buffer = PooledBuffer::for_overwrite(len + BLOCK_TRAILER_BYTES);
         let is_filled = match mode {
-            ReadMode::Cached => self.file.read_cached_at(&mut buffer, handle.offset),
-            ReadMode::Blocking => self.file.read_at(&mut buffer, handle.offset).is_ok(),
+            ReadMode::Cached => file.read_cached_at(&mut buffer, handle.offset),
+            ReadMode::Blocking => file.read_at(&mut buffer, handle.offset).is_ok(),
         };
         if !is_filled {
             return None;

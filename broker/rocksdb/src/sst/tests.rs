@@ -50,7 +50,7 @@ proptest! {
 
         let mut sizes = BTreeMap::new();
         let mut select = |key: &[u8], bytes: u64| sizes.insert(key.to_vec(), bytes).is_none();
-        let reader = SstReader::open(&path, expected[0].0, &mut select, Default::default());
+        let reader = SstReader::open(&path, expected[0].0, &mut select, &Default::default());
         let mut reader = reader.unwrap();
         for (key, value) in expected {
             prop_assert_eq!(sizes[key], value.len() as u64);
