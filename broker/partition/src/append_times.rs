@@ -1,6 +1,6 @@
-//! The encoding of [`AppendTimes`] at the end of a partition snapshot.
+//! The encoding of [`AppendTimes`] in a partition snapshot.
 //!
-//! The section is omitted when it is empty, as it is for almost every partition.
+//! The section is omitted if it is empty and no other section follows, as in most partitions.
 
 use super::codec::{DecodeError, Reader, encoded_count};
 use bytes::{BufMut, BytesMut};
@@ -11,9 +11,6 @@ const RANGE_BYTES: usize = 32;
 
 pub(super) fn encode(append_times: &AppendTimes, out: &mut BytesMut) {
     let ranges = append_times.ranges();
-    if ranges.is_empty() {
-        return;
-    }
     out.put_u32(encoded_count(ranges.len()));
     for range in ranges {
         out.put_i64(range.base_offset.0);
@@ -40,8 +37,6 @@ pub(super) fn decode(reader: &mut Reader<'_>) -> Result<AppendTimes, DecodeError
             },
         });
     }
-    let reason = "the ranges are missing, too many or out of order";
-    AppendTimes::from_ranges(ranges)
-        .filter(|_| count > 0)
-        .ok_or_else(|| reader.invalid(field, count as i64, reason))
+    let reason = "the ranges are too many or out of order";
+    AppendTimes::from_ranges(ranges).ok_or_else(|| reader.invalid(field, count as i64, reason))
 }

@@ -376,8 +376,13 @@ impl CommittedState {
         self.producers.encode(&mut body);
         self.epochs.encode(&mut body);
         self.aborted.encode(&mut body);
-        append_times::encode(&self.append_times, &mut body);
-        body.put_slice(&self.shares.encode());
+
+        let shares = self.shares.encode();
+        if !shares.is_empty() || !self.append_times.ranges().is_empty() {
+            append_times::encode(&self.append_times, &mut body);
+            body.put_slice(&shares);
+        }
+
         let mut out = BytesMut::with_capacity(header.len() + 1 + 4 + body.len());
         out.put_slice(&header);
         out.put_u8(version);

@@ -384,6 +384,15 @@ groups:
             unfinished records in topic {{ $labels.topic }}.
           runbook: docs/operations/runbooks.md#millracesharegrouplaggrowing
 
+      - alert: MillraceShareRecordsDeleted
+        expr: sum by (namespace, job) (increase(millrace_share_deleted_records_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Records were deleted before a share group had finished them.
+          description: >-
+            Retention or DeleteRecords removed unfinished records of a queue in {{ $labels.job }}.
+          runbook: docs/operations/runbooks.md#millracesharerecordsdeleted
+
       - alert: MillraceDeadLettersBlocked
         expr: sum by (namespace, job) (millrace_share_blocked_dead_letters) > 0
         for: 5m

@@ -196,6 +196,7 @@ CASES = {
     "ShareGroupLagGrowing": single(
         "share_group_lag_records", rising(50), rising(10), 50_000, group="billing", topic="orders"
     ),
+    "ShareRecordsDeleted": single("share_deleted_records_total", "0x44 1x5", 1),
     "DeadLettersBlocked": single("share_blocked_dead_letters", 1, 0, briefly(9, 3)),
     "TransactionStuck": single("oldest_transaction_age_seconds", rising(60), "0+60x15 0x50"),
     "HangingTransaction": [

@@ -196,8 +196,9 @@ impl ShareFetch<'_> {
                 replica.handle.count_fetched(acquired.records.len());
             }
 
+            let is_suspect = result.as_ref().is_ok_and(|acquired| acquired.is_suspect);
             results.push((delivery.id, result));
-            if budget.limits.max_records <= 0 || budget.bytes == 0 {
+            if is_suspect || budget.limits.max_records <= 0 || budget.bytes == 0 {
                 break;
             }
         }
@@ -234,8 +235,11 @@ impl ShareFetch<'_> {
         };
 
         let fitting = batches.fitting(from, budget.bytes, budget.is_empty);
+        let mut is_suspect = false;
         let ranges = delivery.update(|state, now_ms| {
-            if self.session.ended.is_cancelled()
+            is_suspect = state.machine.is_next_record_suspect();
+            if (is_suspect && !budget.is_empty)
+                || self.session.ended.is_cancelled()
                 || !delivery.is_current()
                 || !state.make_room(from, 1)
             {
@@ -258,7 +262,11 @@ impl ShareFetch<'_> {
             return Ok(None);
         };
         let records = batches.select(&ranges);
-        Ok(Some(AcquiredBatches { ranges, records }))
+        Ok(Some(AcquiredBatches {
+            ranges,
+            records,
+            is_suspect,
+        }))
     }
 
     /// Waits until another round is worthwhile, after one in which `reads` acquired nothing.

@@ -14,6 +14,8 @@ use std::sync::Arc;
 pub struct AcquiredBatches {
     pub ranges: Vec<AcquiredRange>,
     pub records: Bytes,
+    /// Whether these records may be crashing the consumer, and so must be alone in their response.
+    pub is_suspect: bool,
 }
 
 /// A partition that the member may fetch from this broker.

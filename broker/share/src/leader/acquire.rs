@@ -50,6 +50,16 @@ impl SharePartition {
             .map(|(offsets, _)| offsets.start)
     }
 
+    /// Returns whether the next available record has failed so often that it may be crashing the
+    /// consumer. Its response must then have no records of other partitions.
+    pub fn is_next_record_suspect(&self) -> bool {
+        let threshold = suspect_threshold(self.config.delivery_limit);
+        self.window
+            .within(self.start()..self.window_limit())
+            .find(|(_, record)| record.is_available())
+            .is_some_and(|(_, record)| record.delivery_count >= threshold)
+    }
+
     /// Locks available records for `member`. `batches` must be consecutive committed batches from a
     /// read at `read_from`, because the offsets that they leave out are finished as compacted.
     pub fn acquire(
@@ -137,6 +147,11 @@ impl SharePartition {
     }
 }
 
+/// Returns the number of failed deliveries from which a record is suspect.
+fn suspect_threshold(delivery_limit: i16) -> i16 {
+    ((delivery_limit + 1) / 2).max(MIN_SUSPECT_DELIVERY_COUNT)
+}
+
 /// The records that one fetch has chosen so far.
 ///
 /// A record that has used half of its deliveries is *suspect*: it or a neighbor may be crashing the
@@ -168,7 +183,7 @@ impl Selection {
 
     /// Returns the size of the largest delivery that may include `record`, if it is suspect.
     fn suspect_limit_of(&self, record: &Record) -> Option<i64> {
-        let threshold = ((self.delivery_limit + 1) / 2).max(MIN_SUSPECT_DELIVERY_COUNT);
+        let threshold = suspect_threshold(self.delivery_limit);
         let halvings = u32::try_from(record.delivery_count - threshold).ok()? + 1;
         if record.delivery_count >= self.delivery_limit - 1 {
             return Some(1);

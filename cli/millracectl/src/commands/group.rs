@@ -192,6 +192,8 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
     };
     if kind == GroupKind::Share {
         result["redeliveries"] = to_value(&progress.redeliveries());
+        // The start offset follows the log start, so the offsets do not show what was deleted.
+        result["deleted_records"] = Value::Null;
     }
 
     session.print(&result)?;

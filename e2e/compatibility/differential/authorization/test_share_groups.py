@@ -91,7 +91,7 @@ def test_share_offsets(broker):
         return alter_request(matrix, f"granted-alter-{client.index}", labels)
 
     def delete(labels, client):
-        group = f"granted-delete-{len(labels)}-{client.index}"
+        group = f"granted-delete-{client.index}"
         create_group(matrix.admin, group, EXISTING)
         return delete_request(matrix, group, labels)
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_share::{DeadLetter, DeadLetterCause};
 use millrace_wire::batch::{self, HEADER_BYTES, MAX_DECOMPRESSED_BATCH_BYTES, RecordsError};
-use millrace_wire::{BatchBuilder, BatchSettings, ErrorCode, Record};
+use millrace_wire::{BatchBuilder, BatchSettings, Compression, ErrorCode, Record};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -38,14 +38,18 @@ impl DeadLetterBatch {
         let mut builder = BatchBuilder::new(BatchSettings::default());
         let mut offsets = Vec::new();
         for letter in letters {
-            // A record that can never fit is not copied, because it would block the group for good.
-            let mut record = originals
-                .remove(&letter.offset)
-                .map(|original| self.with_headers(letter, original))
-                .filter(|copy| HEADER_BYTES + size_bytes(copy) <= self.max_bytes)
-                .unwrap_or_else(|| self.with_headers(letter, Record::default()));
+            let original = originals.remove(&letter.offset).unwrap_or_default();
+            let mut record = self.with_headers(letter, original);
             if !offsets.is_empty() && builder.size_bytes() + size_bytes(&record) > self.max_bytes {
                 break;
+            }
+
+            // A record that can never fit is not copied, because it would block the group for good.
+            if HEADER_BYTES + size_bytes(&record) > self.max_bytes {
+                if let Some(batch) = self.compress_alone(record) {
+                    return Ok((batch, vec![letter.offset]));
+                }
+                record = self.with_headers(letter, Record::default());
             }
 
             record.offset_delta = offsets.len() as i32;
@@ -57,6 +61,24 @@ impl DeadLetterBatch {
             .build()
             .map_err(|error| ApiError::new(ErrorCode::InvalidRecord, error.to_string()))?;
         Ok((records, offsets))
+    }
+
+    /// Returns a compressed batch with only `record`, if that fits and consumers can decompress it.
+    fn compress_alone(&self, mut record: Record) -> Option<Bytes> {
+        if size_bytes(&record) > MAX_DECOMPRESSED_BATCH_BYTES {
+            return None;
+        }
+
+        let mut builder = BatchBuilder::new(BatchSettings {
+            compression: Compression::Zstd,
+            ..BatchSettings::default()
+        });
+        record.offset_delta = 0;
+        builder.push_record(self.now_ms, record);
+        builder
+            .build()
+            .ok()
+            .filter(|batch| batch.len() <= self.max_bytes)
     }
 
     /// Adds the headers that describe the failure, in place of any that have the same names.

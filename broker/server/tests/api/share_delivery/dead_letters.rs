@@ -82,21 +82,23 @@ async fn dead_letters_wait_for_their_topic_through_a_restart_without_members() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn record_that_is_too_large_to_copy_gets_only_the_headers() {
+async fn large_record_is_compressed_or_else_gets_only_the_headers() {
     let (_broker, mut client, mut member) = start(&[], &[EARLIEST, TARGET, COPY]).await;
     let configs = [
         (DEAD_LETTER_ENABLE_CONFIG, "true"),
         ("max.message.bytes", "500"),
     ];
     client.create_topic("dlq.t", 1, &configs).await;
-    client.produce("t", 0, batch(&[&"v".repeat(500)])).await;
-    assert_eq!(member.fetch().await, "0-3 x1");
-    member.acknowledge(0..=3, &[REJECT]).await;
+    let incompressible: String = (0..500_u64).map(|n| n.pow(5).to_string()).collect();
+    let large = batch(&[&"v".repeat(5000), &incompressible]);
+    client.produce("t", 0, large).await;
+    assert_eq!(member.fetch().await, "0-4 x1");
+    member.acknowledge(0..=4, &[REJECT]).await;
 
-    let letters = wait_for_dead_letters(&mut client, 4).await;
+    let letters = wait_for_dead_letters(&mut client, 5).await;
     let has_values: Vec<bool> = letters
         .iter()
         .map(|letter| letter.value.is_some())
         .collect();
-    assert_eq!(has_values, [true, true, true, false]);
+    assert_eq!(has_values, [true, true, true, true, false]);
 }

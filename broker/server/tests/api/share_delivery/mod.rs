@@ -94,6 +94,37 @@ async fn busy_partition_does_not_starve_one_with_a_large_batch() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn poison_record_does_not_exhaust_the_records_of_other_partitions() {
+    let broker = Broker::start(&["offsets.topic.num.partitions=1"]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 2, &[]).await;
+    client.produce_records("t", 0, 1).await;
+    client.produce_records("t", 1, 1).await;
+    create_group(&mut client, &[EARLIEST]).await;
+    let mut member = Member::new(broker.connect().await, "a").await;
+
+    // The worker ends its session after each fetch, which fails all records of the response.
+    let mut partitions_per_response = Vec::new();
+    for _ in 0..7 {
+        member.epoch = 0;
+        let mut request = member.request();
+        let second = FetchPartition::default().with_partition_index(1);
+        request.topics[0].partitions.push(second);
+
+        let response = member.client.call(2, &request).await;
+        let served = response.responses[0]
+            .partitions
+            .iter()
+            .filter(|partition| !partition.acquired_records.is_empty());
+        partitions_per_response.push(served.count());
+
+        member.epoch = -1;
+        assert_eq!(member.fetch_error().await, ErrorCode::None);
+    }
+    assert_eq!(partitions_per_response, [2, 2, 2, 1, 1, 1, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn idle_group_at_latest_keeps_its_first_offset() {
     let (broker, mut client, mut member) = start(&[], &[]).await;
     assert_eq!(member.poll().await, "");
