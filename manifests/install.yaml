@@ -959,6 +959,14 @@ spec:
                   rule: '[''group.coordinator.rebalance.protocols''].all(n, !(n in
                     self) || (self[n] == string(self[n]) && self[n].matches(''^((consumer|classic|share|streams)(
                     *, *(consumer|classic|share|streams))*)?$'')))'
+                - message: must be a list of simple, org.apache.kafka.coordinator.group.assignor.SimpleAssignor
+                  messageExpression: '''%s: must be a list of simple, org.apache.kafka.coordinator.group.assignor.SimpleAssignor''.format([[''group.share.assignors''].filter(n,
+                    n in self && !(self[n] == string(self[n]) && self[n].matches(''^((simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor)(
+                    *, *(simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor))*)?$'')))])'
+                  reason: FieldValueInvalid
+                  rule: '[''group.share.assignors''].all(n, !(n in self) || (self[n]
+                    == string(self[n]) && self[n].matches(''^((simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor)(
+                    *, *(simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor))*)?$'')))'
                 - message: must be a list of uniform, range, org.apache.kafka.coordinator.group.assignor.UniformAssignor,
                     org.apache.kafka.coordinator.group.assignor.RangeAssignor
                   messageExpression: '''%s: must be a list of uniform, range, org.apache.kafka.coordinator.group.assignor.UniformAssignor,
