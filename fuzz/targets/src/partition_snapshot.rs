@@ -39,9 +39,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let row = empty.snapshot().expect("encode snapshot");
     let (header, rest) = row.split_at(SnapshotHeader::LEN);
     let body = &rest[5..];
+    let no_append_times = &[0; 4][..];
     vec![
         [header, body].concat(),
-        [header, body, &share_states().encode()[..]].concat(),
+        [header, body, no_append_times, &share_states().encode()[..]].concat(),
     ]
 }
 

@@ -29,7 +29,7 @@ def clusters(start_module_cluster, systems):
 
 @differential
 @covers("ShareGroupHeartbeat", "ShareGroupDescribe")
-def test_share_membership_access(broker):
+def test_share_membership(broker):
     matrix = Matrix(broker)
     matrix.create_topics(*EXISTING)
     for group, topics in (("granted", ONE), ("hidden", ONE), ("granted-assigned", ["hidden"])):
@@ -76,7 +76,7 @@ def test_share_delivery(broker):
 
 @differential
 @covers("DescribeShareGroupOffsets", "AlterShareGroupOffsets", "DeleteShareGroupOffsets")
-def test_share_offset_access(broker):
+def test_share_offsets(broker):
     matrix = Matrix(broker)
     matrix.create_topics(*EXISTING, records=1)
     create_group(matrix.admin, "granted", EXISTING)
