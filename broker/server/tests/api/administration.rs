@@ -242,7 +242,7 @@ async fn consumer_groups_require_group_version() {
     );
     assert_eq!(
         features(&mut client, 4).await.1.len(),
-        4,
+        5,
         "validate_only changes nothing"
     );
     assert_eq!(
