@@ -48,6 +48,7 @@ pub fn plan(
     let Some(found) = log.pieces(range.from, range.upto, range.max_bytes) else {
         return Ok(None);
     };
+
     let mut entries = found.entries;
     let mut end_offset = found.next_offset;
     if end_offset > range.upto
@@ -55,6 +56,7 @@ pub fn plan(
     {
         end_offset = base;
     }
+
     let bytes: u64 = entries.iter().map(|(_, entry)| entry.data_len()).sum();
     let is_in_memory = |entry: &EntryRef| match entry {
         EntryRef::Cached(_) => true,
@@ -66,6 +68,7 @@ pub fn plan(
             && EntryRef::are_large(&entries)
             && is_in_memory(entry)
     };
+
     Ok(entries
         .first()
         .is_some_and(is_suitable)

@@ -5,7 +5,7 @@ The topic has no transactions, so every offset below its end holds a record. The
     dropped          no worker accepted a record, and it has no dead letter
     redelivered      a request got a record whose acceptance or rejection had been confirmed before
                      the request was sent
-    given_up_early   a record has a dead letter, but was neither rejected nor at the delivery limit
+    archived_early   a record has a dead letter, but was neither rejected nor at the delivery limit
     vanished         a worker got an offset that is empty at the end
     unfinished       a group's start offset did not reach the end
 
@@ -39,7 +39,7 @@ def _check_outcomes(queue, end):
 
     for offset, count in queue.dead_letters:
         if count < DELIVERY_LIMIT and offset not in queue.rejected:
-            yield "given_up_early", f"offset {offset} has a dead letter after {count} deliveries"
+            yield "archived_early", f"offset {offset} has a dead letter after {count} deliveries"
 
 
 def _check_deliveries(queue, end):

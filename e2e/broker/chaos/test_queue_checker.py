@@ -59,7 +59,7 @@ def test_dead_letter_may_be_repeated():
 
 
 def test_dead_letter_below_the_delivery_limit_needs_a_rejection():
-    assert violations(without("rejecting g jobs-0 1", VALID)) == {"given_up_early": 1}
+    assert violations(without("rejecting g jobs-0 1", VALID)) == {"archived_early": 1}
 
 
 def test_delivery_beyond_the_final_end_is_found():

@@ -44,20 +44,21 @@ impl SharePartition {
     /// Returns the first offset that can be acquired, which the log may not have reached yet.
     /// Returns `None` while the window is full, or the first start offset is not committed.
     pub fn next_fetch_offset(&self) -> Option<Offset> {
-        self.window
-            .within(self.start()..self.window_limit())
-            .find(|(_, record)| record.is_available())
-            .map(|(offsets, _)| offsets.start)
+        self.first_available().map(|(offsets, _)| offsets.start)
     }
 
     /// Returns whether the next available record has failed so often that it may be crashing the
     /// consumer. Its response must then have no records of other partitions.
     pub fn is_next_record_suspect(&self) -> bool {
         let threshold = suspect_threshold(self.config.delivery_limit);
+        self.first_available()
+            .is_some_and(|(_, record)| record.delivery_count >= threshold)
+    }
+
+    fn first_available(&self) -> Option<(Range<Offset>, &Record)> {
         self.window
             .within(self.start()..self.window_limit())
             .find(|(_, record)| record.is_available())
-            .is_some_and(|(_, record)| record.delivery_count >= threshold)
     }
 
     /// Locks available records for `member`. `batches` must be consecutive committed batches from a

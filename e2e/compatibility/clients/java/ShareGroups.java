@@ -47,7 +47,7 @@ public final class ShareGroups {
                 expectOnly(new Delivery(3, 1), process(worker, ACCEPT));
             }
         });
-        Checks.check("a share group gives up after five deliveries", () -> {
+        Checks.check("a share group stops after five deliveries", () -> {
             String queue = createQueue(broker, 1);
             try (var worker = join(broker, queue)) {
                 for (int count = 1; count <= 5; count++) {

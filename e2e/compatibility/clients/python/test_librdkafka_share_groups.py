@@ -53,7 +53,7 @@ def test_only_the_released_record_is_redelivered(client, topic, join):
         assert process(worker, ACCEPT) == [(3, 1)]
 
 
-def test_group_gives_up_after_five_deliveries(client, topic, join):
+def test_group_stops_after_five_deliveries(client, topic, join):
     client.send(topic, numbered_records(1))
     with join() as worker:
         for count in range(1, 6):

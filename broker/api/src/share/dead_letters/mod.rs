@@ -1,4 +1,4 @@
-//! Writes the records that a share group has given up on to its dead-letter topic (KIP-1191).
+//! Writes a share group's rejected and exhausted records to its dead-letter topic (KIP-1191).
 //!
 //! The broker writes with its own authority. The right to write to the topic is checked when a
 //! principal names it in the group's settings. A write is repeated until it is committed, and its

@@ -66,7 +66,7 @@ func checkShareGroups() {
 		send(ctx, numberedRecords(queue, 0, 1))
 		Expect("the next delivery", []delivery{{3, 1}}, process(ctx, worker, kgo.AckAccept))
 	})
-	RunCheck("a share group gives up after five deliveries", func(ctx context.Context) {
+	RunCheck("a share group stops after five deliveries", func(ctx context.Context) {
 		queue := createQueue(ctx, 1)
 		worker := joinQueue(queue)
 		defer worker.Close()
