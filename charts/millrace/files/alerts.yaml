@@ -359,14 +359,17 @@ groups:
           runbook: docs/operations/runbooks.md#millraceconsumerlaggrowing
 
       - alert: MillraceConsumerLagUnknown
-        expr: sum by (namespace, job) (millrace_group_lag_unknown_offsets) > 0
+        expr: |
+          sum by (namespace, job) (
+            millrace_group_lag_unknown_offsets > 0 or millrace_share_group_lag_unknown_partitions > 0
+          )
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The reported consumer lag leaves out partitions.
           description: >-
-            The lag of {{ $value }} committed offset(s) in {{ $labels.job }} is unknown, so
-            MillraceConsumerLagGrowing may resolve or fail to fire.
+            The lag of {{ $value }} partition(s) of consumer or share groups in {{ $labels.job }} is
+            unknown, so the lag alerts may resolve or fail to fire.
           runbook: docs/operations/runbooks.md#millraceconsumerlagunknown
 
       - alert: MillraceShareGroupLagGrowing

@@ -296,6 +296,11 @@ def test_corrupt_remote_object_is_reported_like_a_missing_one(run_promtool):
     run_promtool(fires("MillraceRemoteObjectUnreadable", inputs))
 
 
+def test_unknown_lag_of_a_share_group_is_reported(run_promtool):
+    inputs = {series("share_group_lag_unknown_partitions", group="billing", topic="orders"): 1}
+    run_promtool(fires("MillraceConsumerLagUnknown", inputs))
+
+
 def test_cluster_with_failing_targets_stays_unavailable_after_an_hour(run_promtool):
     inputs = {BUILD: ENDS, READY: ENDS, UP: "1x5 0x200"}
     run_promtool(fires("MillraceClusterUnavailable", inputs, minutes=120))
