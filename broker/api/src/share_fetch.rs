@@ -61,6 +61,12 @@ pub async fn handle(ctx: &RequestContext, request: ShareFetchRequest) -> Reply<S
         Err(error) => return error.into(),
     };
 
+    let config = ctx.broker.share_group_config(&session.key.group);
+    if let Some(max_records) = config.fetch_max_records {
+        limits.max_records = limits.max_records.min(max_records.get().into());
+        limits.is_record_limit = true;
+    }
+
     // Withholding acquired records would use up a delivery, so the quota is checked beforehand.
     ctx.charge_bytes(QuotaKind::Fetch, 0);
     if ctx.is_throttled() {

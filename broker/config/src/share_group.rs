@@ -4,6 +4,7 @@ use super::broker::BrokerConfig;
 use super::group::GroupSettings;
 use super::table;
 use super::value::Value;
+use std::num::NonZeroU32;
 
 pub(super) const AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
 pub const DEAD_LETTER_TOPIC_CONFIG: &str = "errors.deadletterqueue.topic.name";
@@ -74,6 +75,8 @@ pub struct ShareGroupConfig {
     pub record_lock_duration_ms: u32,
     pub delivery_count_limit: u32,
     pub max_record_locks: u32,
+    /// An exact limit on the records of a fetch, for clients that cannot request one.
+    pub fetch_max_records: Option<NonZeroU32>,
     pub allows_renewal: bool,
     /// The delay before the second delivery of a record. Zero disables the backoff.
     pub retry_backoff_ms: u32,
@@ -108,6 +111,7 @@ impl ShareGroupConfig {
             record_lock_duration_ms: number("share.record.lock.duration.ms"),
             delivery_count_limit: number("share.delivery.count.limit"),
             max_record_locks: number("share.partition.max.record.locks"),
+            fetch_max_records: NonZeroU32::new(number("millrace.share.fetch.max.records")),
             allows_renewal: flag("share.renew.acknowledge.enable"),
             retry_backoff_ms: number("millrace.share.retry.backoff.ms"),
             retry_backoff_max_ms: number("millrace.share.retry.backoff.max.ms"),

@@ -84,6 +84,16 @@ def test_second_member_gets_past_a_record_that_the_first_holds(client, topic, jo
             assert process(other, ACCEPT) == [(1, 1)]
 
 
+@pytest.mark.millrace_only("Kafka has no such setting")
+def test_fetch_limit_of_the_group_divides_a_batch(client, topic, group_id, join):
+    set_group_config(client.bootstrap, group_id, {"millrace.share.fetch.max.records": "2"})
+    client.send(topic, numbered_records(5))
+    with join() as worker:
+        assert process(worker, ACCEPT, ACCEPT) == [(0, 1), (1, 1)]
+        assert process(worker, ACCEPT, ACCEPT) == [(2, 1), (3, 1)]
+        assert process(worker, ACCEPT) == [(4, 1)]
+
+
 def test_read_committed_group_skips_aborted_records(client, topic, group_id, join):
     set_group_config(client.bootstrap, group_id, {"share.isolation.level": "read_committed"})
     producer = client.producer(transactional_id=group_id)

@@ -17,6 +17,9 @@ settings! {
     "errors.deadletterqueue.topic.name", String, "", Any, Medium, Group, Supported,
         "The dead-letter topic for records that a share group cannot deliver (Kafka 4.4). Setting \
          it needs Write on that topic.";
+    "millrace.share.fetch.max.records", Int, "0", AtLeast(0), Medium, Group, Supported,
+        "The most records that one fetch of a share group locks, even in a larger batch. With 0, \
+         the client decides, as in Kafka.";
     "millrace.share.retry.backoff.max.ms", Int, "60000", AtLeast(1), Medium, Group, Supported,
         "The longest time that a share group waits before it delivers a record again.";
     "millrace.share.retry.backoff.ms", Int, "0", AtLeast(0), Medium, Group, Supported,
