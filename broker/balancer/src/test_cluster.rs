@@ -59,7 +59,7 @@ impl TestCluster {
 
     /// Makes the replica the active controller, which starts from a clone of the committed image.
     pub fn elect_controller(&mut self) {
-        self.machine.become_leader(TERM, &[]);
+        self.machine.become_leader(TERM, []);
     }
 
     /// Proposes, applies and publishes a command, which must be accepted.

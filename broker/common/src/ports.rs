@@ -208,9 +208,10 @@ pub trait StateMachine {
     /// `index`. It is not called if raft drops the entry, so `prepare` and `merge` must not change
     /// any state.
     fn proposed(&mut self, term: Term, index: Index);
-    /// Called when this replica becomes the leader. `unapplied` holds its log entries after the
-    /// applied index.
-    fn become_leader(&mut self, term: Term, unapplied: &[Entry]);
+    /// Called when this replica becomes the leader. `unapplied` yields its log entries after the
+    /// applied index, which may not fit in memory together. If the log cannot be read, they end
+    /// early, and the replica goes offline before it prepares a command.
+    fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>);
     /// Called when this replica becomes a follower or its leader changes. `leader` is 0 if there is
     /// none.
     fn become_follower(&mut self, term: Term, leader: PeerId);

@@ -150,7 +150,7 @@ mod tests {
     use millrace_common::ports::{PreparedCommand, StateMachine as _};
 
     fn apply(machine: &mut MetadataStateMachine, command: MetadataCommand) {
-        machine.become_leader(1, &[]);
+        machine.become_leader(1, []);
         let PreparedCommand::Entry { data, .. } = machine.prepare(1, command).unwrap() else {
             panic!("the command changes nothing");
         };

@@ -165,10 +165,10 @@ impl StateMachine for MetadataStateMachine {
         debug_assert!(applied.is_ok(), "{applied:?}");
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
+    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
         let mut image = (**self.image.borrow()).clone();
         for entry in unapplied {
-            let applied = decode_change(entry).and_then(|change| match change {
+            let applied = decode_change(&entry).and_then(|change| match change {
                 Some(change) => image.apply(entry.index, &change),
                 None => Ok(()),
             });

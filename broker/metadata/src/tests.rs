@@ -37,7 +37,7 @@ struct TestController {
 impl TestController {
     fn without_brokers() -> TestController {
         let mut machine = MetadataStateMachine::new();
-        machine.become_leader(1, &[]);
+        machine.become_leader(1, []);
         TestController {
             machine,
             log: Vec::new(),
@@ -419,7 +419,7 @@ fn blocks_of_producer_ids_do_not_overlap_and_survive_a_new_leader() {
     // A new term begins before the second allocation is committed.
     let unapplied = controller.log[controller.applied..].to_vec();
     controller.machine.become_follower(1, 0);
-    controller.machine.become_leader(2, &unapplied);
+    controller.machine.become_leader(2, unapplied);
     let Ok(PreparedCommand::Entry { output: third, .. }) = controller
         .machine
         .prepare(2, MetadataCommand::AllocateProducerIds)

@@ -61,7 +61,7 @@ impl UncommittedTail {
         term: u64,
         leader_epoch: i32,
         committed: &CommittedState,
-        unapplied: &[Entry],
+        unapplied: impl IntoIterator<Item = Entry>,
     ) -> Result<UncommittedTail, PartitionFault> {
         let mut tail = UncommittedTail {
             term,
@@ -74,7 +74,7 @@ impl UncommittedTail {
             in_flight: VecDeque::new(),
         };
         for entry in unapplied {
-            tail.inherit_entry(committed, entry)?;
+            tail.inherit_entry(committed, &entry)?;
         }
         tail.epochs.assign(leader_epoch, tail.log_end);
         Ok(tail)

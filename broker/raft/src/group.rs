@@ -12,6 +12,7 @@ use super::batch::LogBatch;
 use super::commit_broadcast::{self, WaitingFollowers};
 use super::election::{ElectionTimer, LeaderChange, awaits_votes, may_campaign, yields_to};
 use super::election_queue::Priority;
+use super::guard::SCAN_CHUNK_BYTES;
 use super::learners;
 use super::liveness::{self, PeerLiveness};
 use super::membership::{Membership, MembershipChangeError};
@@ -557,16 +558,36 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             self.machine.become_follower(term, leader);
             return Ok(());
         }
+        self.become_leader(term)
+    }
+
+    /// Passes the unapplied entries to the state machine. They are read one chunk at a time.
+    fn become_leader(&mut self, term: Term) -> Result<(), ReplicaFault> {
         let log = &self.node.raft.raft_log;
         self.membership.become_leader(log.last_index());
-        let unapplied = log
-            .entries(log.applied + 1, None, GetEntriesContext::empty(false))
-            .map_err(|error| {
-                ReplicaFault::new(format!("cannot read unapplied entries: {error}"))
-            })?;
-        self.node.check_log()?;
-        self.machine.become_leader(term, &unapplied);
-        Ok(())
+
+        let mut next_index = log.applied + 1;
+        let mut read_error = None;
+        let chunks = std::iter::from_fn(|| {
+            let context = GetEntriesContext::empty(false);
+            match log.entries(next_index, SCAN_CHUNK_BYTES, context) {
+                Ok(entries) => {
+                    next_index = entries.last()?.index + 1;
+                    Some(entries)
+                }
+                Err(error) => {
+                    read_error = Some(error);
+                    None
+                }
+            }
+        });
+        self.machine.become_leader(term, chunks.flatten());
+
+        if let Some(error) = read_error {
+            let reason = format!("cannot read unapplied entries: {error}");
+            return Err(ReplicaFault::new(reason));
+        }
+        self.node.check_log()
     }
 
     /// Takes the replica offline: all waiters fail, and it only sends unavailability notices.

@@ -20,6 +20,10 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use millrace_common::ports::{GroupLog, Index, PeerId, Term, all_members};
 
+/// The size of one read while scanning the unapplied entries. After a restart, those are all entries
+/// that are not sealed, which can exceed the broker's memory.
+pub(super) const SCAN_CHUNK_BYTES: u64 = 1 << 20;
+
 /// An error opening a replica from its log and state machine.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -114,6 +118,28 @@ impl<L: GroupLog> GuardedLog<L> {
         self.fault.borrow().clone()
     }
 
+    /// Returns the entries in `low..high` without their payloads. A log error ends them early.
+    fn entry_headers(&self, low: Index, high: Index) -> raft::Result<Vec<Entry>> {
+        let mut headers = Vec::new();
+        let mut next_index = low;
+        while next_index < high {
+            let context = GetEntriesContext::empty(false);
+            let chunk = self.entries(next_index, high, SCAN_CHUNK_BYTES, context)?;
+            let Some(last) = chunk.last() else {
+                break;
+            };
+
+            next_index = last.index + 1;
+            headers.extend(chunk.iter().map(|entry| Entry {
+                entry_type: entry.entry_type,
+                term: entry.term,
+                index: entry.index,
+                ..Entry::default()
+            }));
+        }
+        Ok(headers)
+    }
+
     fn record_fault(&self, operation: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) {
         let mut fault = self.fault.borrow_mut();
         if fault.is_none() {
@@ -135,6 +161,12 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
+        // `raft` 0.7 omits the limit only to count unapplied membership changes during an election,
+        // for which it needs no payloads.
+        let Some(max_size) = max_size.into() else {
+            return self.entry_headers(low, high);
+        };
+
         // This is only true while raft builds an append, where it can send a snapshot instead or
         // retry.
         let may_be_missing = context.can_async();

@@ -206,14 +206,15 @@ impl StateMachine for ObservedStateMachine {
         }
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
+    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
+        let unapplied: Vec<Entry> = unapplied.into_iter().collect();
         self.observations
             .borrow_mut()
             .push(Observation::BecameLeader {
                 group: self.group,
                 peer: self.peer,
                 term,
-                unapplied: unapplied.to_vec(),
+                unapplied: unapplied.clone(),
             });
         match &mut self.state {
             State::Partition(partition) => partition.become_leader(term, unapplied),

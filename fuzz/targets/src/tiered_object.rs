@@ -317,7 +317,7 @@ fn check_restore(footer: &Footer, log_start: Offset) {
     let manifest = footer.manifest();
     let term = manifest.term.max(BOOTSTRAP_TERM).saturating_add(1);
     let mut partition = Partition::new(config.clone(), MAX_ENTRY_BYTES);
-    partition.become_leader(term, &[]);
+    partition.become_leader(term, []);
     let restored = RestoredLog::new(footer, "restored/0".to_owned(), log_start);
     let command = Command::Tiered(TieredCommand::Restore(restored.into()));
     let Ok(PreparedCommand::Entry { context, data, .. }) = partition.prepare(term, command) else {

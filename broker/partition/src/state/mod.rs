@@ -387,7 +387,7 @@ impl StateMachine for Partition {
         self.view.publish(|positions| positions.log_end = log_end);
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
+    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
         // Batches sent to the previous leader may have been lost, and producers will retry them.
         if term > BOOTSTRAP_TERM + 1 {
             self.view.record_retriable_rejection();

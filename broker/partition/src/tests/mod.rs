@@ -146,7 +146,7 @@ impl Replica {
         self.propose();
         self.term = BOOTSTRAP_TERM + 1 + epoch;
         self.partition
-            .become_leader(self.term, &self.log[self.applied..]);
+            .become_leader(self.term, self.log[self.applied..].iter().cloned());
         // Expire the retry window that a leader change opens.
         if let Some(long_ago) = Instant::now().checked_sub(RETRY_WINDOW) {
             self.partition

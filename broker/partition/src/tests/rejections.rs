@@ -142,7 +142,7 @@ fn new_leader_waits_for_earlier_batches_of_a_producer() {
     replica.apply_all();
     replica.follow();
     replica.term += 1;
-    replica.partition.become_leader(replica.term, &[]);
+    replica.partition.become_leader(replica.term, []);
     let rejected = replica.submit(append(idempotent(7, 0, 3, 2)));
     assert_eq!(
         rejected,

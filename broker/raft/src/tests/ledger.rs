@@ -132,10 +132,10 @@ impl StateMachine for Ledger {
         self.proposed.push((term, index));
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: &[Entry]) {
+    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
         self.leader_term = Some(term);
         self.unapplied = unapplied
-            .iter()
+            .into_iter()
             .map(|entry| (entry.index, entry.data.len()))
             .collect();
     }

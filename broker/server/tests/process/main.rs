@@ -19,6 +19,7 @@ mod metadata_limits;
 mod old_format;
 mod rebuild;
 mod recover;
+mod restart_memory;
 mod safe_defaults;
 mod support;
 mod unclean_election;

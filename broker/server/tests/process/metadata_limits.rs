@@ -1,7 +1,7 @@
 //! Oversized metadata changes are rejected, and an image may be larger than an RPC frame.
 
 use crate::support::multi_broker::{Brokers, create_topic, expect_success, produce};
-use crate::support::server::ServerProcess;
+use crate::support::server::{ServerProcess, peak_memory_bytes};
 use millrace_client::Client;
 use millrace_client::admin::QuotaMatch;
 use millrace_wire::ErrorCode;
@@ -50,11 +50,7 @@ async fn alter(
 
 /// Checks the peak resident memory, which is an upper bound on the anonymous memory.
 fn assert_memory_is_bounded(server: &ServerProcess) {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", server.id()))
-        .expect("read process status");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let kib = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
-    let peak = kib.expect("status contains VmHWM") << 10;
+    let peak = peak_memory_bytes(server);
     println!("peak memory: {} MiB", peak >> 20);
     assert!(peak < MEMORY_LIMIT_BYTES);
 }

@@ -258,7 +258,7 @@ impl FakeReplica {
 
     fn lead(&mut self) {
         self.term += 1;
-        self.partition.become_leader(self.term, &[]);
+        self.partition.become_leader(self.term, []);
         self.commit(Bytes::new(), Bytes::new());
     }
 

@@ -14,7 +14,7 @@ use crate::support::server;
 
 use client::Client;
 use input::{BAD_INPUTS, Outcome};
-use server::ServerProcess;
+use server::{ServerProcess, peak_anonymous_bytes, peak_memory_bytes};
 use std::time::{Duration, Instant};
 
 /// A single broker on an ephemeral port. Slow-request logging is disabled, because a busy machine
@@ -26,27 +26,6 @@ const MEMORY_LIMIT_BYTES: u64 = 256 << 20;
 
 /// Maximum log rate during a flood. Suppressed lines are reported as a count in a later line.
 const MAX_LOG_LINES_PER_SECOND: u64 = 12;
-
-/// Returns the peak resident memory of the process.
-fn peak_memory_bytes(server: &ServerProcess) -> u64 {
-    status_bytes(server, "VmHWM:")
-}
-
-/// Returns the peak resident memory without the pages of the executable.
-fn peak_anonymous_bytes(server: &ServerProcess) -> u64 {
-    peak_memory_bytes(server) - status_bytes(server, "RssFile:")
-}
-
-fn status_bytes(server: &ServerProcess, field: &str) -> u64 {
-    let status = format!("/proc/{}/status", server.id());
-    let status = std::fs::read_to_string(status).expect("read process status");
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix(field))
-        .expect("the status has the field");
-    let kib = line.trim().trim_end_matches(" kB").parse::<u64>();
-    kib.expect("the field is a number") * 1024
-}
 
 /// Counts warnings in the log, except for disk stalls, which other processes can cause.
 fn count_warnings(log: &str) -> u64 {

@@ -160,3 +160,24 @@ fn listen_address(log: &str) -> Option<SocketAddr> {
     let (_, rest) = line.split_once("\"address\":\"")?;
     rest.split('"').next()?.parse().ok()
 }
+
+/// Returns the peak resident memory of the process.
+pub fn peak_memory_bytes(server: &ServerProcess) -> u64 {
+    status_bytes(server, "VmHWM:")
+}
+
+/// Returns the peak resident memory without the pages of the executable.
+pub fn peak_anonymous_bytes(server: &ServerProcess) -> u64 {
+    peak_memory_bytes(server) - status_bytes(server, "RssFile:")
+}
+
+fn status_bytes(server: &ServerProcess, field: &str) -> u64 {
+    let status = format!("/proc/{}/status", server.id());
+    let status = std::fs::read_to_string(status).expect("read process status");
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix(field))
+        .expect("the status has the field");
+    let kib = line.trim().trim_end_matches(" kB").parse::<u64>();
+    kib.expect("the field is a number") * 1024
+}
