@@ -20,8 +20,8 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use millrace_common::ports::{GroupLog, Index, PeerId, Term, all_members};
 
-/// The size of one read while scanning the unapplied entries. After a restart, those are all entries
-/// that are not sealed, which can exceed the broker's memory.
+/// The size of one read while scanning the unapplied entries. After a restart, those are all
+/// entries that are not sealed, which can exceed the broker's memory.
 pub(super) const SCAN_CHUNK_BYTES: u64 = 1 << 20;
 
 /// An error opening a replica from its log and state machine.

@@ -361,7 +361,8 @@ groups:
       - alert: MillraceConsumerLagUnknown
         expr: |
           sum by (namespace, job) (
-            millrace_group_lag_unknown_offsets > 0 or millrace_share_group_lag_unknown_partitions > 0
+            millrace_group_lag_unknown_offsets > 0
+            or millrace_share_group_lag_unknown_partitions > 0
           )
         for: 5m
         labels: { severity: warning }
