@@ -209,8 +209,8 @@ pub trait StateMachine {
     /// any state.
     fn proposed(&mut self, term: Term, index: Index);
     /// Called when this replica becomes the leader. `unapplied` yields its log entries after the
-    /// applied index, which may not fit in memory together. If the log cannot be read, they end
-    /// early, and the replica goes offline before it prepares a command.
+    /// applied index. Do not collect them, because they can exceed the broker's memory. After a
+    /// read error the iterator stops, and the replica goes offline before it prepares a command.
     fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>);
     /// Called when this replica becomes a follower or its leader changes. `leader` is 0 if there is
     /// none.

@@ -561,7 +561,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.become_leader(term)
     }
 
-    /// Passes the unapplied entries to the state machine. They are read one chunk at a time.
+    /// Tells the state machine that this replica is the leader, and passes it the unapplied
+    /// entries. They are read in chunks to bound the memory.
     fn become_leader(&mut self, term: Term) -> Result<(), ReplicaFault> {
         let log = &self.node.raft.raft_log;
         self.membership.become_leader(log.last_index());

@@ -20,8 +20,8 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use millrace_common::ports::{GroupLog, Index, PeerId, Term, all_members};
 
-/// The size of one read while scanning the unapplied entries. After a restart, those are all
-/// entries that are not sealed, which can exceed the broker's memory.
+/// The size of one read while scanning the unapplied entries. After a restart, every entry that is
+/// not yet sealed into RocksDB is unapplied, so reading them all at once could exhaust the memory.
 pub(super) const SCAN_CHUNK_BYTES: u64 = 1 << 20;
 
 /// An error opening a replica from its log and state machine.
@@ -118,7 +118,8 @@ impl<L: GroupLog> GuardedLog<L> {
         self.fault.borrow().clone()
     }
 
-    /// Returns the entries in `low..high` without their payloads. A log error ends them early.
+    /// Returns the entries in `low..high` without their payloads. After a read error, it records
+    /// the fault and returns only the entries that it has read so far.
     fn entry_headers(&self, low: Index, high: Index) -> raft::Result<Vec<Entry>> {
         let mut headers = Vec::new();
         let mut next_index = low;

@@ -1,4 +1,5 @@
-//! Writes a share group's rejected and exhausted records to its dead-letter topic (KIP-1191).
+//! Writes the records that were rejected, or that reached the delivery limit, to their share
+//! group's dead-letter topic (KIP-1191).
 //!
 //! The broker writes with its own authority. The right to write to the topic is checked when a
 //! principal names it in the group's settings. A write is repeated until it is committed, and its
