@@ -5,6 +5,7 @@ use millrace_cluster::VoterChangeError;
 use millrace_cluster::balancing::BalancerError;
 use millrace_config::name_limits::{self, NameTooLong};
 use millrace_metadata as metadata;
+use millrace_partition::mirror::MirrorRejection;
 use millrace_partition::{PartitionRejection, ProducerRejection};
 use millrace_raft::RaftError;
 use millrace_replica::{AppendError, ReadError};
@@ -67,6 +68,12 @@ impl From<AppendError> for ApiError {
 impl From<RaftError<PartitionRejection>> for ApiError {
     fn from(failure: RaftError<PartitionRejection>) -> ApiError {
         ApiError::new(failure_code(&failure, partition_code), failure.to_string())
+    }
+}
+
+impl From<MirrorRejection> for ApiError {
+    fn from(rejection: MirrorRejection) -> ApiError {
+        ApiError::new(mirror_code(&rejection), rejection.to_string())
     }
 }
 
@@ -191,6 +198,7 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::MessageTooLarge { .. } => ErrorCode::MessageTooLarge,
         PartitionRejection::UnsupportedCompression { .. } => ErrorCode::UnsupportedCompressionType,
         PartitionRejection::Producer(rejection) => producer_code(rejection),
+        PartitionRejection::Mirror(rejection) => mirror_code(rejection),
         // The retry is verified again, which tells whether the transaction has ended.
         PartitionRejection::TransactionNotVerified { .. } => ErrorCode::NotEnoughReplicas,
         // Every client retries this error.
@@ -200,6 +208,20 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::DeletionNotAllowed
         | PartitionRejection::Share(ShareRejection::TooManyGroups) => ErrorCode::PolicyViolation,
         PartitionRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
+    }
+}
+
+fn mirror_code(rejection: &MirrorRejection) -> ErrorCode {
+    match rejection {
+        MirrorRejection::ReadOnly
+        | MirrorRejection::NotMirror
+        | MirrorRejection::NotEmpty
+        | MirrorRejection::Promoted(_)
+        | MirrorRejection::Stopped
+        | MirrorRejection::OtherSource { .. } => ErrorCode::PolicyViolation,
+        MirrorRejection::UnexpectedEnd { .. } => ErrorCode::OffsetOutOfRange,
+        MirrorRejection::OpenTransaction => ErrorCode::ConcurrentTransactions,
+        MirrorRejection::TooManyTransactions { .. } => ErrorCode::InvalidRecord,
     }
 }
 

@@ -11,6 +11,7 @@ mod alter;
 mod alter_broker_states;
 mod alter_client_quotas;
 mod alter_configs;
+mod alter_mirrors;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod alter_share_group_offsets;
@@ -40,6 +41,7 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
+mod describe_mirrors;
 mod describe_producers;
 mod describe_quorum;
 mod describe_share_group_offsets;
@@ -69,6 +71,8 @@ mod memory;
 mod metadata;
 mod metadata_barrier;
 mod metadata_changes;
+mod mirror_append;
+mod mirrors;
 mod names;
 pub mod net;
 mod observe;
@@ -314,9 +318,9 @@ pub fn serve(
 }
 
 /// Returns whether requests of this API may be pipelined on a connection. Kafka handles one request
-/// at a time. Only Produce is slow enough to benefit, and its appends stay ordered on their own.
+/// at a time. Only appends are slow enough to benefit, and they stay ordered on their own.
 pub fn can_pipeline(api_key: i16) -> bool {
-    api_key == ApiKey::Produce as i16
+    api_key == ApiKey::Produce as i16 || api_key == ApiKey::MirrorAppend as i16
 }
 
 /// Validates a request, reserves the memory for handling it, and decodes it.

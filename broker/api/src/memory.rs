@@ -79,9 +79,13 @@ impl MemoryPools {
 
     pub(crate) fn for_api(&self, api_key: i16) -> &RequestPools {
         match ApiKey::try_from(api_key) {
-            Ok(ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge) => {
-                &self.data
-            }
+            Ok(
+                ApiKey::Produce
+                | ApiKey::MirrorAppend
+                | ApiKey::Fetch
+                | ApiKey::ShareFetch
+                | ApiKey::ShareAcknowledge,
+            ) => &self.data,
             _ => &self.control,
         }
     }
@@ -140,13 +144,15 @@ pub fn request_cost(api: ApiKey, shape: &MessageShape) -> usize {
         | ApiKey::DeleteTopics
         | ApiKey::ElectLeaders => 1536,
         ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => 1024,
+        // Each result can have a message or a stop reason.
+        ApiKey::AlterMirrors | ApiKey::DescribeMirrors | ApiKey::MirrorAppend => 1024,
         // This handler skips repeated partitions and reserves memory for its response itself.
         ApiKey::OffsetFetch => 128,
         _ => 512,
     };
     let copied_bytes = match api {
         // The records stay in the frame.
-        ApiKey::Produce => shape.string_bytes + shape.inherited_bytes,
+        ApiKey::Produce | ApiKey::MirrorAppend => shape.string_bytes + shape.inherited_bytes,
         // These handlers do not copy a name for each element, or reserve memory for doing so.
         ApiKey::OffsetCommit | ApiKey::OffsetFetch => shape.string_bytes,
         _ => shape.string_bytes + shape.binary_bytes + shape.inherited_bytes,

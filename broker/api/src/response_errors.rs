@@ -34,6 +34,7 @@ error_codes! {
     AlterBrokerStatesResponse: error_code;
     AlterClientQuotasResponse: entries.error_code;
     AlterConfigsResponse: responses.error_code;
+    AlterMirrorsResponse: partitions.error_code;
     AlterPartitionReassignmentsResponse: error_code, responses.partitions.error_code;
     AlterReplicaLogDirsResponse: results.partitions.error_code;
     AlterShareGroupOffsetsResponse: error_code, responses.partitions.error_code;
@@ -57,6 +58,7 @@ error_codes! {
     DescribeConfigsResponse: results.error_code;
     DescribeGroupsResponse: groups.error_code;
     DescribeLogDirsResponse: error_code, results.error_code;
+    DescribeMirrorsResponse: partitions.error_code;
     DescribeProducersResponse: topics.partitions.error_code;
     DescribeQuorumResponse: error_code, topics.partitions.error_code;
     DescribeShareGroupOffsetsResponse: groups.error_code, groups.topics.partitions.error_code;
@@ -79,6 +81,7 @@ error_codes! {
     ListPartitionReassignmentsResponse: error_code;
     ListTransactionsResponse: error_code;
     MetadataResponse: topics.error_code, topics.partitions.error_code;
+    MirrorAppendResponse: partitions.error_code;
     OffsetCommitResponse: topics.partitions.error_code;
     OffsetDeleteResponse: error_code, topics.partitions.error_code;
     OffsetFetchResponse: error_code, topics.partitions.error_code, groups.error_code, groups.topics.partitions.error_code;

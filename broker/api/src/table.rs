@@ -232,4 +232,9 @@ apis! {
         [request(Alter, Cluster)];
     ReleasePrincipal: ReleasePrincipalRequest => release_principal after metadata_barrier,
         [request(Alter, Cluster)];
+    DescribeMirrors: DescribeMirrorsRequest => describe_mirrors, [handler(Describe, Topic)];
+    AlterMirrors: AlterMirrorsRequest => alter_mirrors after hosted_topics_barrier,
+        [handler(Alter, Topic), handler(Write, Topic)];
+    MirrorAppend: MirrorAppendRequest => mirror_append,
+        [handler(Alter, Topic), handler(Write, Topic), handler(Delete, Topic)];
 }

@@ -84,6 +84,7 @@ fn is_inline(api: ApiKey) -> bool {
             | ApiKey::JoinGroup
             | ApiKey::ListOffsets
             | ApiKey::Metadata
+            | ApiKey::MirrorAppend
             | ApiKey::OffsetCommit
             | ApiKey::OffsetForLeaderEpoch
             | ApiKey::Produce
@@ -143,7 +144,7 @@ impl RequestContext {
 
     pub(crate) async fn offload_by_size(&self) {
         let max_bytes = match self.api {
-            ApiKey::Produce => MAX_INLINE_PRODUCE_BYTES,
+            ApiKey::Produce | ApiKey::MirrorAppend => MAX_INLINE_PRODUCE_BYTES,
             _ => MAX_INLINE_BYTES,
         };
         self.offload_above(max_bytes, self.request_bytes).await;

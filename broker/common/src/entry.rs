@@ -23,22 +23,52 @@ pub enum EntryKind {
     Restore,
     /// `data` holds a change to the state of one share group. Occupies no offsets.
     Share,
+    /// `data` holds one or more batches of a mirror's source, at the source's offsets. The entry
+    /// starts at the end of the log and ends with its last batch, but there may be gaps before and
+    /// between the batches.
+    Mirrored(MirrorProgress),
+    /// `data` holds the partition's new mirror state. Occupies no offsets.
+    MirrorState,
+    /// Makes a mirror writable. `data` holds an abort marker for each open transaction.
+    Promote,
+}
+
+/// The part of a mirror's state that changes together with its records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MirrorProgress {
+    /// The leader epoch that the entry's last batch has in the source, or -1.
+    pub source_epoch: i32,
+    /// The log start offset advances to here, which is at most the end of the entry.
+    pub log_start: Offset,
+    /// The leader's clock when the mirror last had all of the source's records.
+    pub caught_up_ms: i64,
+}
+
+impl MirrorProgress {
+    fn decode(input: &mut &[u8]) -> Option<MirrorProgress> {
+        let mut number = || varint::get(&mut *input).map(varint::unzigzag);
+        Some(MirrorProgress {
+            source_epoch: i32::try_from(number()?).ok()?,
+            log_start: Offset(number()?),
+            caught_up_ms: number()?,
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryHeader {
     pub kind: EntryKind,
     pub base_offset: Offset,
-    /// The number of offsets that the entry occupies.
-    pub offset_count: u32,
+    /// The number of offsets that the entry occupies, which is never negative.
+    pub offset_count: i64,
     /// The largest timestamp in the entry, or -1.
     pub max_timestamp_ms: i64,
     /// The leader's clock, if a batch in the entry has no timestamp. See [`crate::append_times`].
     pub append_time_ms: Option<i64>,
 }
 
-/// The maximum encoded size: one kind byte and four varints of 64, 32, 64 and 64 bits.
-const MAX_LEN: usize = 1 + varint::MAX_LEN + 5 + 2 * varint::MAX_LEN;
+/// The maximum encoded size: one kind byte and seven varints.
+const MAX_LEN: usize = 1 + 7 * varint::MAX_LEN;
 
 impl EntryHeader {
     pub fn without_records(kind: EntryKind, base_offset: Offset) -> EntryHeader {
@@ -51,19 +81,31 @@ impl EntryHeader {
         }
     }
 
-    /// Returns the end of the log after this entry, given its end before.
-    pub fn end_offset_after(&self, log_end: Offset) -> Offset {
+    /// Returns whether the entry's data is one or more record batches.
+    pub fn has_records(&self) -> bool {
         match self.kind {
-            EntryKind::Batches | EntryKind::Restore => self.next_offset(),
+            EntryKind::Batches | EntryKind::Mirrored(_) => true,
+            EntryKind::Promote => self.offset_count > 0,
             EntryKind::LogStart
             | EntryKind::LocalStart
             | EntryKind::Manifest
-            | EntryKind::Share => log_end,
+            | EntryKind::Restore
+            | EntryKind::Share
+            | EntryKind::MirrorState => false,
+        }
+    }
+
+    /// Returns the end of the log after this entry, given its end before.
+    pub fn end_offset_after(&self, log_end: Offset) -> Offset {
+        if self.has_records() || self.kind == EntryKind::Restore {
+            self.next_offset()
+        } else {
+            log_end
         }
     }
 
     pub fn next_offset(&self) -> Offset {
-        self.base_offset + i64::from(self.offset_count)
+        self.base_offset + self.offset_count
     }
 
     /// Returns the header of this entry merged with `next`, which must start where this one ends.
@@ -89,9 +131,18 @@ impl EntryHeader {
             EntryKind::Manifest => 4,
             EntryKind::Restore => 5,
             EntryKind::Share => 6,
+            EntryKind::Mirrored(_) => 7,
+            EntryKind::MirrorState => 8,
+            EntryKind::Promote => 9,
         });
+        if let EntryKind::Mirrored(progress) = self.kind {
+            varint::put(&mut out, varint::zigzag(progress.source_epoch.into()));
+            varint::put(&mut out, varint::zigzag(progress.log_start.0));
+            varint::put(&mut out, varint::zigzag(progress.caught_up_ms));
+        }
+
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
-        varint::put(&mut out, u64::from(self.offset_count));
+        varint::put(&mut out, self.offset_count.cast_unsigned());
         varint::put(&mut out, varint::zigzag(self.max_timestamp_ms));
         if let Some(time_ms) = self.append_time_ms {
             varint::put(&mut out, varint::zigzag(time_ms));
@@ -106,6 +157,9 @@ impl EntryHeader {
         let Some((kind, mut rest)) = context.split_first() else {
             return Ok(None);
         };
+        let malformed = HeaderError::Malformed {
+            bytes: context.len(),
+        };
         let kind = match kind {
             1 => EntryKind::Batches,
             2 => EntryKind::LogStart,
@@ -113,16 +167,17 @@ impl EntryHeader {
             4 => EntryKind::Manifest,
             5 => EntryKind::Restore,
             6 => EntryKind::Share,
+            7 => EntryKind::Mirrored(MirrorProgress::decode(&mut rest).ok_or(malformed)?),
+            8 => EntryKind::MirrorState,
+            9 => EntryKind::Promote,
             kind => return Err(HeaderError::Kind(*kind)),
         };
-        let malformed = HeaderError::Malformed {
-            bytes: context.len(),
-        };
+
         let mut number = || varint::get(&mut rest).ok_or(malformed);
         let base = number()?;
         let offsets = number()?;
         let timestamp = number()?;
-        let offsets = u32::try_from(offsets).map_err(|_| malformed)?;
+        let offsets = i64::try_from(offsets).map_err(|_| malformed)?;
         let append_time = if rest.is_empty() {
             None
         } else {
@@ -191,16 +246,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn header_round_trips(base: i64, offsets: u32, max_timestamp_ms: i64, append_time_ms: Option<i64>, records: bool) {
-            let kind = if records { EntryKind::Batches } else { EntryKind::LogStart };
+        fn header_round_trips(base: i64, offsets in 0..=i64::MAX, max_timestamp_ms: i64, append_time_ms: Option<i64>, source_epoch: i32, kind in 0..5usize) {
+            let progress = MirrorProgress { source_epoch, log_start: Offset(!base), caught_up_ms: !max_timestamp_ms };
+            let kind = [EntryKind::Batches, EntryKind::LogStart, EntryKind::Mirrored(progress), EntryKind::MirrorState, EntryKind::Promote][kind];
             let header = EntryHeader { kind, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms };
             prop_assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
         }
 
         #[test]
-        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 7u8..) {
+        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 10u8..) {
             let (base, offsets, max_timestamp_ms) = header;
-            let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms: None };
+            let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets.into(), max_timestamp_ms, append_time_ms: None };
             let bytes = header.encode();
             prop_assert!(EntryHeader::decode(&bytes[..bytes.len().saturating_sub(cut).max(1)]).is_err());
             prop_assert!(EntryHeader::decode(&[&bytes[..], &[0, extra]].concat()).is_err());

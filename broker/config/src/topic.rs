@@ -9,6 +9,7 @@ use super::share_group::DEAD_LETTER_ENABLE_CONFIG;
 use super::table;
 use super::tiering::{self, Tiering};
 use super::value::{InvalidValue, Value};
+use millrace_wire::mirror::MIRROR_SETTING;
 
 /// A rejected change of topic settings. All variants map to `INVALID_CONFIG`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -217,6 +218,8 @@ pub struct TopicConfig {
     pub compression_type: CompressionType,
     pub delete_retention_ms: i64,
     pub follower_throttled: ThrottledReplicas,
+    /// `millrace.mirror`. It has no default, so that other topics list only Kafka's settings.
+    pub is_mirror: bool,
     pub leader_throttled: ThrottledReplicas,
     pub max_compaction_lag_ms: i64,
     pub max_message_bytes: u32,
@@ -252,6 +255,7 @@ impl TopicConfig {
         };
         let text = |name: &str| value(name).to_string();
 
+        let mirror = table::topic_setting(MIRROR_SETTING).and_then(|row| overrides.get(row));
         let policy = text("cleanup.policy");
         let mut policies = policy.split(',');
         TopicConfig {
@@ -274,6 +278,7 @@ impl TopicConfig {
             follower_throttled: ThrottledReplicas::from_value(value(
                 "follower.replication.throttled.replicas",
             )),
+            is_mirror: mirror == Some(Value::Boolean(true)),
             leader_throttled: ThrottledReplicas::from_value(value(
                 "leader.replication.throttled.replicas",
             )),

@@ -141,7 +141,7 @@ fn check_header(
     Err(invalid(position, reason.to_owned()))
 }
 
-fn invalid(position: usize, reason: String) -> PartitionRejection {
+pub(super) fn invalid(position: usize, reason: String) -> PartitionRejection {
     PartitionRejection::InvalidRecord { position, reason }
 }
 

@@ -62,7 +62,8 @@ pub(super) fn effect_of(
     timestamp_ms: i64,
 ) -> Result<BatchEffect, ControlBatchError> {
     let header = batch.header();
-    if !header.has_producer_id() {
+    // A mirror receives batches and markers that the source's compaction has emptied.
+    if !header.has_producer_id() || header.record_count == 0 {
         return Ok(BatchEffect::Plain);
     }
     if !header.attributes.is_control() {

@@ -82,6 +82,7 @@ impl<'a> Reader<'a> {
     fixed!(i32, get_i32, i32);
     fixed!(u32, get_u32, u32);
     fixed!(i64, get_i64, i64);
+    fixed!(u128, get_u128, u128);
 
     /// Reads a count of elements that take at least `element_bytes` each. Fails if too few bytes
     /// remain.

@@ -1,6 +1,7 @@
 //! The commands that a partition accepts, their results, and their errors.
 
 use super::batch_effect::BatchEffect;
+use super::mirror::{MirrorCommand, MirrorRejection};
 use super::producer::ProducerRejection;
 use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
@@ -20,6 +21,7 @@ pub enum Command {
     SetLogStart(SetLogStart),
     Tiered(TieredCommand),
     Share(ShareCommand),
+    Mirror(MirrorCommand),
 }
 
 impl Command {
@@ -32,9 +34,10 @@ impl Command {
                 | AppendOrigin::Coordinator { .. }
                 | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base.level(),
             },
-            Command::SetLogStart(_) | Command::Tiered(_) | Command::Share(_) => {
-                MillraceVersion::Base.level()
-            }
+            Command::SetLogStart(_)
+            | Command::Tiered(_)
+            | Command::Share(_)
+            | Command::Mirror(_) => MillraceVersion::Base.level(),
         }
     }
 }
@@ -136,6 +139,8 @@ pub enum Output {
     LogStart(Offset),
     Tiered,
     Share,
+    /// The end of the log after a mirror command.
+    Mirror(Offset),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,6 +207,8 @@ pub enum PartitionRejection {
     StaleManifest,
     #[error(transparent)]
     Share(#[from] ShareRejection),
+    #[error(transparent)]
+    Mirror(#[from] MirrorRejection),
     #[error(
         "this operation needs millrace.version level {required}, but the cluster is at level \
          {finalized}"

@@ -9,6 +9,7 @@ use super::append_times;
 use super::batch_effect::{BatchEffect, ControlBatchError, effect_of};
 use super::codec::{DecodeError, Reader};
 use super::epochs::{LeaderEpochs, leader_epoch_of};
+use super::mirror::MirrorState;
 use super::producers::ProducerStates;
 use super::restored::{RestoredLog, decode_tiered, encode_tiered};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -63,7 +64,7 @@ pub enum PartitionFault {
         error: ControlBatchError,
     },
     #[error("entry {index}: {error}")]
-    Tiered { index: u64, error: DecodeError },
+    Data { index: u64, error: DecodeError },
     #[error("entry {index}: {error}")]
     Share { index: u64, error: MalformedState },
     #[error("invalid partition snapshot: {0}")]
@@ -84,6 +85,7 @@ pub(super) enum EntryContent {
     Manifest(Box<Manifest>),
     Restore(Box<RestoredLog>),
     Share(ShareCommand),
+    MirrorState(Box<MirrorState>),
 }
 
 impl EntryContent {
@@ -97,7 +99,7 @@ impl EntryContent {
         else {
             return Ok(EntryContent::Empty);
         };
-        let invalid = |error| PartitionFault::Tiered { index, error };
+        let invalid = |error| PartitionFault::Data { index, error };
         match header.kind {
             EntryKind::LocalStart => Ok(EntryContent::LocalStart(header.base_offset)),
             EntryKind::Manifest => Manifest::from_bytes(&entry.data)
@@ -110,10 +112,15 @@ impl EntryContent {
                 .map(EntryContent::Share)
                 .map_err(|error| PartitionFault::Share { index, error }),
             EntryKind::LogStart => Ok(EntryContent::LogStart(header.base_offset)),
-            EntryKind::Batches => Ok(EntryContent::Batches {
-                header,
-                batches: read_batches(index, &header, &entry.data)?,
-            }),
+            EntryKind::MirrorState => MirrorState::decode(&mut Reader::new(&entry.data))
+                .map(|state| EntryContent::MirrorState(state.into()))
+                .map_err(invalid),
+            EntryKind::Batches | EntryKind::Mirrored(_) | EntryKind::Promote => {
+                Ok(EntryContent::Batches {
+                    header,
+                    batches: read_batches(index, &header, &entry.data)?,
+                })
+            }
         }
     }
 }
@@ -123,6 +130,7 @@ fn read_batches(
     header: &EntryHeader,
     data: &Bytes,
 ) -> Result<Vec<BatchEffect>, PartitionFault> {
+    let allows_gaps = matches!(header.kind, EntryKind::Mirrored(_));
     let mut next = header.base_offset;
     let mut batches = Vec::with_capacity(1);
     for batch in split(data.clone()) {
@@ -132,7 +140,7 @@ fn read_batches(
             error: at.error,
         })?;
         let found = Offset(batch.header().base_offset);
-        if found != next {
+        if found < next || (found > next && !allows_gaps) {
             return Err(PartitionFault::OffsetGap {
                 index,
                 expected: next,
@@ -196,12 +204,17 @@ pub(super) struct CommittedState {
     pub aborted: AbortedIndex,
     pub append_times: AppendTimes,
     pub shares: ShareStates,
+    /// `None` if the partition has never been a mirror.
+    pub mirror: Option<Box<MirrorState>>,
 }
 
 const VERSION: u8 = 1;
 
 /// Replaces [`VERSION`] to mark a snapshot that has a manifest.
 const TIERED_VERSION: u8 = 2;
+
+/// A bit of the version that marks a snapshot with a mirror state.
+const MIRROR_FLAG: u8 = 0x80;
 
 impl CommittedState {
     pub(super) fn empty() -> CommittedState {
@@ -285,20 +298,13 @@ impl CommittedState {
                 self.advance_local_start(self.high_watermark, &mut changes);
                 (changes.is_new_manifest, changes.is_restore) = (true, true);
             }
+            EntryContent::MirrorState(state) => self.mirror = Some(state),
             EntryContent::Share(command) => {
                 self.shares.apply(&command);
                 changes.share = Some(command);
             }
             EntryContent::Batches { header, batches } => {
-                for batch in &batches {
-                    self.apply_effect(batch, &mut changes);
-                }
-                self.high_watermark = header.next_offset();
-                self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
-                if let Some(time_ms) = header.append_time_ms {
-                    self.append_times
-                        .record(header.base_offset, header.next_offset(), time_ms);
-                }
+                self.apply_batches(&header, &batches, &mut changes);
             }
         }
         Ok(changes)
@@ -329,6 +335,42 @@ impl CommittedState {
                 })
             }
             _ => Ok(()),
+        }
+    }
+
+    fn apply_batches(
+        &mut self,
+        header: &EntryHeader,
+        batches: &[BatchEffect],
+        changes: &mut AppliedChanges,
+    ) {
+        // If the source has deleted offsets before they were copied, the markers of the open
+        // transactions may be among them. The records of those transactions are deleted below.
+        if let EntryKind::Mirrored(progress) = header.kind
+            && progress.log_start > header.base_offset
+        {
+            self.producers = ProducerStates::default();
+        }
+
+        for batch in batches {
+            self.apply_effect(batch, changes);
+        }
+        self.high_watermark = header.next_offset();
+        self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
+        if let Some(time_ms) = header.append_time_ms {
+            self.append_times
+                .record(header.base_offset, header.next_offset(), time_ms);
+        }
+
+        MirrorState::apply(&mut self.mirror, header);
+        match header.kind {
+            EntryKind::Mirrored(progress) => {
+                self.advance_log_start(progress.log_start.min(self.high_watermark), changes);
+            }
+            // Both clusters assign the same producer IDs. A new producer's first batch could
+            // otherwise be dropped as a duplicate of a mirrored one.
+            EntryKind::Promote => self.producers = ProducerStates::default(),
+            _ => {}
         }
     }
 
@@ -372,6 +414,10 @@ impl CommittedState {
             version = TIERED_VERSION;
             encode_tiered(self.log_start, manifest, &mut body);
         }
+        if let Some(mirror) = &self.mirror {
+            version |= MIRROR_FLAG;
+            body.put_slice(&mirror.encode());
+        }
         body.put_i64(self.max_timestamp_ms);
         self.producers.encode(&mut body);
         self.epochs.encode(&mut body);
@@ -396,9 +442,10 @@ impl CommittedState {
         let high_watermark = Offset(reader.i64("high watermark")?);
         let local_start = Offset(reader.i64("log start")?);
 
-        let is_tiered = reader.rest().first() == Some(&TIERED_VERSION);
+        let mirror_flag = reader.rest().first().map_or(0, |byte| byte & MIRROR_FLAG);
+        let is_tiered = reader.rest().first() == Some(&(TIERED_VERSION | mirror_flag));
         let version = if is_tiered { TIERED_VERSION } else { VERSION };
-        reader.version("partition state", version)?;
+        reader.version("partition state", version | mirror_flag)?;
         let stored = reader.u32("checksum")?;
         let computed = crc32c_append(crc32c(&bytes[..SnapshotHeader::LEN]), reader.rest());
         if stored != computed {
@@ -418,11 +465,17 @@ impl CommittedState {
                 "must be between 0 and the high watermark",
             ));
         }
+        let mirror = match mirror_flag {
+            0 => None,
+            _ => Some(Box::new(MirrorState::decode(&mut reader)?)),
+        };
+
         let committed = CommittedState {
             high_watermark,
             log_start,
             local_start,
             manifest,
+            mirror,
             max_timestamp_ms: reader.i64("max timestamp")?,
             producers: ProducerStates::decode(&mut reader)?,
             epochs: LeaderEpochs::decode(&mut reader)?,

@@ -70,6 +70,8 @@ pub struct TopicConfig {
     /// `follower.fetch.last.tiered.offset.enable`: whether a new replica copies only the records
     /// that are not in the bucket.
     pub fills_replicas_from_tiered_end: bool,
+    /// `millrace.mirror`: whether a partition without a mirror state rejects producers.
+    pub is_mirror: bool,
 }
 
 impl Default for TopicConfig {
@@ -89,6 +91,7 @@ impl Default for TopicConfig {
             delete_retention_ms: 24 * HOUR_MS,
             producer_id_expiration_ms: 24 * HOUR_MS,
             millrace_version: MillraceVersion::Base.level(),
+            is_mirror: false,
             tiering: None,
             fills_replicas_from_tiered_end: false,
         }
@@ -125,6 +128,7 @@ impl TopicConfig {
             delete_retention_ms: topic.delete_retention_ms,
             producer_id_expiration_ms,
             millrace_version: MillraceVersion::Base.level(),
+            is_mirror: topic.is_mirror,
             tiering: topic.tiering.is_enabled.then_some(topic.tiering),
             fills_replicas_from_tiered_end: false,
         }

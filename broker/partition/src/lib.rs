@@ -7,7 +7,7 @@
 //! appends. [`epochs`] and [`aborted`] keep the leader epoch history and the aborted transaction
 //! index for consumers. [`timestamps`] finds offsets by time, and [`config`] holds the topic
 //! settings that a partition needs. The state also includes the progress of share groups, which
-//! `millrace-share` defines.
+//! `millrace-share` defines, and whether the partition is a [`mirror`] of another cluster's.
 //!
 //! With tiered storage, every replica stores the records from `local_start` on, and the bucket has
 //! those from `log_start` to `tiered_end`. Without it, `local_start` equals `log_start`.
@@ -28,6 +28,7 @@ pub mod command;
 mod committed;
 pub mod config;
 pub mod epochs;
+pub mod mirror;
 pub mod producer;
 pub mod producers;
 mod restored;

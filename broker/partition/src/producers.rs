@@ -53,6 +53,11 @@ impl ProducerStates {
         self.open.first().map(|(offset, _)| *offset)
     }
 
+    /// Returns the producers that have an open transaction.
+    pub fn in_transaction(&self) -> impl Iterator<Item = i64> {
+        self.open.iter().map(|(_, producer_id)| *producer_id)
+    }
+
     /// Returns the last offset written by any tracked producer.
     pub fn last_offset(&self) -> Option<Offset> {
         self.iter().map(|(_, producer)| producer.last_offset).max()

@@ -4,12 +4,13 @@
 use super::batch_effect::BatchEffect;
 use super::committed::{CommittedState, EntryContent, PartitionFault, leader_epoch};
 use super::epochs::LeaderEpochs;
+use super::mirror::MirrorState;
 use super::producer::Producer;
-use millrace_common::entry::EntryHeader;
+use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
 use millrace_share::{ShareCommand, ShareStates};
 use raft::eraftpb::Entry;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
 /// An entry in the log that is not applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,12 @@ pub(super) enum PendingEntry {
         /// Whether further appends may be merged into the entry.
         may_grow: bool,
     },
+    /// Batches whose producers this leader has not checked: those of a mirror or an earlier leader.
+    Effects {
+        header: EntryHeader,
+        batches: Vec<BatchEffect>,
+    },
+    MirrorState(Box<MirrorState>),
     LogStart(Offset),
     /// An entry of tiered storage. Only a restore moves the log end.
     Tiered {
@@ -49,6 +56,10 @@ pub(super) struct UncommittedTail {
     pub epochs: LeaderEpochs,
     /// The state of the share groups once all in-flight entries are applied.
     pub shares: ShareStates,
+    /// The mirror state once all in-flight entries are applied.
+    pub mirror: Option<Box<MirrorState>>,
+    /// The index of the last in-flight entry that discards the state of all producers.
+    producers_cleared_at: Option<u64>,
     /// The state of each producer with in-flight batches, including those batches.
     producers: HashMap<i64, Producer>,
     /// Ascending in every field. Bounded by raft's limit on uncommitted entries.
@@ -70,6 +81,8 @@ impl UncommittedTail {
             log_start: committed.log_start,
             epochs: committed.epochs.clone(),
             shares: committed.shares.clone(),
+            mirror: committed.mirror.clone(),
+            producers_cleared_at: None,
             producers: HashMap::new(),
             in_flight: VecDeque::new(),
         };
@@ -95,6 +108,7 @@ impl UncommittedTail {
             },
             EntryContent::LogStart(offset) => PendingEntry::LogStart(offset),
             EntryContent::Share(command) => PendingEntry::Share(command),
+            EntryContent::MirrorState(state) => PendingEntry::MirrorState(state),
             EntryContent::Batches { header, batches } => {
                 if header.base_offset != self.log_end {
                     return Err(PartitionFault::OffsetGap {
@@ -103,19 +117,42 @@ impl UncommittedTail {
                         found: header.base_offset,
                     });
                 }
-                for batch in &batches {
-                    self.apply_effect(committed, batch);
-                }
-                PendingEntry::Batches {
-                    header,
-                    producers: Vec::new(),
-                    bytes: entry.data.len(),
-                    may_grow: false,
-                }
+                PendingEntry::Effects { header, batches }
             }
         };
-        self.push(entry.index, pending);
+        self.push(entry.index, pending, committed);
         Ok(())
+    }
+
+    /// Does to the tail what `CommittedState::apply_batches` will do to the committed state.
+    fn apply_batches(
+        &mut self,
+        committed: &CommittedState,
+        index: u64,
+        header: &EntryHeader,
+        batches: &[BatchEffect],
+    ) {
+        if let EntryKind::Mirrored(progress) = header.kind {
+            self.log_start = self.log_start.max(progress.log_start);
+            if progress.log_start > header.base_offset {
+                self.clear_producers(index);
+            }
+        }
+
+        for batch in batches {
+            self.apply_effect(committed, batch);
+        }
+        self.log_end = header.next_offset();
+
+        MirrorState::apply(&mut self.mirror, header);
+        if header.kind == EntryKind::Promote {
+            self.clear_producers(index);
+        }
+    }
+
+    fn clear_producers(&mut self, index: u64) {
+        self.producers.clear();
+        self.producers_cleared_at = Some(index);
     }
 
     fn apply_effect(&mut self, committed: &CommittedState, batch: &BatchEffect) {
@@ -124,10 +161,10 @@ impl UncommittedTail {
             BatchEffect::Records(batch) => batch.producer_id,
             BatchEffect::Marker(marker) => marker.producer_id,
         };
-        let producer = self
+        let mut producer = self
             .producers
-            .entry(producer_id)
-            .or_insert_with(|| committed_producer(committed, producer_id));
+            .remove(&producer_id)
+            .unwrap_or_else(|| self.committed_producer(committed, producer_id));
         match batch {
             BatchEffect::Plain => {}
             BatchEffect::Records(batch) => producer.record(batch),
@@ -135,6 +172,7 @@ impl UncommittedTail {
                 producer.end_transaction(marker);
             }
         }
+        self.producers.insert(producer_id, producer);
     }
 
     /// Returns the producer's state, including its in-flight batches.
@@ -142,11 +180,34 @@ impl UncommittedTail {
         self.producers
             .get(&producer_id)
             .cloned()
-            .unwrap_or_else(|| committed_producer(committed, producer_id))
+            .unwrap_or_else(|| self.committed_producer(committed, producer_id))
+    }
+
+    fn committed_producer(&self, committed: &CommittedState, producer_id: i64) -> Producer {
+        committed
+            .producers
+            .get(producer_id)
+            .filter(|_| self.producers_cleared_at.is_none())
+            .cloned()
+            .unwrap_or_else(Producer::unknown)
+    }
+
+    /// Returns the producers that have an open transaction once all in-flight entries are applied.
+    pub(super) fn in_transaction(&self, committed: &CommittedState) -> BTreeSet<i64> {
+        let unchanged = committed
+            .producers
+            .in_transaction()
+            .filter(|id| self.producers_cleared_at.is_none() && !self.producers.contains_key(id));
+        self.producers
+            .iter()
+            .filter(|(_, producer)| producer.transaction_start().is_some())
+            .map(|(id, _)| *id)
+            .chain(unchanged)
+            .collect()
     }
 
     /// Adds the entry that raft accepted at `index`.
-    pub(super) fn push(&mut self, index: u64, pending: PendingEntry) {
+    pub(super) fn push(&mut self, index: u64, pending: PendingEntry, committed: &CommittedState) {
         match pending {
             PendingEntry::Batches {
                 header, producers, ..
@@ -155,6 +216,10 @@ impl UncommittedTail {
                 self.producers.extend(producers);
             }
             PendingEntry::LogStart(offset) => self.log_start = self.log_start.max(offset),
+            PendingEntry::Effects { header, batches } => {
+                self.apply_batches(committed, index, &header, &batches);
+            }
+            PendingEntry::MirrorState(state) => self.mirror = Some(state),
             PendingEntry::Tiered { log_end } => self.log_end = log_end,
             PendingEntry::Share(command) => self.shares.apply(&command),
         }
@@ -204,6 +269,7 @@ impl UncommittedTail {
         while self.in_flight.front().is_some_and(|e| e.index <= index) {
             self.in_flight.pop_front();
         }
+        self.producers_cleared_at.take_if(|at| *at <= index);
         for producer_id in producer_ids {
             let is_committed = self
                 .producers
@@ -217,12 +283,4 @@ impl UncommittedTail {
         // earlier terms can be committed.
         self.log_end = self.log_end.max(committed.high_watermark);
     }
-}
-
-fn committed_producer(committed: &CommittedState, producer_id: i64) -> Producer {
-    committed
-        .producers
-        .get(producer_id)
-        .cloned()
-        .unwrap_or_else(Producer::unknown)
 }

@@ -6,6 +6,7 @@ use super::active_producers::ActiveProducers;
 use super::command::PartitionRejection;
 use super::committed::CommittedState;
 use super::epochs::{LeaderEpochs, leader_epoch_of};
+use super::mirror::{MirrorStatus, SourceReport};
 use super::producer::{ProducerBatch, is_ahead};
 use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
@@ -204,6 +205,7 @@ struct History {
     /// `aborted` has every transaction whose marker is at or above this offset.
     aborted_from: Offset,
     manifest: Option<Arc<Manifest>>,
+    mirror: Option<Box<MirrorStatus>>,
     /// The signals of the log directory that hosts this replica.
     maintenance: Option<(RaftGroupId, Arc<MaintenanceSignals>)>,
 }
@@ -288,6 +290,7 @@ impl PartitionView {
                     aborted,
                     aborted_from: positions.high_watermark,
                     manifest: None,
+                    mirror: None,
                     maintenance: None,
                 }),
                 shares: Mutex::default(),
@@ -428,6 +431,11 @@ impl PartitionView {
         self.shared.history.lock().manifest.clone()
     }
 
+    /// Returns `None` if the partition has never been a mirror.
+    pub fn mirror(&self) -> Option<MirrorStatus> {
+        self.shared.history.lock().mirror.as_deref().cloned()
+    }
+
     /// Returns the committed state of a share group. It includes every confirmed acknowledgement
     /// only if the positions read before are those of a serving leader.
     pub fn share_state(&self, group: &str) -> Option<ShareState> {
@@ -558,6 +566,24 @@ impl PartitionView {
 
     pub(super) fn publish_manifest(&self, manifest: &Option<Arc<Manifest>>) {
         self.shared.history.lock().manifest.clone_from(manifest);
+    }
+
+    pub(super) fn publish_mirror(&self, committed: &CommittedState) {
+        let mut history = self.shared.history.lock();
+        let report = history.mirror.as_ref().and_then(|status| status.report);
+        history.mirror = committed.mirror.as_deref().map(|state| {
+            Box::new(MirrorStatus {
+                state: state.clone(),
+                end: committed.high_watermark,
+                report: report.filter(|_| !state.is_promoted()),
+            })
+        });
+    }
+
+    pub(super) fn publish_source_report(&self, report: Option<SourceReport>) {
+        if let Some(status) = &mut self.shared.history.lock().mirror {
+            status.report = report;
+        }
     }
 
     pub(super) fn publish_share(&self, command: &ShareCommand) {

@@ -27,6 +27,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
+/// The size of a search's reads once its first batch has not matched. Each read loads a whole
+/// entry, and the entry of a mirror can have thousands of batches.
+const TIMESTAMP_SEARCH_BYTES: u64 = 256 << 10;
+
 #[derive(Clone)]
 pub struct PartitionHandle {
     pub(super) shared: Arc<SharedPartition>,
@@ -418,12 +422,13 @@ impl PartitionHandle {
         let positions = self.positions();
         let mut from = positions.local_start;
         let upto = positions.high_watermark;
+        let mut max_bytes = 1;
 
         while from < upto {
             let range = ReadRange {
                 from,
                 upto,
-                max_bytes: 1,
+                max_bytes,
             };
             let group = self.shared.group;
             let read = self
@@ -461,6 +466,7 @@ impl PartitionHandle {
                 }
                 from = from.max(Offset(batch.header().next_offset()));
             }
+            max_bytes = TIMESTAMP_SEARCH_BYTES;
         }
         Ok(None)
     }

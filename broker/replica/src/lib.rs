@@ -31,6 +31,7 @@ mod log_dir_host;
 mod maintenance;
 mod maintenance_queries;
 mod metadata_host;
+mod mirror;
 mod mover;
 mod network;
 pub mod prune;

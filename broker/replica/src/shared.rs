@@ -319,5 +319,5 @@ fn has_client_data(message: &Message) -> bool {
         .iter()
         .filter_map(|entry| EntryHeader::decode(&entry.context).ok().flatten());
     message.get_msg_type() == MessageType::MsgAppend
-        && headers.any(|header| matches!(header.kind, EntryKind::Batches | EntryKind::Share))
+        && headers.any(|header| header.has_records() || header.kind == EntryKind::Share)
 }

@@ -28,6 +28,7 @@ impl World {
         self.heal()?;
         self.settle("after faults stopped")?;
         self.finish_balancing()?;
+        self.finish_mirror()?;
         self.produce_final_records()?;
         self.settle("after the final produce")?;
         for producer in &mut self.clients.producers {

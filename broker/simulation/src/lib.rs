@@ -32,6 +32,7 @@
 //! - `transactions/` runs exactly-once copiers against the real transaction coordinator.
 //! - `tiered.rs` uploads to, reads from and deletes in an unreliable bucket.
 //! - `share/` consumes with a share group, whose members fail, retry and reject records.
+//! - `mirror.rs` copies a source with gaps into one partition, and promotes it.
 //! - `finish.rs` checks that the cluster converges once faults stop.
 //! - `idle_faults.rs` then checks that idle replicas notice a new leader behind a broken link.
 //! - `trace.rs` keeps the most recent events of a run.
@@ -51,6 +52,7 @@ mod finish;
 mod idle_faults;
 mod maintenance;
 mod metadata;
+mod mirror;
 mod network;
 mod oracle;
 mod plan;
@@ -84,6 +86,7 @@ const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
 const SEEDS_TRANSACTIONS: u64 = 150;
 const SEEDS_TIERED_STORAGE: u64 = 200;
 const SEEDS_SHARE_GROUP: u64 = 200;
+const SEEDS_MIRROR: u64 = 200;
 /// The simulation must detect each injected bug within this many seeds.
 const SEEDS_INJECTED_BUG: u64 = 400;
 /// `make test` divides the numbers of seeds by this.
@@ -120,6 +123,8 @@ fn default_seed_count(scenario: Scenario) -> u64 {
         SEEDS_TIERED_STORAGE
     } else if scenario.has_share_group {
         SEEDS_SHARE_GROUP
+    } else if scenario.has_mirror {
+        SEEDS_MIRROR
     } else {
         SEEDS
     }
@@ -257,6 +262,18 @@ fn share_group() -> Scenario {
     }
 }
 
+fn mirror() -> Scenario {
+    Scenario {
+        has_mirror: true,
+        ..simulated_placement(None)
+    }
+}
+
+#[test]
+fn mirror_keeps_the_offsets_of_its_source_and_stays_promoted() {
+    check(mirror());
+}
+
 #[test]
 fn share_group_skips_no_record_and_repeats_no_confirmed_one() {
     check(share_group());
@@ -314,8 +331,8 @@ fn membership_changes_keep_a_live_majority_and_finish_or_name_their_blocker() {
 
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
 /// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_ADMINISTRATION`,
-/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS`, `MILLRACE_TIERED` or `MILLRACE_QUEUES`
-/// (the share group) for those scenarios.
+/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS`, `MILLRACE_TIERED`, `MILLRACE_TEST_MIRROR`
+/// or `MILLRACE_QUEUES` (the share group) for those scenarios.
 ///
 /// Without a seed, checks determinism by running several seeds twice and comparing their traces.
 #[test]
@@ -327,6 +344,7 @@ fn replay() {
     scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
     scenario.has_tiered_storage = env_number("MILLRACE_TIERED").is_some();
     scenario.has_share_group = env_number("MILLRACE_QUEUES").is_some();
+    scenario.has_mirror = env_number("MILLRACE_TEST_MIRROR").is_some();
     if env_number("MILLRACE_BALANCER").is_some() {
         scenario = with_balancer();
     }
@@ -379,6 +397,9 @@ fn assert_detected(bug: InjectedBug) {
         InjectedBug::ConfirmBeforeCommit
         | InjectedBug::ArchiveBeforeDeadLetter
         | InjectedBug::ResumeAfterDelivered => share_group(),
+        InjectedBug::SkippedSourceBatch
+        | InjectedBug::UndonePromotion
+        | InjectedBug::WritableNewMirror => mirror(),
         InjectedBug::PinnedSegment => uncommitted_tail(),
         InjectedBug::SkipTransactionVerification
         | InjectedBug::SkipEpochBump
@@ -523,4 +544,19 @@ fn detects_share_record_archived_without_its_dead_letter() {
 #[test]
 fn detects_share_records_skipped_by_a_new_leader() {
     assert_detected(InjectedBug::ResumeAfterDelivered);
+}
+
+#[test]
+fn detects_batch_missing_from_a_mirror() {
+    assert_detected(InjectedBug::SkippedSourceBatch);
+}
+
+#[test]
+fn detects_undone_promotion() {
+    assert_detected(InjectedBug::UndonePromotion);
+}
+
+#[test]
+fn detects_producer_in_a_new_mirror() {
+    assert_detected(InjectedBug::WritableNewMirror);
 }

@@ -59,6 +59,12 @@ pub enum InjectedBug {
     ArchiveBeforeDeadLetter,
     /// A new leader skips the records that its predecessor has delivered to a share group.
     ResumeAfterDelivered,
+    /// The copier leaves out a batch, which looks like a gap in the source.
+    SkippedSourceBatch,
+    /// A restarted copier makes a promoted partition a mirror again.
+    UndonePromotion,
+    /// A new mirror accepts producers until its copier arrives.
+    WritableNewMirror,
 }
 
 /// The parameters of a run that the test fixes, independently of the seed.
@@ -81,6 +87,8 @@ pub struct Scenario {
     pub has_tiered_storage: bool,
     /// Whether the share group of `share/` consumes two partitions.
     pub has_share_group: bool,
+    /// Whether the first partition is the mirror of `mirror.rs`.
+    pub has_mirror: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -129,6 +137,8 @@ pub enum Event {
     TieredStorage,
     /// A broker serves the share group in the partitions that it leads.
     ShareGroup,
+    /// A copier or an administrator sends a request to the mirror.
+    Mirror,
 }
 
 /// The parameters of a run with the balancer.
@@ -294,6 +304,9 @@ impl Plan {
                 | InjectedBug::DropBeforeCommit
                 | InjectedBug::DeletedLiveObject
                 | InjectedBug::ArchiveBeforeDeadLetter
+                | InjectedBug::SkippedSourceBatch
+                | InjectedBug::UndonePromotion
+                | InjectedBug::WritableNewMirror
                 | InjectedBug::PrematureDeletion,
             )
             | None => {}
@@ -326,6 +339,9 @@ impl Plan {
         }
         if scenario.has_tiered_storage {
             weights.push((Event::TieredStorage, rng.random_range(50..600)));
+        }
+        if scenario.has_mirror {
+            weights.push((Event::Mirror, rng.random_range(40..200)));
         }
         if scenario.has_share_group {
             weights.push((Event::ShareGroup, rng.random_range(50..400)));

@@ -6,6 +6,7 @@ use crate::state_machine::Command as SimCommand;
 use crate::world::World;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Ack, RaftGroupId};
+use millrace_partition::mirror::MirrorRejection;
 use millrace_partition::{
     Append, AppendOrigin, Command, Output, PartitionRejection, Role as ViewRole, SetLogStart,
     TopicConfig,
@@ -66,7 +67,7 @@ impl World {
 
     /// Returns whether the broker has space for new records. `PartitionHandle` makes the same check
     /// before it submits a write.
-    fn accepts_records(&mut self, broker: usize) -> bool {
+    pub fn accepts_records(&mut self, broker: usize) -> bool {
         self.running(broker).log_dir.space.has_free_space()
     }
 
@@ -80,7 +81,8 @@ impl World {
         let Some(broker) = self.pick_broker(group) else {
             return Ok(());
         };
-        if !self.accepts_records(broker) {
+        // These producers move to a mirror after its promotion. The plain ones try at any time.
+        if !self.accepts_records(broker) || self.oracle.model(group).is_mirror() {
             return Ok(());
         }
         self.drain_other_brokers_responses(broker, producer)?;
@@ -326,6 +328,17 @@ impl World {
         request: Request,
         response: Response,
     ) -> CheckResult {
+        // The mirror rejects producers, and so may a deposed leader after the promotion. The
+        // clients retry that as they do any rejection that has appended nothing.
+        let response = match response {
+            Err(RaftError::Rejected(PartitionRejection::Mirror(MirrorRejection::ReadOnly)))
+                if self.mirror_source.is_some() =>
+            {
+                Err(RaftError::Overloaded)
+            }
+            response => response,
+        };
+
         match (request, response) {
             (
                 Request::Idempotent {

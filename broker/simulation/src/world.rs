@@ -5,6 +5,7 @@ use crate::broker::{Broker, OpenError, RunningBroker};
 use crate::clients::{Clients, Producer, TransactionState};
 use crate::cluster::ControllerRequests;
 use crate::metadata::AdminClients;
+use crate::mirror::MirrorSource;
 use crate::network::Network;
 use crate::oracle::{CheckResult, Oracle, violation};
 use crate::plan::{Event, Plan, Scenario};
@@ -57,6 +58,8 @@ pub struct World {
     pub bucket: BTreeMap<RaftGroupId, FakeDirectory>,
     /// The partitions that the share group consumes.
     pub share_queues: BTreeMap<RaftGroupId, ShareQueue>,
+    /// The partition in another cluster that the mirror copies.
+    pub mirror_source: Option<MirrorSource>,
     /// Whether fault injection has stopped.
     pub is_healed: bool,
     pub step: usize,
@@ -104,12 +107,16 @@ impl World {
             stale_checkpoints: BTreeMap::new(),
             bucket,
             share_queues: BTreeMap::new(),
+            mirror_source: None,
             is_healed: false,
             step: 0,
             trace,
             plan,
         };
         world.trace.record(format!("{:?}", world.plan));
+        if scenario.has_mirror {
+            world.set_up_mirror();
+        }
 
         for broker in 0..world.plan.brokers {
             world.open(broker)?;
@@ -362,6 +369,7 @@ impl World {
             }
             Event::TieredStorage => self.run_tiered_storage(broker),
             Event::ShareGroup => self.run_share_group(broker),
+            Event::Mirror => self.run_copier(),
             Event::Check => self.check_contents(broker),
         }
     }

@@ -105,8 +105,8 @@ pub fn is_sealed(log_dir: &LogDir, group: RaftGroupId, offset: Offset) -> bool {
         .is_ok_and(|group| group.log.pieces(offset, offset, 0).is_none())
 }
 
-/// Returns the first batch with a timestamp of at least `timestamp_ms`, or an earlier batch of
-/// the same entry.
+/// Reads from the first batch with a timestamp of at least `timestamp_ms`, or from an earlier batch
+/// of the same entry.
 pub fn by_timestamp(
     log_dir: &LogDir,
     group: RaftGroupId,
@@ -147,7 +147,6 @@ pub fn by_timestamp(
         };
         let range = ReadRange {
             from: base.max(range.from),
-            max_bytes: 1,
             ..range
         };
         return records(log_dir, group, range);
@@ -225,10 +224,9 @@ fn read_max_timestamp(
         let Some(last) = headers(&data).last() else {
             return Ok(largest);
         };
-        let found = max_timestamp_from(data, from).map_err(|error| Error::Group {
-            group: id,
-            reason: format!("cannot decode offset {}: {error}", range.from),
-        })?;
+        // The records of a mirror were never decoded, so a failure here does not mean corruption.
+        let from_headers = |_| headers(&data).map(|batch| batch.max_timestamp_ms).max();
+        let found = max_timestamp_from(data.clone(), from).unwrap_or_else(from_headers);
         largest = largest.max(found);
         range.from = Offset(last.next_offset());
     }

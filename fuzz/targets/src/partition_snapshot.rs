@@ -6,10 +6,12 @@ use crc32c::{crc32c, crc32c_append};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::StateMachine as _;
+use millrace_partition::mirror::{MirrorPhase, MirrorState};
 use millrace_partition::{Partition, TopicConfig};
 use millrace_share::{DeliveryConfig, ShareChange, ShareCommand, SharePartition, ShareStates};
 
-const VERSION: u8 = 1;
+/// The version bytes of a snapshot without and with a mirror state.
+const VERSIONS: [u8; 2] = [1, 0x81];
 
 /// The log's entry size limit. Its value does not matter here.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
@@ -28,20 +30,33 @@ pub fn run(input: &[u8]) -> bool {
         assert_eq!(ShareCommand::decode(&command.encode()), Ok(command));
     }
 
-    let raw_accepted = restore(input);
-    with_checksum(input).is_some_and(|bytes| restore(&bytes)) || raw_accepted
+    let mut accepted = restore(input);
+    for version in VERSIONS {
+        accepted |= with_checksum(input, version).is_some_and(|bytes| restore(&bytes));
+    }
+    accepted
 }
 
-/// Returns snapshots of an empty partition with and without a share group. They lack the version
-/// and the checksum, which `run` adds.
+/// Returns snapshots of an empty partition alone, as a mirror and with a share group. They lack the
+/// version and the checksum, which `run` adds.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut empty = Partition::new(TopicConfig::default(), MAX_ENTRY_BYTES);
     let row = empty.snapshot().expect("encode snapshot");
     let (header, rest) = row.split_at(SnapshotHeader::LEN);
     let body = &rest[5..];
     let no_append_times = &[0; 4][..];
+    let mirror = MirrorState {
+        phase: MirrorPhase::Following,
+        source_id: Default::default(),
+        source_epoch: 3,
+        first_offset: Offset(0),
+        lost_offsets: 0,
+        caught_up_ms: 0,
+    };
+
     vec![
         [header, body].concat(),
+        [header, &mirror.encode()[..], body].concat(),
         [header, body, no_append_times, &share_states().encode()[..]].concat(),
     ]
 }
@@ -85,10 +100,10 @@ fn resume_share_groups(states: &ShareStates, log_start: Offset) {
 }
 
 /// Treats the input as a header and a body, and inserts the version and a valid checksum.
-fn with_checksum(input: &[u8]) -> Option<Vec<u8>> {
+fn with_checksum(input: &[u8], version: u8) -> Option<Vec<u8>> {
     let (header, body) = input.split_at_checked(SnapshotHeader::LEN)?;
     let mut bytes = header.to_vec();
-    bytes.push(VERSION);
+    bytes.push(version);
     bytes.extend(crc32c_append(crc32c(header), body).to_be_bytes());
     bytes.extend_from_slice(body);
     Some(bytes)

@@ -85,10 +85,7 @@ fn decode_all(bytes: &[u8]) -> bool {
     if let Ok(Some(header)) = EntryHeader::decode(bytes) {
         // Compare values instead of bytes, because a number may have a non-minimal encoding.
         assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
-        let _ = header
-            .base_offset
-            .0
-            .checked_add(i64::from(header.offset_count));
+        let _ = header.base_offset.0.checked_add(header.offset_count);
         accepted = true;
     }
     if let Some(header) = SnapshotHeader::decode(bytes) {

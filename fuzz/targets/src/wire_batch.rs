@@ -3,6 +3,8 @@
 
 use crate::golden;
 use bytes::{Bytes, BytesMut};
+use millrace_common::ids::Offset;
+use millrace_partition::mirror::{MirrorAppend, SourceLog};
 use millrace_wire::batch::{BatchMut, HEADER_BYTES, RecordRules, split};
 use millrace_wire::control::{ControlType, EndMarker};
 use millrace_wire::{Batch, BatchBuilder, BatchSettings, Compression};
@@ -43,6 +45,13 @@ fn with_batch_header(input: &[u8]) -> Bytes {
 
 /// Returns whether the input contained a batch whose records could all be decoded.
 fn decode_batches(bytes: Bytes) -> bool {
+    let source = SourceLog {
+        topic_id: Default::default(),
+        start: Offset(1),
+        end: Offset(1),
+    };
+    let _ = MirrorAppend::new(source, Offset(0), bytes.clone(), 0);
+
     let mut accepted = false;
     for batch in split(bytes.clone()).flatten() {
         let _ = batch.verify_crc();

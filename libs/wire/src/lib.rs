@@ -19,6 +19,7 @@
 //! - [`meta_properties`]: the file that ties a log directory to a cluster and a broker.
 //! - [`features`]: the cluster-wide features and the levels that this release supports.
 //! - [`ignored_config`]: the notice that a described setting has no effect.
+//! - [`mirror`]: the constants of the requests that mirror a partition.
 //! - [`dynamic_voter`]: the text form of the initial controllers.
 //! - [`uuid`]: the text form of Kafka's UUIDs.
 //!
@@ -44,6 +45,7 @@ pub mod group_records;
 pub mod ignored_config;
 pub mod messages;
 pub mod meta_properties;
+pub mod mirror;
 mod own;
 pub mod owner_tag;
 mod parts;

@@ -217,7 +217,9 @@ impl From<AppendError> for ProduceRejection {
                 | PartitionRejection::OffsetOutOfRange { .. }
                 | PartitionRejection::FeatureNotFinalized { .. }
                 | PartitionRejection::DeletionNotAllowed => (true, false),
-                PartitionRejection::TooManyProducers => (false, true),
+                PartitionRejection::TooManyProducers | PartitionRejection::Mirror(_) => {
+                    (false, true)
+                }
                 PartitionRejection::UnsupportedCompression { .. } => (true, true),
             },
             AppendError::Failed(RaftError::Overloaded)

@@ -181,6 +181,15 @@ metrics! {
         "Offsets that retention or DeleteRecords removed before a share group had finished them.",
     SHARE_BLOCKED_DEAD_LETTERS: Gauge "millrace_share_blocked_dead_letters" []
         "Records that wait because their share group's dead-letter topic cannot be written.",
+    MIRROR_PARTITIONS: Gauge "millrace_mirror_partitions" ["state"]
+        "Mirror partitions that this broker leads, by state: following or stopped.",
+    MIRROR_LAG: Gauge "millrace_mirror_lag_offsets" []
+        "Offsets that the following mirrors have yet to copy, as of their copiers' last reports.",
+    MIRROR_BEHIND: Gauge "millrace_mirror_behind_seconds" []
+        "The longest time since a following mirror had all of its source's records. It also grows \
+         while no copier runs.",
+    MIRROR_LOST: Gauge "millrace_mirror_lost_offsets" []
+        "Offsets that the sources of this broker's mirrors deleted before they were copied.",
     TRANSACTIONS: Gauge "millrace_transactions" ["state"]
         "Transactional IDs coordinated by this broker, by the state of their latest transaction. \
          Open transactions have the state Ongoing.",

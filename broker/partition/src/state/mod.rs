@@ -4,10 +4,11 @@
 //! the entries it has proposed since. `prepare` validates a command against both and changes
 //! neither: its result is held in `pending` until raft reports the index of the new entry.
 //!
-//! `prepare.rs`, `share.rs` and `tiered.rs` turn commands into entries, and `coalesce.rs` merges
-//! several appends into one entry.
+//! `prepare.rs`, `mirror.rs`, `share.rs` and `tiered.rs` turn commands into entries, and
+//! `coalesce.rs` merges several appends into one entry.
 
 mod coalesce;
+mod mirror;
 mod prepare;
 mod share;
 mod tiered;
@@ -111,6 +112,7 @@ impl Partition {
         );
         view.publish_manifest(&committed.manifest);
         view.reset_shares(&committed.shares);
+        view.publish_mirror(&committed);
         Partition {
             config,
             max_entry_bytes,
@@ -232,6 +234,7 @@ impl Partition {
         self.pending = None;
         self.tail = tail.map(Box::new);
         self.view.verifications().cancel_all();
+        self.view.publish_source_report(None);
         let epochs = match &self.tail {
             Some(tail) => &tail.epochs,
             None => &self.committed.epochs,
@@ -314,6 +317,7 @@ impl StateMachine for Partition {
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
             Command::Tiered(command) => self.prepare_tiered(tail, command),
             Command::Share(command) => share::prepare_share(tail, command),
+            Command::Mirror(command) => self.prepare_mirror(tail, command),
         };
 
         // The coordinator does not repeat a marker that is rejected for its epoch. The verification
@@ -335,7 +339,7 @@ impl StateMachine for Partition {
             Command::Append(append) => matches!(append.origin, AppendOrigin::Coordinator { .. }),
             // Consumers must be able to work off a backlog while producers are held back.
             Command::Share(_) => true,
-            Command::SetLogStart(_) | Command::Tiered(_) => false,
+            Command::SetLogStart(_) | Command::Tiered(_) | Command::Mirror(_) => false,
         }
     }
 
@@ -381,7 +385,7 @@ impl StateMachine for Partition {
             return;
         };
         debug_assert_eq!(tail.term, term);
-        tail.push(index, pending);
+        tail.push(index, pending, &self.committed);
         let log_end = tail.log_end;
         self.cancel_ended_verifications();
         self.view.publish(|positions| positions.log_end = log_end);
@@ -439,6 +443,9 @@ impl StateMachine for Partition {
             self.view.publish_share(command);
         }
         self.publish_committed(entry.term);
+        if self.committed.mirror.is_some() {
+            self.view.publish_mirror(&self.committed);
+        }
 
         // Trim after the local start has advanced, so that a reader can tell what may be missing.
         if changes.is_new_local_start {
@@ -460,6 +467,7 @@ impl StateMachine for Partition {
         self.pending = None;
         self.idle = IdleProducers::default();
         self.view.reset_shares(&self.committed.shares);
+        self.view.publish_mirror(&self.committed);
         self.view.publish_manifest(&self.committed.manifest);
         self.view.publish_epochs(&self.committed.epochs);
         self.view

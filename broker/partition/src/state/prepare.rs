@@ -37,6 +37,10 @@ impl Partition {
             return Err(PartitionRejection::Canceled);
         }
 
+        if let Some(outcome) = self.intercept_append(tail, append.origin) {
+            return outcome;
+        }
+
         let placed = self.place(tail.log_end, &append)?;
         if append.origin == AppendOrigin::Client
             && let Some(prepared) = self.duplicate_result(tail, &placed.batches)
@@ -73,7 +77,7 @@ impl Partition {
             log_end: base_offset,
         };
         let fits = base_offset.0.checked_add(append.records).is_some();
-        let offsets = u32::try_from(append.records).ok().filter(|_| fits);
+        let offsets = fits.then_some(append.records);
         let log_append_time_ms = self.log_append_time_ms(append);
         let needs_append_time = append.lacks_timestamp && log_append_time_ms.is_none();
         let header = EntryHeader {

@@ -6,6 +6,7 @@
 mod appends;
 mod eviction;
 mod histories;
+mod mirrors;
 mod rejections;
 mod replicas;
 mod scripts;

@@ -65,6 +65,7 @@ fn show(output: Output) -> String {
         Output::LogStart(offset) => format!("log start {offset}"),
         Output::Tiered => "tiered".to_owned(),
         Output::Share => "share".to_owned(),
+        Output::Mirror(end) => format!("mirror end {end}"),
     }
 }
 

@@ -88,6 +88,7 @@ pub fn all(
         super::groups::groups(&mut families, &broker, remote);
         super::groups::share_groups(&mut families, &broker);
         super::share_delivery::share_delivery(&mut families, &broker);
+        super::mirrors::mirrors(&mut families, &broker);
         super::transactions::transactions(&mut families, &broker);
         super::clients::clients(&mut families, &broker);
         directories(&mut families, &broker);

@@ -21,6 +21,7 @@ mod gather;
 mod groups;
 mod http;
 mod liveness;
+mod mirrors;
 mod pools;
 mod probes;
 pub mod process;

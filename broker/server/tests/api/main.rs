@@ -16,6 +16,7 @@ mod group_configs;
 mod groups;
 mod harness;
 mod lockout;
+mod mirrors;
 mod names;
 mod produce;
 mod producers;

@@ -136,6 +136,13 @@ impl History {
         }
     }
 
+    /// Ends the open transactions without a marker, because a mirror has skipped past `offset`.
+    pub fn forget_open_transactions(&mut self, offset: i64) {
+        for at in std::mem::take(&mut self.open).into_values() {
+            self.transactions[at].end = Some((offset, true));
+        }
+    }
+
     /// Returns all committed records, including markers, with their offsets.
     pub fn records(&self) -> impl Iterator<Item = (i64, &Record)> {
         self.records

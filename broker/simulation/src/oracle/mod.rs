@@ -2,6 +2,7 @@
 //! response and batch read, and never inspects the internal state of the code under test.
 
 mod history;
+mod mirror;
 mod reading;
 
 use crate::state_machine::Observation;
@@ -55,6 +56,8 @@ pub struct GroupModel {
     pub history: History,
     /// Acknowledged with acks=1 by the latest leader: base offset and checksum.
     acked_by_leader: BTreeMap<i64, u32>,
+    /// The batches of the source, while the partition is a mirror.
+    source: Option<Vec<BatchHeader>>,
 }
 
 impl GroupModel {
@@ -81,11 +84,20 @@ impl GroupModel {
                     self.manifest = manifest;
                 }
             }
-            EntryKind::Share => {}
-            EntryKind::Batches | EntryKind::Restore => unreachable!("{header:?} moves the log end"),
+            EntryKind::Share | EntryKind::MirrorState => {}
+            EntryKind::Batches
+            | EntryKind::Restore
+            | EntryKind::Mirrored(_)
+            | EntryKind::Promote => unreachable!("{header:?} moves the log end"),
         }
         self.local_start = self.local_start.max(self.log_start);
         Ok(())
+    }
+
+    /// Returns whether `from..to` is committed and has no batch, as only a mirror's log can be.
+    fn is_gap(&self, from: i64, to: i64) -> bool {
+        let last = self.batches.range(..to).next_back();
+        to <= self.next_offset && last.is_none_or(|(_, batch)| batch.header.next_offset() <= from)
     }
 
     pub fn last_applied(&self) -> u64 {
@@ -184,10 +196,18 @@ impl Oracle {
             return Ok(());
         }
         let header = EntryHeader::decode(&entry.context);
-        match header.map_err(|error| Violation(error.to_string()))? {
-            None => Ok(()),
-            Some(header) if header.kind == EntryKind::Batches => model.commit(group, entry),
-            Some(header) => model.move_offsets(&header, entry),
+        let Some(header) = header.map_err(|error| Violation(error.to_string()))? else {
+            return Ok(());
+        };
+
+        model.check_writer(group, header.kind)?;
+        match header.kind {
+            EntryKind::Batches => model.commit(group, entry),
+            EntryKind::Mirrored(progress) => {
+                model.commit_mirrored(group, entry, progress.log_start.0)
+            }
+            EntryKind::Promote => model.commit_promotion(group, entry),
+            _ => model.move_offsets(&header, entry),
         }
     }
 
@@ -286,7 +306,7 @@ impl GroupModel {
         for (batch, crc) in batches(&entry.data)? {
             let header = *batch.header();
             let (base, next) = (header.base_offset, header.next_offset());
-            if base != self.next_offset {
+            if base < self.next_offset || (base > self.next_offset && !self.is_mirror()) {
                 return violation(format!(
                     "group {group}: batch starts at offset {base}, expected {}",
                     self.next_offset
@@ -300,7 +320,7 @@ impl GroupModel {
                     header.leader_epoch, entry.term
                 ));
             }
-            if header.has_producer_id() {
+            if header.has_producer_id() && !self.is_mirror() {
                 self.check_producer_sequence(group, &header)?;
             }
             self.history.commit(&batch)?;

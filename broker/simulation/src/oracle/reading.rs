@@ -65,7 +65,7 @@ impl Oracle {
 
             let (base, next) = (header.base_offset, header.next_offset());
             let known = model.batches.get(&base);
-            if (base > at && retention_ms.is_none()) || next <= at {
+            if (base > at && retention_ms.is_none() && !model.is_gap(at, base)) || next <= at {
                 return violation(format!(
                     "group {group}: batch {base}..{next} was read at offset {at}"
                 ));
@@ -110,7 +110,7 @@ impl Oracle {
                     .check_may_be_compacted(from, upto, now_ms, retention_ms)?;
             }
             Some(_) => {}
-            None if records.is_empty() => {
+            None if records.is_empty() && !model.is_gap(from, upto) => {
                 return violation(format!(
                     "group {group}: read at offset {from} returned nothing, although it is below \
                      {upto}"

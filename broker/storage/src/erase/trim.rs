@@ -15,7 +15,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
 
-/// A batch cannot be split, verified, decompressed, decoded or rebuilt.
+/// A batch cannot be split or verified.
 type BatchError = Box<dyn std::error::Error>;
 
 /// Returns the size of the runs that trimming a group may drop or rewrite.
@@ -122,9 +122,13 @@ fn trim_entry(entry: &[u8], log_start: Offset) -> Result<Vec<u8>, BatchError> {
         if header.base_offset >= log_start.0 || header.attributes.is_control() {
             kept.extend_from_slice(batch.bytes());
         } else if header.next_offset() > log_start.0 {
+            batch.verify_crc()?;
             let trimmed = batch.retain_records(MAX_DECOMPRESSED_BATCH_BYTES, |record| {
                 header.base_offset + i64::from(record.offset_delta) >= log_start.0
-            })?;
+            });
+            // The records of a mirror were never decoded. An intact batch of malformed records is
+            // kept whole, so that it cannot fail the erasure of the whole directory.
+            let trimmed = trimmed.unwrap_or_default();
             kept.extend_from_slice(trimmed.as_ref().unwrap_or(batch.bytes()));
         }
     }

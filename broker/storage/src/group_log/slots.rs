@@ -3,7 +3,7 @@
 
 use crate::log::{Position, RecordLocation};
 use bytes::Bytes;
-use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
+use millrace_common::entry::{EntryHeader, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, Term};
 use raft::eraftpb::{Entry, EntryType, Snapshot};
@@ -210,7 +210,7 @@ impl Slots {
         let expected = self.next_offset_at(u64::MAX);
         let header = EntryHeader::decode(&entry.context)
             .map_err(|error| format!("entry {}: {error}", entry.index))?;
-        let records = header.filter(|header| header.kind == EntryKind::Batches);
+        let records = header.filter(|header| header.has_records());
         if let Some(header) = records
             && header.base_offset != expected
         {

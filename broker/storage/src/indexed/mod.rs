@@ -23,7 +23,7 @@ use crate::log_dir::{LogDir, LogDirOptions};
 use crate::rows::{IndexLocation, Placement, SealedRun};
 use crate::seal::PlannedRun;
 use bytes::Bytes;
-use millrace_common::entry::{EntryHeader, EntryKind};
+use millrace_common::entry::EntryHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, RaftGroupId};
 use std::collections::BTreeMap;
@@ -152,7 +152,7 @@ pub fn scan_intact(
         match reader.read(location, group, index) {
             Ok(entry) => {
                 if let Ok(Some(header)) = EntryHeader::decode(&entry.context)
-                    && header.kind == EntryKind::Batches
+                    && header.has_records()
                     && !visit(header.base_offset, entry.data)
                 {
                     break;

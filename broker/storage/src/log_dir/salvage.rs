@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::indexed;
 use crate::log::{self, LogReader, RecordLocation};
 use crate::rows::SealedRun;
-use millrace_common::entry::{EntryHeader, EntryKind};
+use millrace_common::entry::EntryHeader;
 use millrace_common::ports::{Index, RaftGroupId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -126,7 +126,7 @@ impl SalvageFiles {
             match self.reader.read(*location, id, *index) {
                 Ok(entry) => {
                     let header = EntryHeader::decode(&entry.context).ok().flatten();
-                    if header.is_some_and(|header| header.kind == EntryKind::Batches) {
+                    if header.is_some_and(|header| header.has_records()) {
                         file.write_at(&entry.data, bytes).map_err(io)?;
                         bytes += entry.data.len() as u64;
                     }

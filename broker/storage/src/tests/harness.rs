@@ -150,7 +150,7 @@ impl Harness {
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset: base,
-            offset_count: records as u32,
+            offset_count: records,
             max_timestamp_ms: base.0 + records - 1,
             append_time_ms: None,
         };

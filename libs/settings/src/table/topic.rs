@@ -49,6 +49,8 @@ settings! {
         "How far a record's timestamp may be behind the broker's clock." => ["log.message.timestamp.before.max.ms"];
     "message.timestamp.type", String, "CreateTime", OneOf(&["CreateTime", "LogAppendTime"]), Medium, Topic, Supported,
         "Whether records carry the producer's timestamp or the time at which the broker appended them." => ["log.message.timestamp.type"];
+    "millrace.mirror", Boolean, none, Any, Medium, Topic, Supported,
+        "Whether partitions reject producers while they wait to become mirrors. millracectl mirror manages this setting, and removing it promotes nothing.";
     "min.cleanable.dirty.ratio", Double, "0.5", Within(0.0, 1.0), Medium, Topic, Supported,
         "The fraction of a log that must be uncompacted before compaction runs." => ["log.cleaner.min.cleanable.ratio"];
     "min.compaction.lag.ms", Long, "0", AtLeast(0), Medium, Topic, Supported,

@@ -5,8 +5,8 @@ use super::{connect_as, start};
 use crate::harness::{
     Broker, Client, batch, error, fetch_request, name, text, wait_for_coordinator,
 };
-use crate::share_groups;
-use millrace_metadata::acls::Operation::{Read, Write};
+use crate::{mirrors, share_groups};
+use millrace_metadata::acls::Operation::{Alter, Delete, Read, Write};
 use millrace_metadata::acls::ResourceType::{Group, Topic};
 use millrace_wire::ErrorCode::{self, TopicAuthorizationFailed};
 use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
@@ -15,6 +15,7 @@ use millrace_wire::messages::{
     ConsumerGroupHeartbeatRequest, DeleteAclsRequest, DeleteTopicsRequest, FetchRequest, GroupId,
     MetadataRequest, Uuid,
 };
+use millrace_wire::mirror::MirrorAction::Follow;
 use std::time::{Duration, Instant};
 
 /// Starts a broker with the topics `open` and `hidden`. Returns it with the clients of the admin and
@@ -55,6 +56,34 @@ async fn acls_are_enforced_after_a_restart() {
         TopicAuthorizationFailed
     );
     assert_eq!(alice.values("open", 0, 0).await, ["v"]);
+}
+
+#[tokio::test]
+async fn mirroring_needs_alter_write_and_delete() {
+    let (broker, mut admin, mut alice) = start_with_topics().await;
+    admin.create_topic("t", 1, &[]).await;
+    let described = mirrors::describe(&mut alice).await;
+    assert_eq!(error(described.error_code), TopicAuthorizationFailed);
+
+    admin.allow("alice", Write, Topic, "t").await;
+    admin.allow("bob", Alter, Topic, "t").await;
+    let mut bob = connect_as(&broker, "bob").await;
+    for client in [&mut alice, &mut bob] {
+        let followed = mirrors::alter(client, Follow, -1).await;
+        assert_eq!(followed, TopicAuthorizationFailed);
+    }
+
+    admin.allow("alice", Alter, Topic, "t").await;
+    assert_eq!(
+        mirrors::alter(&mut alice, Follow, -1).await,
+        ErrorCode::None
+    );
+    assert_eq!(
+        mirrors::append(&mut alice, 0, &[]).await,
+        TopicAuthorizationFailed
+    );
+    admin.allow("alice", Delete, Topic, "t").await;
+    assert_eq!(mirrors::append(&mut alice, 0, &[]).await, ErrorCode::None);
 }
 
 #[tokio::test]

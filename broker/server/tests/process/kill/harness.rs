@@ -85,7 +85,7 @@ impl Harness {
             let header = EntryHeader {
                 kind: EntryKind::Batches,
                 base_offset: base,
-                offset_count: RECORDS_PER_ENTRY as u32,
+                offset_count: RECORDS_PER_ENTRY,
                 max_timestamp_ms: base.0 + RECORDS_PER_ENTRY - 1,
                 append_time_ms: None,
             };

@@ -195,7 +195,7 @@ impl ErasureModel {
             append_time_ms: None,
             kind: EntryKind::Batches,
             base_offset: base,
-            offset_count: 2 * records as u32,
+            offset_count: 2 * records,
             max_timestamp_ms: FIRST_TIMESTAMP_MS - base.0,
         };
         Entry {

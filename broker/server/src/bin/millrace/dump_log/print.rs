@@ -201,6 +201,12 @@ impl<'a, W: Write> Printer<'a, W> {
                 EntryKind::LocalStart => format!("localStart {}", header.base_offset),
                 EntryKind::Manifest => format!("tieredEnd {}", header.base_offset),
                 EntryKind::Restore => format!("restoredEnd {}", header.base_offset),
+                EntryKind::Mirrored(progress) => format!(
+                    "mirrored sourceEpoch: {} logStart: {}",
+                    progress.source_epoch, progress.log_start
+                ),
+                EntryKind::MirrorState => "mirrorState".to_owned(),
+                EntryKind::Promote => format!("promotedAt {}", header.base_offset),
                 EntryKind::Share => match ShareCommand::decode(&entry.data) {
                     Ok(command) => describe_share_command(&command),
                     Err(error) => {
@@ -224,7 +230,7 @@ impl<'a, W: Write> Printer<'a, W> {
             "index: {index} term: {term} position: {position} size: {len} kind: {kind}"
         ))?;
         match header {
-            Ok(Some(header)) if header.kind == EntryKind::Batches => {
+            Ok(Some(header)) if header.has_records() => {
                 let start = position + len - entry.data.len() as u64;
                 self.batches(&entry.data, start)
             }

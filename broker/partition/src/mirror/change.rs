@@ -1,0 +1,96 @@
+//! The changes of a mirror's phase. Repeating a change succeeds and has no further effect.
+
+use super::{MirrorPhase, MirrorRejection, MirrorState, check_end};
+use crate::config::TopicConfig;
+use millrace_common::ids::Offset;
+use millrace_wire::uuid::Uuid;
+
+/// Longer stop reasons are cut, because every checkpoint includes the reason.
+const MAX_REASON_BYTES: usize = 256;
+
+/// A [`millrace_wire::mirror::MirrorAction`] with its arguments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MirrorChange {
+    Follow {
+        source_id: Uuid,
+        source_start: Offset,
+    },
+    Reverse {
+        source_id: Uuid,
+        expected_end: Offset,
+    },
+    Stop {
+        source_id: Uuid,
+        reason: String,
+    },
+    /// A promotion without an expected end is forced.
+    Promote {
+        expected_end: Option<Offset>,
+    },
+}
+
+impl MirrorChange {
+    /// Returns the partition's state after this change, or `None` if the change was already made.
+    pub fn next_state(
+        &self,
+        current: Option<&MirrorState>,
+        config: &TopicConfig,
+        log_end: Offset,
+        now_ms: i64,
+    ) -> Result<Option<MirrorState>, MirrorRejection> {
+        let next = match *self {
+            MirrorChange::Follow {
+                source_id,
+                source_start,
+            } => {
+                if let Some(state) = current {
+                    return state.check_follows(source_id).map(|()| None);
+                }
+                if log_end > Offset(0) {
+                    return Err(MirrorRejection::NotEmpty);
+                }
+                MirrorState::following(source_id, source_start, now_ms)
+            }
+
+            MirrorChange::Reverse {
+                source_id,
+                expected_end,
+            } => {
+                if let Some(state) = current.filter(|state| !state.is_promoted()) {
+                    return state.check_follows(source_id).map(|()| None);
+                }
+                check_end(expected_end, log_end)?;
+                MirrorState::following(source_id, log_end, now_ms)
+            }
+
+            MirrorChange::Stop {
+                source_id,
+                ref reason,
+            } => {
+                let state = current.ok_or(MirrorRejection::NotMirror)?;
+                if matches!(state.phase, MirrorPhase::Stopped { .. }) {
+                    return Ok(None);
+                }
+                state.check_follows(source_id)?;
+
+                let reason = reason[..reason.floor_char_boundary(MAX_REASON_BYTES)].to_owned();
+                MirrorState {
+                    phase: MirrorPhase::Stopped { reason },
+                    ..state.clone()
+                }
+            }
+
+            MirrorChange::Promote { expected_end } => {
+                if current.is_some_and(MirrorState::is_promoted) {
+                    return Ok(None);
+                }
+                if current.is_none() && !config.is_mirror {
+                    return Err(MirrorRejection::NotMirror);
+                }
+                check_end(expected_end.unwrap_or(log_end), log_end)?;
+                MirrorState::promoted(current, log_end)
+            }
+        };
+        Ok(Some(next))
+    }
+}
