@@ -10,6 +10,7 @@
 //!   connectors, with the helpers in [`workload`].
 //! - [`gateway`]: runs the REST API, console and schema registry of a KafkaCluster, likewise.
 //! - [`schema`]: registers KafkaSchemas in that schema registry.
+//! - [`mirror`]: runs the copiers of KafkaMirrors, and [`strimzi`] converts Strimzi's manifests.
 //! - [`pki`]: certificate authorities, which live in [`secrets`].
 //! - [`untrusted`]: the limits on what tenants' pods and objects can make the operator do.
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
@@ -35,6 +36,7 @@ pub mod http;
 pub mod kafka_settings;
 pub mod lease;
 pub mod metrics;
+pub mod mirror;
 pub mod object_key;
 pub mod objects;
 pub mod observed;
@@ -53,6 +55,7 @@ pub mod scope;
 pub mod secrets;
 pub mod settings;
 pub mod stream;
+pub mod strimzi;
 pub mod topic;
 pub mod untrusted;
 pub mod user;

@@ -14,7 +14,7 @@ use crate::scope::{NamespaceAccess, WatchScope};
 use crate::settings::{CommonSettings, Settings};
 use crate::untrusted::memory;
 use crate::workload::WorkloadContext;
-use crate::{api_client, connect, connector, gateway, schema, stream, topic, user};
+use crate::{api_client, connect, connector, gateway, mirror, schema, stream, topic, user};
 use anyhow::{Context as _, bail};
 use futures_util::future::{select_all, try_join4};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -148,6 +148,7 @@ pub async fn lead(
         topic_writer,
     );
     let schema_controller = schema::run(workloads.clone(), topics);
+    let mirror_controller = mirror::run(workloads.clone(), settings.clusters.broker_image.clone());
     let user_controller = user::run(runtime, clusters, dependents.users);
     let controllers = vec![
         ("cluster", tasks.spawn(cluster_controller)),
@@ -155,6 +156,7 @@ pub async fn lead(
         ("connect", tasks.spawn(connect::run(workloads.clone()))),
         ("connector", tasks.spawn(connector::run(workloads.clone()))),
         ("gateway", tasks.spawn(gateway::run(workloads.clone()))),
+        ("mirror", tasks.spawn(mirror_controller)),
         ("schema", tasks.spawn(schema_controller)),
         ("stream", tasks.spawn(stream::run(workloads))),
         ("user", tasks.spawn(user_controller)),

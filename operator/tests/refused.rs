@@ -2,7 +2,7 @@
 //! `e2e/kubernetes/crds` checks the same cases against a real API server.
 
 use millrace_operator::api::validation::{
-    CLUSTERS, CONNECTORS, CONNECTS, SCHEMAS, STREAMS, TOPICS, USERS, ValidationError,
+    CLUSTERS, CONNECTORS, CONNECTS, MIRRORS, SCHEMAS, STREAMS, TOPICS, USERS, ValidationError,
 };
 use serde_json::Value;
 
@@ -38,6 +38,7 @@ fn validate(manifest: &Value, before: Option<&Value>) -> Vec<ValidationError> {
         Some("KafkaStream") => STREAMS.check(manifest, before),
         Some("KafkaConnect") => CONNECTS.check(manifest, before),
         Some("KafkaConnector") => CONNECTORS.check(manifest, before),
+        Some("KafkaMirror") => MIRRORS.check(manifest, before),
         kind => panic!("unknown kind: {kind:?}"),
     }
 }

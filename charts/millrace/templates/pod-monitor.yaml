@@ -37,7 +37,7 @@ spec:
     matchExpressions:
       - key: app.kubernetes.io/name
         operator: In
-        values: [millrace-stream, millrace-connect, millrace-connector]
+        values: [millrace-stream, millrace-connect, millrace-connector, millrace-mirror]
   podTargetLabels: [app.kubernetes.io/instance]
   podMetricsEndpoints:
     - port: metrics

@@ -53,6 +53,7 @@ rules:
       - kafkastreams
       - kafkaconnects
       - kafkaconnectors
+      - kafkamirrors
     verbs: [get, list, watch]
   # Manages finalizers.
   - apiGroups: [millrace.dev]
@@ -76,6 +77,7 @@ rules:
       - kafkastreams/status
       - kafkaconnects/status
       - kafkaconnectors/status
+      - kafkamirrors/status
     verbs: [patch]
   # Needed to set blockOwnerDeletion on the objects that a resource owns.
   - apiGroups: [millrace.dev]
@@ -85,6 +87,7 @@ rules:
       - kafkastreams/finalizers
       - kafkaconnects/finalizers
       - kafkaconnectors/finalizers
+      - kafkamirrors/finalizers
     verbs: [update]
   - apiGroups: [""]
     resources: [configmaps, services, serviceaccounts]

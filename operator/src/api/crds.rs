@@ -1,8 +1,8 @@
 //! Generates the CustomResourceDefinitions that are committed in `crds/`.
 
 use super::{
-    KafkaCluster, KafkaConnect, KafkaConnector, KafkaSchema, KafkaStream, KafkaTopic, KafkaUser,
-    rules,
+    KafkaCluster, KafkaConnect, KafkaConnector, KafkaMirror, KafkaSchema, KafkaStream, KafkaTopic,
+    KafkaUser, rules,
 };
 use kube::CustomResourceExt as _;
 use serde::Serialize;
@@ -23,6 +23,7 @@ pub fn all() -> Vec<Definition> {
         streams(),
         connects(),
         connectors(),
+        mirrors(),
     ]
 }
 
@@ -72,6 +73,13 @@ pub fn connectors() -> Definition {
     Definition {
         file: "kafkaconnectors.yaml",
         definition: finalize(&KafkaConnector::crd(), rules::connect::connector_object()),
+    }
+}
+
+pub fn mirrors() -> Definition {
+    Definition {
+        file: "kafkamirrors.yaml",
+        definition: finalize(&KafkaMirror::crd(), rules::mirror::object()),
     }
 }
 

@@ -74,7 +74,8 @@ pub struct KafkaTopicSpec {
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: Option<i32>,
     /// Topic settings, keyed by their Kafka names, such as `retention.ms`. Settings that are not
-    /// listed are reset to the cluster's defaults, even if they were set manually.
+    /// listed are reset to the cluster's defaults, even if they were set manually. Settings that a
+    /// mirror has copied are not reset.
     #[serde(default, skip_serializing_if = "Settings::is_empty")]
     #[schemars(schema_with = "config")]
     pub config: Settings,

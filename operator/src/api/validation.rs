@@ -49,6 +49,7 @@ pub static STREAMS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::stream
 pub static CONNECTS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::connects().schema()));
 pub static CONNECTORS: LazyLock<Schema> =
     LazyLock::new(|| Schema::new(crds::connectors().schema()));
+pub static MIRRORS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::mirrors().schema()));
 
 pub struct Schema {
     schema: Value,
@@ -63,6 +64,11 @@ impl Schema {
             rules: compile_schema(&schema),
             schema,
         }
+    }
+
+    /// Returns the schema of one field of `spec`.
+    pub fn spec_field(&self, name: &str) -> &Value {
+        &self.schema["properties"]["spec"]["properties"][name]
     }
 
     /// Validates a typed resource as a new object.

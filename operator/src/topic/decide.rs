@@ -6,6 +6,8 @@ use crate::clients::BrokerRacks;
 use crate::dependent::Outcome;
 use crate::kafka_settings::{self, Properties};
 use millrace_client::admin::{AlterConfig, NewTopic};
+use millrace_client::wire::mirror::MIRROR_SETTING;
+use millrace_mirror::COPIED_SETTINGS;
 use millrace_settings::table;
 use std::collections::BTreeSet;
 
@@ -33,6 +35,13 @@ pub struct TopicState {
 }
 
 impl TopicState {
+    /// Returns whether a copier manages the topic's partition count and `COPIED_SETTINGS`.
+    pub fn is_mirror(&self) -> bool {
+        self.settings
+            .get(MIRROR_SETTING)
+            .is_some_and(|value| value == "true")
+    }
+
     /// Returns the outcome for a topic that matches its spec.
     pub fn availability(&self) -> Outcome {
         let Some(first) = self.leaderless.first() else {
@@ -172,11 +181,19 @@ fn update(
     available: AvailableBrokers<'_>,
     rejections: &mut Vec<String>,
 ) -> TopicAction {
-    let desired = desired_settings(topic);
+    let mut desired = desired_settings(topic);
     let mut current = state.settings.clone();
     current.retain(|name, value| {
         desired.contains_key(name) || !THROTTLE_SETTINGS.contains(&name.as_str()) || value == "*"
     });
+
+    if state.is_mirror() {
+        current.remove(MIRROR_SETTING);
+        for name in COPIED_SETTINGS {
+            current.remove(*name);
+            desired.remove(*name);
+        }
+    }
 
     // Adopting would delete the unlisted settings, on which existing records may depend.
     let unlisted: Vec<String> = current
@@ -193,7 +210,11 @@ fn update(
     }
 
     let count = i32::try_from(state.partitions.len()).unwrap_or(i32::MAX);
-    let partitions = topic.spec.partitions.unwrap_or(count);
+    let partitions = topic
+        .spec
+        .partitions
+        .filter(|_| !state.is_mirror())
+        .unwrap_or(count);
     if partitions < count {
         rejections.push(format!(
             "the topic has {count} partitions, and removing any would lose records and remap keys; \

@@ -151,8 +151,8 @@ impl TopicReconciler {
         // from there must belong to the granted name.
         if !topic.is_local() {
             let name = topic.topic_name();
-            let (state, _) = kafka::fetch_state(&self.clients, endpoint, name).await?;
-            if state.is_none_or(|state| state.id != id) {
+            let current_id = kafka::fetch_id(&self.clients, endpoint, name).await?;
+            if current_id.as_deref() != Some(id) {
                 return Ok(None);
             }
         }

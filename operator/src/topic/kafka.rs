@@ -1,27 +1,59 @@
 //! Reads and changes a topic through the Kafka protocol.
 
 use super::decide::{TopicAction, TopicState};
+use crate::api::KafkaTopic;
 use crate::clients::{BrokerRacks, ClusterEndpoint, KafkaClients, brokers};
 use crate::kafka_settings;
 use millrace_client::admin::{
     BrokerState, ConfigResource, ConfigSource, NewPartitions, Reassignment, TopicRef,
 };
 use millrace_client::wire::ErrorCode;
+use millrace_client::wire::mirror::MirrorMode;
 use millrace_client::{Client, Error, Topic, TopicPartition, TopicSelection, uuid};
+use millrace_mirror::COPIED_SETTINGS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Fetches the topic's state, if it exists, and the brokers that are alive.
 pub async fn fetch_state(
     clients: &KafkaClients,
     cluster: &ClusterEndpoint,
-    topic: &str,
+    topic: &KafkaTopic,
 ) -> Result<(Option<TopicState>, BrokerRacks), Error> {
-    let topic = topic.to_owned();
+    let name = topic.topic_name().to_owned();
+    let mut unlisted = COPIED_SETTINGS.to_vec();
+    unlisted.retain(|setting| !topic.spec.config.contains_key(*setting));
+
     let operation = async move |client: Client| {
-        let state = describe(&client, &topic).await?;
+        let mut state = describe(&client, &name).await?;
+
+        // A promoted topic keeps the copied settings that its spec does not list. This cluster's
+        // default retention could otherwise delete the migrated records.
+        if let Some(state) = &mut state
+            && !state.is_mirror()
+            && unlisted
+                .iter()
+                .any(|setting| state.settings.contains_key(*setting))
+            && was_mirror(&client, &name).await?
+        {
+            state
+                .settings
+                .retain(|setting, _| !unlisted.contains(&setting.as_str()));
+        }
         Ok((state, brokers(&client).await?))
     };
     clients.call(cluster, operation).await
+}
+
+/// Asks the leader of the first partition, which every mirror had. Fails if there is no answer.
+async fn was_mirror(client: &Client, name: &str) -> Result<bool, Error> {
+    client
+        .refresh(TopicSelection::Named(&[name]), false)
+        .await?;
+    let first = TopicPartition::new(name, 0);
+    let mut results = client.describe_mirrors_once(vec![first.clone()]).await;
+    let missing = || Error::Records(format!("the response lacks {first}"));
+    let described = results.remove(&first).ok_or_else(missing)??;
+    Ok(described.mode != MirrorMode::Ordinary)
 }
 
 /// Returns the ID of a topic, or `None` if it does not exist.

@@ -122,7 +122,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             Err(outcome) => return self.report(topic, None, &outcome).await,
         };
         let name = topic.topic_name();
-        let (state, brokers) = kafka::fetch_state(&self.clients, &endpoint, name).await?;
+        let (state, brokers) = kafka::fetch_state(&self.clients, &endpoint, topic).await?;
         let is_managed = state
             .as_ref()
             .is_some_and(|state| self.created.is_managed(topic, &state.id));

@@ -41,7 +41,11 @@ pub fn build(
     {
         message.push_str("; to delete this object and keep its topic, set deletionPolicy: Retain");
     }
-    let ready_message = ready_message(topic, &status);
+    let ready_message = if state.is_some_and(TopicState::is_mirror) {
+        "the topic is a read-only mirror, with the source's partitions and retention".to_owned()
+    } else {
+        ready_message(topic, &status)
+    };
     outcome.set_conditions(&mut status.conditions, &ready_message, generation, at);
     status
 }

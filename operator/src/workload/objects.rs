@@ -18,7 +18,7 @@ const NAME_LABEL: &str = "app.kubernetes.io/name";
 pub struct Workload {
     pub key: ObjectKey,
     pub owner: Owner,
-    /// `stream`, `connect`, `connector` or `gateway`. It distinguishes resources of the same name.
+    /// The kind, such as `stream` or `mirror`. It distinguishes resources of the same name.
     suffix: &'static str,
     template: WorkloadTemplate,
     user_ids: UserIds,

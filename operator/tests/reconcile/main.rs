@@ -21,6 +21,7 @@ mod job_names;
 mod lease;
 mod ledger_limits;
 mod many_topics;
+mod mirror;
 mod namespaces;
 mod object_metadata;
 mod orphans;

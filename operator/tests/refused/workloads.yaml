@@ -48,3 +48,6 @@
 # says: a connector cannot change its runtime
 # before: {apiVersion: millrace.dev/v1, kind: KafkaConnector, metadata: {name: orders}, spec: {class: A, connectRef: {name: a}}}
 {apiVersion: millrace.dev/v1, kind: KafkaConnector, metadata: {name: orders}, spec: {class: A, clusterRef: {name: events}}}
+---
+# says: should have at least 1 items
+{apiVersion: millrace.dev/v1, kind: KafkaMirror, metadata: {name: east}, spec: {clusterRef: {name: events}, source: {bootstrapServers: "east:9092"}, topics: a, promote: {topics: []}}}

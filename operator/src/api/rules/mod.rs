@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod connect;
 pub mod gateway;
 pub mod listener;
+pub mod mirror;
 pub mod object_metadata;
 pub mod schema;
 mod settings;

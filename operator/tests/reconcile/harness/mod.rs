@@ -12,13 +12,13 @@ mod tools;
 
 pub use admin::{FAILING_IP, PANICKING_IP, SILENT_IP};
 pub use api_server::{Fault, SERVER_ERROR};
+pub use broker::Broker;
 pub use image_checks::supports_level;
 pub use managed_fields::{field, leaf_paths};
 pub use objects::{CLUSTER, STATEFUL_SET};
 
 use admin::FakeAdmin;
 use api_server::FakeApiServer;
-use broker::Broker;
 use clap::{Args as _, FromArgMatches as _};
 use millrace_client::address::Address;
 use millrace_client::wire::ApiKey;

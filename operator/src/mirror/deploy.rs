@@ -1,0 +1,116 @@
+//! Applies the objects of a KafkaMirror, and follows its pods.
+//!
+//! Each value of `spec.promote` is attempted once. The status records the result, so that a later
+//! change of the patterns or of the image promotes no further topic.
+
+use super::objects::{self, MirrorObjects, PROMOTE};
+use crate::api::mirror::{Promotion, PromotionResult};
+use crate::api::{KafkaMirror, KafkaMirrorStatus};
+use crate::cluster::Error;
+use crate::dependent::Outcome;
+use crate::untrusted::{MAX_MESSAGE_BYTES, cut};
+use crate::workload::{Interruption, KafkaAccess, Workload, WorkloadContext, WorkloadPod};
+
+/// The state of a mirror's pods.
+pub struct PodOutcomes {
+    pub copiers: Outcome,
+    /// `Ready` unless a promotion is running or has failed.
+    pub promotion: Outcome,
+}
+
+pub async fn deploy(
+    context: &WorkloadContext,
+    workload: &Workload,
+    mirror: &KafkaMirror,
+    default_image: &str,
+    status: &mut KafkaMirrorStatus,
+) -> Result<PodOutcomes, Interruption> {
+    let spec = &mirror.spec;
+    let cluster = spec.cluster_ref.key(mirror);
+    let access = context
+        .kafka_access(workload, &cluster, spec.user_ref.as_ref())
+        .await??;
+
+    // A copier reads the settings for both clusters only at its start.
+    let mut versions = vec![context.access_version(workload, &access).await?];
+    if let Some(name) = &spec.source.secret_name {
+        let source = KafkaAccess::Secret(name.clone());
+        versions.push(context.access_version(workload, &source).await?);
+    }
+
+    // The Job is deleted only in the reconcile after its result has been stored.
+    status
+        .promotion
+        .take_if(|result| Some(&result.request) != spec.promote.as_ref());
+    let pending = spec.promote.as_ref().filter(|_| status.promotion.is_none());
+
+    let builder = MirrorObjects {
+        workload,
+        spec,
+        access: &access,
+        default_image,
+    };
+    let (mut manifests, revision) =
+        builder.copiers(&context.operator_namespace, &versions.join(" "));
+    manifests.extend(pending.map(|request| builder.promotion_job(request)));
+    context.sync(workload, &objects::KINDS, &manifests).await?;
+
+    let (promoters, copiers): (Vec<_>, Vec<_>) = context
+        .pods(workload)
+        .await?
+        .into_iter()
+        .partition(|pod| pod.component == PROMOTE);
+    if let Some(request) = pending {
+        status.promotion = find_result(context, workload, request, &promoters).await?;
+    }
+
+    let promotion = match &status.promotion {
+        Some(PromotionResult {
+            error: Some(error), ..
+        }) => {
+            let message = format!("{error}; change spec.promote.attempt to try again");
+            Outcome::rejected("PromotionFailed", message)
+        }
+        None if pending.is_some() => {
+            let pods = Vec::from_iter(&promoters);
+            let problem = context.job_problem(workload, &pods).await;
+            Outcome::waiting(
+                "Promoting",
+                problem.as_deref().unwrap_or("the promotion is running"),
+            )
+        }
+        _ => Outcome::Ready,
+    };
+    let copiers = context
+        .rollout(workload, &copiers, &revision, spec.replicas)
+        .await;
+    Ok(PodOutcomes { copiers, promotion })
+}
+
+/// Returns the result of the Job for `request`, if that Job has ended.
+async fn find_result(
+    context: &WorkloadContext,
+    workload: &Workload,
+    request: &Promotion,
+    pods: &[WorkloadPod],
+) -> Result<Option<PromotionResult>, Error> {
+    let revision = objects::promotion_revision(request);
+    let result = |error| PromotionResult {
+        request: request.clone(),
+        error,
+    };
+    if context
+        .has_job_succeeded(workload, PROMOTE, &revision)
+        .await?
+    {
+        return Ok(Some(result(None)));
+    }
+
+    let failed = pods
+        .iter()
+        .find(|pod| pod.revision == revision && pod.has_ended && !pod.has_succeeded);
+    Ok(failed.map(|pod| {
+        let problem = pod.problem.as_deref().unwrap_or("the pod was stopped");
+        result(Some(cut(problem, MAX_MESSAGE_BYTES)))
+    }))
+}
