@@ -12,6 +12,7 @@
 //! - [`admin`] adds administrative operations, as methods on [`Client`].
 //! - [`producer`] writes records, with batching, compression, idempotence and transactions.
 //! - [`consumer`] reads records, from assigned partitions or in a consumer group or share group.
+//! - [`batches`] fetches record batches without decoding them.
 //! - [`health`] finds out which brokers respond, and whether the metadata quorum has a leader.
 //! - [`connection`] is a single connection with pipelined requests and in-order responses.
 //! - [`config`] and [`security`] interpret Kafka's client settings, which [`properties`] reads.
@@ -22,6 +23,7 @@
 
 pub mod address;
 pub mod admin;
+pub mod batches;
 mod client;
 pub mod config;
 pub mod connection;

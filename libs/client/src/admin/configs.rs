@@ -14,8 +14,12 @@ use crate::wire::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest, StrBytes,
 };
 use crate::wire::{ErrorCode, ignored_config};
+use std::collections::BTreeMap;
 
 const FIRST_VERSION_WITH_DOCUMENTATION: i16 = 3;
+
+/// Bounds the size of a response with the settings of many topics.
+const MAX_TOPICS_PER_REQUEST: usize = 200;
 
 /// The kind of resource that a configuration belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -272,6 +276,56 @@ impl Client {
                 .collect(),
         });
         Ok(entries.collect())
+    }
+
+    /// Returns the effective values of the settings `names` for each topic, in input order.
+    pub async fn describe_topic_settings(
+        &self,
+        topics: &[String],
+        names: &[&str],
+    ) -> Result<Vec<Result<BTreeMap<String, String>, Error>>, Error> {
+        let keys = Vec::from_iter(
+            names
+                .iter()
+                .map(|&name| StrBytes::from_string(name.to_owned())),
+        );
+        let mut results = Vec::new();
+        for chunk in topics.chunks(MAX_TOPICS_PER_REQUEST) {
+            let send = |topics| self.send_describe_topic_settings(topics, &keys);
+            results.extend(self.send_batch("describeConfigs", chunk, send).await?);
+        }
+        Ok(results)
+    }
+
+    async fn send_describe_topic_settings(
+        &self,
+        topics: Vec<String>,
+        keys: &[StrBytes],
+    ) -> Result<Vec<Result<BTreeMap<String, String>, Error>>, Error> {
+        let mut request = DescribeConfigsRequest::default();
+        for topic in &topics {
+            let mut resource = DescribeConfigsResource::default();
+            resource.resource_type = ResourceType::Topic.code();
+            resource.resource_name = StrBytes::from_string(topic.clone());
+            resource.configuration_keys = Some(keys.to_vec());
+            request.resources.push(resource);
+        }
+        let response = self.any_broker().await?.send(&request).await?;
+
+        let mut results = Vec::new();
+        for topic in &topics {
+            let result = response
+                .results
+                .iter()
+                .find(|result| result.resource_name.as_str() == topic.as_str())
+                .ok_or_else(|| missing_result(topic))?;
+            let values = result.configs.iter().filter_map(|config| {
+                Some((config.name.to_string(), config.value.as_ref()?.to_string()))
+            });
+            let checked = Error::check(result.error_code, result.error_message.as_deref());
+            results.push(checked.map(|()| values.collect()));
+        }
+        Ok(results)
     }
 
     pub async fn alter_configs(

@@ -12,6 +12,7 @@ mod cluster;
 mod configs;
 pub(crate) mod group_offsets;
 pub(crate) mod groups;
+mod mirrors;
 mod offsets;
 mod producers;
 pub(crate) mod quorum;
@@ -38,6 +39,7 @@ pub use group_offsets::CommittedOffset;
 pub use groups::{
     Coordinator, DescribedGroup, GroupFilter, GroupMember, GroupState, ListedGroup, MemberRef,
 };
+pub use mirrors::{DescribedMirror, MirrorAppend, MirrorChange};
 pub use offsets::{FoundOffset, OffsetSpec};
 pub use producers::{AbortMarker, ActiveProducer};
 pub use quorum::{Feature, Features, Quorum, QuorumReplica, RaftVoter, UpgradeType, VoterEndpoint};

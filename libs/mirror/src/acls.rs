@@ -1,0 +1,113 @@
+//! Copies ACLs. They are only added, so an ACL that is deleted on the source stays on the target.
+
+use crate::{CopierConfig, Error, Selection};
+use millrace_client::Client;
+use millrace_client::admin::{
+    AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
+};
+use std::collections::BTreeSet;
+use tracing::info;
+
+const MAX_ACLS_PER_REQUEST: usize = 500;
+
+/// Creates the selected ACLs that the target lacks.
+pub(crate) async fn copy(
+    source: &Client,
+    target: &Client,
+    config: &CopierConfig,
+) -> Result<(), Error> {
+    if config.acl_principals.is_none() {
+        return Ok(());
+    }
+    let mut missing = source
+        .describe_acls(&AclFilter::ANY)
+        .await
+        .map_err(Error::Source)?;
+    let existing = target
+        .describe_acls(&AclFilter::ANY)
+        .await
+        .map_err(Error::Target)?;
+    let existing = BTreeSet::from_iter(existing);
+    missing.retain(|acl| is_selected(acl, config) && !existing.contains(acl));
+
+    // Denials come first, so that a grant never takes effect without its exceptions.
+    let (denials, grants): (Vec<_>, Vec<_>) = missing
+        .into_iter()
+        .partition(|acl| acl.entry.permission == AclPermission::Deny);
+    for acls in [denials, grants] {
+        for chunk in acls.chunks(MAX_ACLS_PER_REQUEST) {
+            target.create_acls(chunk).await.map_err(Error::Target)?;
+            info!("copied {} ACLs", chunk.len());
+        }
+    }
+    Ok(())
+}
+
+fn is_selected(acl: &AclBinding, config: &CopierConfig) -> bool {
+    let AclBinding { pattern, entry } = acl;
+    let Some(principals) = &config.acl_principals else {
+        return false;
+    };
+
+    // A denial for all users also restricts the selected ones.
+    let is_denial = entry.permission == AclPermission::Deny;
+    let denies_all_users = is_denial && entry.principal == "User:*";
+    if !denies_all_users && !principals.matches(&entry.principal) {
+        return false;
+    }
+
+    // A denial for a resource that is not mirrored may be the exception to a copied prefix.
+    let names_one_resource = pattern.pattern_type == PatternType::Literal && pattern.name != "*";
+    let concerns =
+        |names: &Selection| is_denial || !names_one_resource || names.matches(&pattern.name);
+    match pattern.resource_type {
+        AclResourceType::Topic => concerns(&config.topics),
+        AclResourceType::Group => concerns(&config.groups),
+        AclResourceType::TransactionalId => true,
+        // The source's administrators and brokers get no rights over the target cluster.
+        AclResourceType::Cluster => entry.operation == AclOperation::IdempotentWrite,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Pattern;
+    use AclPermission::{Allow, Deny};
+    use AclResourceType::{Cluster, Topic};
+    use millrace_client::admin::{AclEntry, ResourcePattern};
+
+    #[test]
+    fn grants_are_copied_with_their_exceptions_and_without_cluster_rights() {
+        let selection = |text: &str| Selection::from(text.parse::<Pattern>().expect("a pattern"));
+        let mut config = CopierConfig::new(selection("orders"));
+        config.acl_principals = Some(selection("User:alice"));
+
+        for (principal, permission, resource_type, name, expected) in [
+            ("User:alice", Allow, Topic, "orders", true),
+            ("User:alice", Allow, Topic, "*", true),
+            ("User:alice", Allow, Topic, "salaries", false),
+            ("User:alice", Deny, Topic, "salaries", true),
+            ("User:alice", Allow, Cluster, "kafka-cluster", false),
+            ("User:bob", Allow, Topic, "orders", false),
+            ("User:*", Allow, Topic, "orders", false),
+            ("User:*", Deny, Topic, "orders", true),
+        ] {
+            let acl = AclBinding {
+                pattern: ResourcePattern {
+                    resource_type,
+                    name: name.to_owned(),
+                    pattern_type: PatternType::Literal,
+                },
+                entry: AclEntry {
+                    principal: principal.to_owned(),
+                    host: "*".to_owned(),
+                    operation: AclOperation::All,
+                    permission,
+                },
+            };
+            assert_eq!(is_selected(&acl, &config), expected, "{acl}");
+        }
+    }
+}

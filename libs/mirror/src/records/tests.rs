@@ -1,0 +1,163 @@
+//! Scripted fetch results, including those that only Apache Kafka sends.
+
+#![allow(clippy::unwrap_used)]
+
+use super::MAX_BATCH_BYTES;
+use super::cursor::{Cursor, FINAL_GAP_DELAY, REPORT_INTERVAL, StopReason, TRUNCATION_DELAY};
+use super::throttle::Throttle;
+use bytes::Bytes;
+use millrace_client::TopicPartition;
+use millrace_client::admin::DescribedMirror;
+use millrace_client::batches::FetchedBatches;
+use millrace_wire::messages::Uuid;
+use millrace_wire::mirror::MirrorMode;
+use millrace_wire::{BatchBuilder, BatchSettings};
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn cursor_at(end_offset: i64, now: Instant) -> Cursor {
+    let mirror = DescribedMirror {
+        mode: MirrorMode::Following,
+        log_start_offset: 0,
+        end_offset,
+        source_topic_id: Uuid::nil(),
+        source_leader_epoch: Some(1),
+        source_end_offset: None,
+        source_end_age: None,
+        caught_up_age: None,
+        lost_offsets: 0,
+        promoted_at: None,
+        stop_reason: None,
+    };
+    Cursor::new(TopicPartition::new("orders", 0), mirror, now)
+}
+
+/// Returns a batch of two records in leader epoch 2.
+fn batch(base_offset: i64, value: &[u8]) -> Bytes {
+    let mut builder = BatchBuilder::new(BatchSettings {
+        base_offset,
+        leader_epoch: 2,
+        ..BatchSettings::default()
+    });
+    builder.push(0, None, Some(value)).push(0, None, None);
+    builder.build().unwrap()
+}
+
+/// Returns a response from a source that ends at offset 100.
+fn fetched(batches: &[Bytes]) -> FetchedBatches {
+    FetchedBatches {
+        bytes: Bytes::from(batches.concat()),
+        high_watermark: 100,
+        ..FetchedBatches::default()
+    }
+}
+
+#[test]
+fn only_new_and_complete_batches_are_appended() {
+    let now = Instant::now();
+    let mut cursor = cursor_at(10, now);
+    let response = fetched(&[batch(8, b"a"), batch(14, b"b"), batch(16, b"c").slice(..65)]);
+    let append = cursor.advance(&response, None, now).unwrap().unwrap();
+
+    assert_eq!(append.batches, batch(14, b"b"));
+    assert_eq!(append.expected_end_offset, 10);
+    assert_eq!(cursor.position().offset, 16);
+    assert_eq!(cursor.position().last_epoch, Some(2));
+}
+
+#[test]
+fn unsupported_batch_stops_the_partition_after_the_batches_before_it() {
+    let now = Instant::now();
+    let mut old_format = batch(2, b"a").to_vec();
+    old_format[16] = 1;
+    let oversized = batch(2, &vec![0; MAX_BATCH_BYTES]);
+
+    for unsupported in [Bytes::from(old_format), oversized] {
+        let mut cursor = cursor_at(0, now);
+        let response = fetched(&[batch(0, b"a"), unsupported]);
+        cursor.advance(&response, None, now).unwrap();
+        assert_eq!(cursor.position().offset, 2);
+        assert!(cursor.advance(&response, None, now).is_err());
+    }
+}
+
+#[test]
+fn idle_partition_is_reported_at_intervals() {
+    let now = Instant::now();
+    let mut cursor = cursor_at(100, now);
+    let reports = [now, now + SECOND, now + REPORT_INTERVAL]
+        .map(|at| cursor.advance(&fetched(&[]), None, at).unwrap().is_some());
+    assert_eq!(reports, [true, false, true]);
+}
+
+#[test]
+fn truncated_source_stops_the_partition() {
+    let now = Instant::now();
+    let mut response = fetched(&[]);
+    response.diverges_at = Some(7);
+    let result = cursor_at(10, now).advance(&response, None, now);
+    assert_eq!(result.unwrap_err(), StopReason::Truncated(7));
+
+    let mut cursor = cursor_at(10, now);
+    assert_eq!(cursor.skip_to(0, now), Ok(false));
+    assert_eq!(
+        cursor.skip_to(0, now + TRUNCATION_DELAY),
+        Err(StopReason::Truncated(10))
+    );
+}
+
+#[test]
+fn skipped_offsets_are_reported_even_if_a_new_leader_still_has_them() {
+    let now = Instant::now();
+    let mut cursor = cursor_at(10, now);
+    assert_eq!(cursor.skip_to(51, now), Ok(true));
+    assert_eq!(cursor.position().last_epoch, None);
+
+    let append = cursor
+        .advance(&fetched(&[batch(50, b"a")]), None, now)
+        .unwrap()
+        .unwrap();
+    assert_eq!(append.expected_end_offset, 10);
+    assert_eq!(append.source_start_offset, 51);
+}
+
+#[test]
+fn compacted_partition_stops_only_if_it_may_have_missed_a_tombstone() {
+    let now = Instant::now();
+    let stops = |end_offset, base_offset, behind_for: Duration| {
+        let response = fetched(&[batch(base_offset, b"a")]);
+        cursor_at(end_offset, now)
+            .advance(&response, Some(SECOND), now + behind_for)
+            .is_err()
+    };
+    assert!(stops(10, 11, SECOND * 2));
+    assert!(!stops(10, 11, SECOND), "tombstones are still retained");
+    assert!(!stops(10, 10, SECOND * 2), "no record was removed");
+    assert!(!stops(0, 11, SECOND * 2), "the mirror is empty");
+}
+
+#[test]
+fn full_response_is_no_evidence_of_a_final_gap() {
+    let now = Instant::now();
+    let empty = fetched(&[]);
+    for had_room in [false, true] {
+        let mut cursor = cursor_at(10, now);
+        assert!(!cursor.is_at_final_gap(&empty, had_room, now));
+        assert_eq!(
+            cursor.is_at_final_gap(&empty, had_room, now + FINAL_GAP_DELAY),
+            had_room
+        );
+    }
+}
+
+#[test]
+fn throttle_spaces_transfers_and_gives_no_credit_for_idle_time() {
+    let throttle = Throttle::new(NonZeroU64::new(1000));
+    let now = Instant::now() + SECOND * 60;
+    assert_eq!(throttle.reserve(2000, now), None);
+    assert_eq!(throttle.reserve(0, now), None);
+    assert_eq!(throttle.reserve(1000, now), Some(SECOND * 2));
+    assert_eq!(throttle.reserve(1000, now), Some(SECOND * 3));
+}

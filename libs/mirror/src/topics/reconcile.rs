@@ -1,0 +1,204 @@
+//! The steps that make one topic on the target a mirror of the source's topic.
+
+use super::{TopicCopier, TopicPair};
+use crate::settings::{self, Settings};
+use crate::{COPIED_SETTINGS, Error, cluster, records};
+use millrace_client::TopicPartition;
+use millrace_client::admin::{
+    AlterConfig, ConfigResource, MirrorChange, NewPartitions, NewTopic, OffsetSpec,
+};
+use millrace_client::consumer::Isolation;
+use millrace_wire::ErrorCode;
+use millrace_wire::mirror::{MIRROR_SETTING, MirrorMode};
+use tracing::info;
+
+impl TopicCopier<'_> {
+    /// Takes the next step for one topic. Returns whether it added or started partitions.
+    pub(super) async fn reconcile(&self, pair: &TopicPair) -> Result<bool, Error> {
+        if pair.mirrors.is_empty() {
+            return self.create(pair).await;
+        }
+        if pair.is_recreated() {
+            return self.stop_recreated(pair).await.map(|()| false);
+        }
+        if pair.has_mode(MirrorMode::Promoted) {
+            return Ok(false);
+        }
+        // An unavailable partition may be promoted, or have records of its own.
+        for result in pair.mirrors.values() {
+            if let Err(error) = result {
+                return Err(Error::Target(error.clone()));
+            }
+        }
+
+        if !pair.has_mode(MirrorMode::Following) && !pair.has_mode(MirrorMode::Stopped) {
+            self.adopt(pair).await?;
+        }
+        self.copy_settings(pair).await?;
+        if pair.mirrors.len() < pair.source.partitions.len() {
+            return self.add_partitions(pair).await;
+        }
+        self.follow(pair).await
+    }
+
+    fn settings_to_copy(&self, pair: &TopicPair) -> Settings {
+        let mut copied = pair.source_settings.clone();
+        copied.retain(|name, _| {
+            COPIED_SETTINGS.contains(&name.as_str())
+                && !self.config.topic_settings.contains_key(name)
+        });
+        copied
+    }
+
+    async fn create(&self, pair: &TopicPair) -> Result<bool, Error> {
+        let mut configs = self.settings_to_copy(pair);
+        configs.extend(self.config.topic_settings.clone());
+        configs.insert(MIRROR_SETTING.to_owned(), "true".to_owned());
+        let topic = NewTopic {
+            name: pair.source.name.clone(),
+            partitions: Some(pair.source.partitions.len() as i32),
+            replication_factor: self.config.replication_factor,
+            assignment: Vec::new(),
+            configs: configs
+                .into_iter()
+                .map(|(name, value)| (name, Some(value)))
+                .collect(),
+        };
+        let results = self.target.create_topics(&[topic], false).await;
+        was_applied(results, ErrorCode::TopicAlreadyExists)
+    }
+
+    async fn add_partitions(&self, pair: &TopicPair) -> Result<bool, Error> {
+        let partitions = NewPartitions {
+            topic: pair.source.name.clone(),
+            total: pair.source.partitions.len() as i32,
+            assignment: None,
+        };
+        let results = self.target.create_partitions(&[partitions], false).await;
+        was_applied(results, ErrorCode::InvalidPartitions)
+    }
+
+    /// Checks that a topic without a source can become a mirror, and keeps producers out of it.
+    async fn adopt(&self, pair: &TopicPair) -> Result<(), Error> {
+        let name = &pair.source.name;
+        let is_writable = !settings::is_mirror(&pair.target_settings);
+        let has_records = pair
+            .mirrors
+            .values()
+            .flatten()
+            .any(|mirror| mirror.end_offset > 0);
+        let refuse = |conflict: &str| {
+            Err(Error::Refused(format!(
+                "topic {name} on the target {conflict}"
+            )))
+        };
+
+        // A copier in the wrong direction must not make the original read-only.
+        if is_writable && settings::is_mirror(&pair.source_settings) {
+            return refuse("is writable, and the source's is a mirror; check the direction");
+        }
+        if has_records {
+            return refuse("has records of its own; exclude it, or delete it to mirror it");
+        }
+        if pair.mirrors.len() > pair.source.partitions.len() {
+            return refuse("has more partitions than the source's; delete it to mirror it");
+        }
+
+        if is_writable {
+            settings::set_mirror(&self.target, name, true)
+                .await
+                .map_err(Error::Target)?;
+        }
+        Ok(())
+    }
+
+    async fn copy_settings(&self, pair: &TopicPair) -> Result<(), Error> {
+        let changes: Vec<AlterConfig> = self
+            .settings_to_copy(pair)
+            .into_iter()
+            .filter(|(name, value)| pair.target_settings.get(name) != Some(value))
+            .map(|(name, value)| AlterConfig::Set(name, value))
+            .collect();
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let resource = ConfigResource::topic(&pair.source.name);
+        self.target
+            .alter_configs(&resource, &changes, false)
+            .await
+            .map_err(Error::Target)
+    }
+
+    async fn follow(&self, pair: &TopicPair) -> Result<bool, Error> {
+        let pending: Vec<TopicPartition> = pair
+            .mirrors
+            .iter()
+            .filter(|(tp, _)| self.config.shard.has_partition(&tp.topic, tp.partition))
+            .filter(|(_, result)| {
+                result.as_ref().is_ok_and(|mirror| {
+                    matches!(mirror.mode, MirrorMode::Pending | MirrorMode::Ordinary)
+                })
+            })
+            .map(|(tp, _)| tp.clone())
+            .collect();
+        let starts = cluster::source_offsets(
+            &self.source,
+            &pending,
+            OffsetSpec::Earliest,
+            Isolation::ReadUncommitted,
+        )
+        .await?;
+
+        let mut changes = Vec::new();
+        for (tp, start) in starts {
+            match start {
+                Ok(source_start_offset) => {
+                    let change = MirrorChange::Follow {
+                        source_topic_id: pair.source.id,
+                        source_start_offset,
+                    };
+                    changes.push((tp, change));
+                }
+                Err(error) => self.monitor.report(&tp, &error),
+            }
+        }
+        for (tp, result) in self
+            .target
+            .alter_mirrors(&changes)
+            .await
+            .map_err(Error::Target)?
+        {
+            result.map_err(Error::Target)?;
+            info!("{tp} follows the source");
+        }
+        Ok(!changes.is_empty())
+    }
+
+    async fn stop_recreated(&self, pair: &TopicPair) -> Result<(), Error> {
+        let reason = "the source's topic has another ID: it was deleted and recreated";
+        for (tp, result) in &pair.mirrors {
+            if let Ok(mirror) = result
+                && mirror.mode == MirrorMode::Following
+            {
+                records::stop(&self.target, tp, mirror.source_topic_id, reason).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether a request changed a topic. The error `lost_race` means that another copier did.
+fn was_applied<T>(
+    results: Result<Vec<Result<T, millrace_client::Error>>, millrace_client::Error>,
+    lost_race: ErrorCode,
+) -> Result<bool, Error> {
+    match results
+        .map_err(Error::Target)?
+        .into_iter()
+        .find_map(Result::err)
+    {
+        None => Ok(true),
+        Some(error) if error.code() == Some(lost_race) => Ok(false),
+        Some(error) => Err(Error::Target(error)),
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of the copier and of the switch, between two in-process brokers.
+
+#![allow(clippy::unwrap_used)]
+
+mod copying;
+mod harness;
+mod switching;
