@@ -341,6 +341,30 @@ groups:
             minutes. Consumers cannot read past it.
           runbook: docs/operations/runbooks.md#millraceremoteobjectunreadable
 
+  - name: millrace-mirroring
+    rules:
+      # The target's brokers measure this time, so it also grows while no copier runs.
+      - alert: MillraceMirrorLag
+        expr: max by (namespace, job) (millrace_mirror_behind_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A mirror topic is behind its source.
+          description: >-
+            A mirror partition of {{ $labels.job }} has not caught up with its source for
+            {{ $value | humanizeDuration }}.
+          runbook: docs/operations/runbooks.md#millracemirrorlag
+
+      - alert: MillraceMirrorStopped
+        expr: sum by (namespace, job) (millrace_mirror_partitions{state="stopped"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A mirror partition can no longer follow its source.
+          description: >-
+            {{ $value }} mirror partitions of {{ $labels.job }} have stopped, and do not resume.
+          runbook: docs/operations/runbooks.md#millracemirrorstopped
+
   - name: millrace-clients
     rules:
       - alert: MillraceConsumerLagGrowing

@@ -75,6 +75,9 @@ enum Command {
     /// Check the cluster as a whole.
     #[command(subcommand)]
     Cluster(cluster::Command),
+    /// Copy topics from another cluster to this one with the same offsets, and switch over.
+    #[command(subcommand, alias = "mirrors")]
+    Mirror(mirror::Command),
     /// Start millrace-sql.sh with the context's connection settings.
     Sql(sql::Options),
     /// Save and select connection settings.
@@ -103,6 +106,7 @@ async fn dispatch(command: Command, session: &Session) -> anyhow::Result<()> {
         Command::Transaction(command) => transaction::run(command, session).await,
         Command::Broker(command) => broker::run(command, session).await,
         Command::Cluster(command) => cluster::run(command, session).await,
+        Command::Mirror(command) => mirror::run(command, session).await,
         Command::Sql(options) => sql::run(options, session),
         Command::Context(command) => context::run(command, session),
         Command::Debug(command) => debug::run(command, session).await,
@@ -113,11 +117,18 @@ async fn dispatch(command: Command, session: &Session) -> anyhow::Result<()> {
 
 fn run() -> anyhow::Result<()> {
     let Cli { command, session } = Cli::parse();
-    Logging::new("error").install()?;
-    PanicPolicy::Unwind.install();
-    // A worker thread keeps a consumer's heartbeats going while standard output is blocked.
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    millrace_process::block_on(runtime.worker_threads(1), dispatch(command, &session))?
+    if matches!(command, Command::Mirror(mirror::Command::Run(_))) {
+        // The copier is a service. It must not seem alive after one of its tasks has panicked.
+        Logging::new("info").install()?;
+        PanicPolicy::Abort.install();
+    } else {
+        Logging::new("error").install()?;
+        PanicPolicy::Unwind.install();
+        // A worker thread keeps a consumer's heartbeats going while standard output is blocked.
+        runtime.worker_threads(1);
+    }
+    millrace_process::block_on(&mut runtime, dispatch(command, &session))?
 }
 
 fn main() -> ExitCode {

@@ -57,10 +57,10 @@ pub struct ConnectionOptions {
     pub command_config: Option<PathBuf>,
     /// The schema registry's URLs, separated by commas.
     #[arg(long, global = true, value_name = "URL")]
-    schema_registry_url: Option<String>,
+    pub schema_registry_url: Option<String>,
     /// The URLs of Kafka Connect's workers, separated by commas.
     #[arg(long, global = true, value_name = "URL")]
-    connect_url: Option<String>,
+    pub connect_url: Option<String>,
     /// The time for each operation, including retries. The default is 20s.
     #[arg(long, global = true, value_name = "DURATION", value_parser = input::parse_duration)]
     pub timeout: Option<Duration>,

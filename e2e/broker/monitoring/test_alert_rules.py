@@ -182,6 +182,9 @@ CASES = {
         remote_errors("download", denied=rising(9), unavailable=rising(9)),
         remote_errors("delete", missing=rising(9)),
     ],
+    "MirrorLag": single("mirror_behind_seconds", rising(60), 5, "0+60x8 0x50"),
+    "MirrorStopped": single("mirror_partitions", 1, 0, state="stopped")
+    + single("mirror_partitions", 1, state="following"),
     "ConsumerLagGrowing": [
         lag(rising(25), rising(25)),
         lag(rising(10)),

@@ -5,8 +5,9 @@ import re
 import pytest
 from confluent_kafka.admin import ConfigResource, NewTopic
 from harness import wait_until
-from harness.clients import TIMEOUT_S
-from harness.topic_data import commit
+from harness.clients import TIMEOUT_S, create_topic
+from harness.mirror import Copier
+from harness.topic_data import commit, write
 from playwright.sync_api import expect
 
 
@@ -135,3 +136,22 @@ def test_dialog_works_with_the_keyboard_alone(console, admin, name):
     keyboard.type(f"{name}\n")
     console.wait_until_closed()
     wait_until("the topic exists", lambda: name in topics(admin))
+
+
+def test_mirror_shows_its_state_and_is_read_only(console, cluster, start_cluster, name, tmp_path):
+    source = start_cluster()
+    create_topic(source, name)
+    write(source, name, [b"a", b"b"])
+
+    configs = source.client_config(), cluster.client_config()
+    with Copier(tmp_path / "copier", *configs, topics=name) as copier:
+        wait_until("there is no lag", lambda: copier.status().get(name, {}).get("lag") == 0)
+        console.open(f"/topics/{name}")
+        expect(console.tile("Mirror state")).to_have_text("Mirroring")
+        expect(console.tile("Mirror lag").first).to_have_text("0")
+        expect(console.button("Produce record")).to_be_disabled()
+        copier.promote()
+
+    console.open(f"/topics/{name}?tab=mirror")
+    expect(console.column("mirrored partitions", "Promoted at")).to_have_text(["2"])
+    expect(console.button("Produce record")).to_be_enabled()

@@ -3,6 +3,8 @@
 import json
 from urllib.parse import quote
 
+from harness.systems import Millrace
+
 
 def field(name, kind="int", **attributes):
     return {"name": name, "type": kind} | attributes
@@ -64,3 +66,8 @@ def snapshot(registry):
         for version in registry.get(versions, deleted=True):
             state[f"{versions}/{version}"] = registry.get(f"{versions}/{version}", deleted=True)
     return state
+
+
+def import_command(source_url, target_url, *options):
+    urls = ["--source-schema-registry-url", source_url, "--schema-registry-url", target_url]
+    return [Millrace().program("millracectl"), "mirror", "schemas", *urls, *options]

@@ -10,12 +10,12 @@ from harness.admin import Admin
 from harness.clients import TIMEOUT_S, create_topic, produce
 from harness.faults import BROKER_DOWN
 from harness.gateway import BROKER_UNREACHABLE, Gateway
-from harness.installed import REPOSITORY
 from harness.tools import run
 
 from .subjects import (
     avro,
     field,
+    import_command,
     json_schema,
     numbered,
     protobuf,
@@ -206,14 +206,14 @@ def test_lost_topic_stops_changes_and_its_schemas_can_be_rescued(
         create_topic(cluster, "_schemas", config={"cleanup.policy": "compact"})
     gateway.process.send_signal(signal.SIGCONT)
 
-    submit(gateway.registry, "orders", numbered(2)).assert_error(503, mentions="import-schemas.py")
+    submit(gateway.registry, "orders", numbered(2)).assert_error(503, mentions="mirror schemas")
     topics = AdminClient({"bootstrap.servers": cluster.nodes[1].address}).list_topics(
         timeout=TIMEOUT_S
     )
     assert ("_schemas" in topics.topics) == is_recreated
 
     rescuer = start_gateway(cluster, registry=True)
-    run([REPOSITORY / "tools" / "import-schemas.py", gateway.registry_url, rescuer.registry_url])
+    run(import_command(gateway.registry_url, rescuer.registry_url))
     submit(gateway.registry, "orders", numbered(2)).assert_error(503)
     gateway.restart()
     assert snapshot(gateway.registry) == before

@@ -1,4 +1,4 @@
-"""tools/import-schemas.py copies a registry with its IDs."""
+"""`millracectl mirror schemas` copies a registry with its IDs."""
 
 import json
 import threading
@@ -6,13 +6,14 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from harness.installed import REPOSITORY
+from harness.cluster import write_properties
 from harness.security import password
 from harness.tools import run
 
 from .subjects import (
     avro,
     field,
+    import_command,
     json_schema,
     numbered,
     protobuf,
@@ -26,7 +27,10 @@ from .subjects import (
 
 pytestmark = pytest.mark.quick
 
-SCRIPT = REPOSITORY / "tools" / "import-schemas.py"
+
+def login_file(directory, user, settings=None):
+    login = {"schema.registry.basic.auth.user.info": f"{user}:{password(user)}"}
+    return write_properties(directory / "login.properties", login | (settings or {}))
 
 
 def fill(registry):
@@ -52,22 +56,20 @@ def fill(registry):
 
 
 def test_import_copies_everything_and_can_be_repeated(
-    empty_gateway, start_registry, secured_cluster
+    empty_gateway, start_registry, secured_cluster, tmp_path
 ):
     source = empty_gateway.registry
     fill(source)
     target = start_registry(secured_cluster, tls=True)
-    command = [SCRIPT, source.url, target.registry_url]
-    environment = {
-        "TARGET_AUTH": f"admin:{password('admin')}",
-        "SSL_CERT_FILE": str(target.ca.certificate),
-    }
-    assert run(command, environment).stdout == "Imported 12 versions of 9 subjects.\n"
+    trust = {"schema.registry.ssl.truststore.location": target.ca.certificate}
+    login = ["--command-config", login_file(tmp_path, "admin", trust)]
+    command = import_command(source.url, target.registry_url, *login)
+    assert run(command).stdout == "Imported 12 versions of 9 subjects.\n"
     assert snapshot(target.registry) == snapshot(source)
 
     last_id = register(source, "orders-value", numbered(5))
-    assert "42205" in run(command, environment, check=False).stderr
-    run([*command, "--force"], environment)
+    assert "42205" in run(command, check=False).stderr
+    run([*command, "--force"])
     assert snapshot(target.registry) == snapshot(source)
     assert register(target.registry, "orders-value", numbered(6)) > last_id
 
@@ -110,7 +112,7 @@ def test_import_does_not_free_a_permanently_deleted_id(empty_gateway, target):
     for subject in subjects:
         assert [register(source, subject, numbered(number)) for number in (1, 2)] == [1, 2]
         purge(source, f"/subjects/{subject}/versions/2")
-    run([SCRIPT, source.url, target.url])
+    run(import_command(source.url, target.url))
     assert snapshot(target) == snapshot(source)
     assert [register(target, subject, numbered(3)) for subject in subjects] == [3, 3]
 
@@ -124,7 +126,7 @@ def test_import_stops_at_an_alias_or_an_unknown_setting(empty_gateway, target):
 
     register(empty_gateway.registry, "orders", numbered(1))
     with altered(empty_gateway.registry, alter) as url:
-        command = [SCRIPT, url, target.url]
+        command = import_command(url, target.url)
         for name in ("futureSetting", "alias"):
             assert f"has {name}," in run(command, check=False).stderr
             assert target.get("/subjects") == []
@@ -134,17 +136,17 @@ def test_import_stops_at_an_alias_or_an_unknown_setting(empty_gateway, target):
 
 
 def test_import_stops_if_the_login_sees_only_some_subjects(
-    start_registry, secured_cluster, new_user, target
+    start_registry, secured_cluster, new_user, target, tmp_path
 ):
     source, user = start_registry(secured_cluster), new_user()
     for number, subject in enumerate(("public", "hidden-value")):
         register(source.registry, subject, numbered(number))
-    login = {"SOURCE_AUTH": f"{user}:{password(user)}"}
-    assert " 403 " in run([SCRIPT, source.registry_url, target.url], login, check=False).stderr
+    login = ["--source-command-config", login_file(tmp_path, user)]
+    assert " 403 " in failure(source.registry_url, target, *login)
     with altered(source.registry.as_user(user), lambda *_: None) as url:
-        assert "has the schema 2" in run([SCRIPT, url, target.url], check=False).stderr
+        assert "has the schema 2" in run(import_command(url, target.url), check=False).stderr
         assert target.get("/subjects") == []
-        run([SCRIPT, url, target.url, "--assume-complete"])
+        run(import_command(url, target.url, "--assume-complete"))
     assert target.get("/subjects") == ["public"]
 
 
@@ -154,7 +156,7 @@ def test_import_copies_a_reference_to_a_soft_deleted_version(empty_gateway, targ
     register(source, "login", login)
     source.call("PUT", "/mode", {"mode": "IMPORT"}, force=True)
     source.call("DELETE", "/subjects/user")
-    run([SCRIPT, source.url, target.url])
+    run(import_command(source.url, target.url))
     assert target.get("/subjects") == ["login"]
     assert target.call("POST", "/subjects/login", login)["id"] == 2
 
@@ -167,9 +169,9 @@ def test_import_stops_at_a_dangling_reference_unless_it_is_skipped(empty_gateway
     for number in (1, 2):
         register(empty_gateway.registry, "orders", numbered(number))
     with altered(empty_gateway.registry, alter) as url:
-        assert "--skip orders:2" in run([SCRIPT, url, target.url], check=False).stderr
+        assert "--skip orders:2" in run(import_command(url, target.url), check=False).stderr
         assert target.get("/subjects") == []
-        run([SCRIPT, url, target.url, "--skip", "orders:2"])
+        run(import_command(url, target.url, "--skip", "orders:2"))
     assert target.get("/subjects/orders/versions") == [1]
     assert register(target, "orders", numbered(3)) == 3
 
@@ -180,7 +182,7 @@ def test_import_keeps_the_level_that_a_context_inherits(empty_gateway, target):
     for subject in ("orders", ":.test:orders"):
         register(source, subject, numbered(1))
     with altered(source, lambda *_: None) as url:
-        run([SCRIPT, url, target.url])
+        run(import_command(url, target.url))
     assert target.get("/contexts/.test/config")["compatibilityLevel"] == "FULL"
 
 
@@ -192,14 +194,14 @@ def test_import_fails_if_the_source_changes(empty_gateway, target):
     source = empty_gateway.registry
     register(source, "orders", numbered(1))
     with altered(source, alter) as url:
-        assert "the source changed" in run([SCRIPT, url, target.url], check=False).stderr
+        assert "the source changed" in run(import_command(url, target.url), check=False).stderr
     assert target.get("/mode") == {"mode": "IMPORT"}
-    run([SCRIPT, source.url, target.url])
+    run(import_command(source.url, target.url))
     assert snapshot(target) == snapshot(source)
 
 
 def failure(source, target, *options):
-    result = run([SCRIPT, source, target.url, *options], check=False)
+    result = run(import_command(source, target.url, *options), check=False)
     assert result.returncode == 1
     return result.stderr
 
@@ -212,7 +214,7 @@ def test_forced_import_finds_conflicts_before_it_writes(empty_gateway, target):
     before = snapshot(target)
     assert "--skip z:1" in failure(source.url, target, "--force")
     assert snapshot(target) == before
-    run([SCRIPT, source.url, target.url, "--force", "--skip", "z:1"])
+    run(import_command(source.url, target.url, "--force", "--skip", "z:1"))
 
     register(source, "live", numbered(7))
     assert "has the id 4, but 1" in failure(source.url, target, "--force", "--skip", "z")
@@ -244,7 +246,7 @@ def test_import_stops_before_writing_if_only_the_target_normalizes(empty_gateway
     assert "normalize" in failure(empty_gateway.registry.url, target)
     assert snapshot(target) == before
     target.call("PUT", "/config", {"normalize": False})
-    run([SCRIPT, empty_gateway.registry.url, target.url])
+    run(import_command(empty_gateway.registry.url, target.url))
 
 
 def test_second_import_names_what_the_source_no_longer_has(empty_gateway, target):
@@ -252,7 +254,7 @@ def test_second_import_names_what_the_source_no_longer_has(empty_gateway, target
     for number, subject in enumerate(("orders", "orders", "skipped", "gone")):
         register(source, subject, numbered(number))
     set_level(source, "orders", "NONE")
-    run([SCRIPT, source.url, target.url])
+    run(import_command(source.url, target.url))
     purge(source, "/subjects/orders/versions/2")
     purge(source, "/subjects/gone")
     source.call("DELETE", "/config/orders")
@@ -292,7 +294,7 @@ def test_import_reports_all_rejected_schemas_and_the_mode(empty_gateway, target)
         assert target.get("/subjects/a/versions") == [1]
         assert "--skip b:1 --skip c:1" in message
         assert 'PUT /mode {"mode": "READWRITE"}' in message
-        run([SCRIPT, url, target.url, "--skip", "b:1", "--skip", "c:1"])
+        run(import_command(url, target.url, "--skip", "b:1", "--skip", "c:1"))
     assert target.get("/subjects") == ["a"]
 
 

@@ -49,6 +49,10 @@ pub struct RestSettings {
 pub struct RestError {
     pub kind: RestErrorKind,
     pub message: String,
+    /// The HTTP status of the response, if there was one.
+    pub status: Option<u16>,
+    /// The API's own error code, if the response had one.
+    pub code: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +74,8 @@ impl RestErrorKind {
         RestError {
             kind: self,
             message: message.into(),
+            status: None,
+            code: None,
         }
     }
 }
@@ -148,7 +154,8 @@ impl RestClient {
             }
             let service = self.settings.service;
             let path = path.join("/");
-            return Err(error.kind.with(format!("{service}: /{path}: {error}")));
+            let message = format!("{service}: /{path}: {error}");
+            return Err(RestError { message, ..error });
         }
     }
 
@@ -231,5 +238,9 @@ fn classify(status: StatusCode, body: &[u8]) -> RestError {
         }
         _ => RestErrorKind::Retriable,
     };
-    kind.with(format!("{status} {}", error.message).trim_end())
+    RestError {
+        status: Some(status.as_u16()),
+        code: Some(error.error_code).filter(|code| *code != 0),
+        ..kind.with(format!("{status} {}", error.message).trim_end())
+    }
 }

@@ -8,6 +8,7 @@ pub mod context;
 pub mod debug;
 pub mod demo;
 pub mod group;
+pub mod mirror;
 pub mod quota;
 pub mod schema;
 pub mod sql;

@@ -28,7 +28,7 @@ pub fn new_client(settings: &RegistrySettings) -> Result<RegistryClient, Error> 
 }
 
 impl From<RestError> for ConvertError {
-    fn from(RestError { kind, message }: RestError) -> ConvertError {
+    fn from(RestError { kind, message, .. }: RestError) -> ConvertError {
         match kind {
             RestErrorKind::SchemaNotFound => ConvertError::NotFound(message),
             RestErrorKind::BadSchema => ConvertError::Record(message),

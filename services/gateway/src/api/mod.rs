@@ -10,6 +10,7 @@ mod connect;
 mod groups;
 mod health;
 mod holders;
+mod mirror;
 mod produce;
 mod records;
 mod security;

@@ -5,6 +5,7 @@
 
 use super::cluster::log_dirs;
 use super::health::health_after_wait;
+use super::mirror::{self, MirrorDetails};
 use crate::auth::Caller;
 use crate::error::Result;
 use crate::http::{PathParams, Routes};
@@ -48,6 +49,8 @@ struct TopicDetails {
     is_internal: bool,
     /// Whether the schema registry keeps its data here. The gateway then protects the topic.
     stores_schemas: bool,
+    /// Null if the topic has never been a mirror, or if its leaders do not respond.
+    mirror: Option<MirrorDetails>,
     partitions: Vec<PartitionDetails>,
 }
 
@@ -145,7 +148,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
     let topic_name = topic.name.clone();
     let name = |id| TopicPartition::new(&*topic_name, id);
     let all = Vec::from_iter(topic.partitions.iter().map(|partition| name(partition.id)));
-    let (starts, ends, sizes) = tokio::join!(
+    let (starts, ends, sizes, mirror) = tokio::join!(
         reachable_offsets(
             caller.kafka(),
             &health,
@@ -160,7 +163,8 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
             OffsetSpec::Latest,
             optional_deadline()
         ),
-        sizes(&caller, &health)
+        sizes(&caller, &health),
+        mirror::describe(kafka, &health, &topic)
     );
 
     drop_unreachable_leaders(&*health_after_wait(&caller).await, &mut topic);
@@ -182,6 +186,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
         partitions: partitions.collect(),
         id: uuid::to_text(topic.id),
         stores_schemas: crate::registry::stores_schemas(&caller.gateway, &topic.name),
+        mirror,
         is_internal: topic.is_internal,
         name: topic.name,
     }))

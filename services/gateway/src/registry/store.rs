@@ -18,6 +18,7 @@ use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::{Consumer, Isolation, OffsetReset, StartPosition};
 use millrace_client::uuid::Uuid;
 use millrace_client::{Client, ClientConfig, TopicPartition};
+use millrace_mirror::{State as MirrorState, topic_status};
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -95,7 +96,7 @@ impl Store {
         Err(unavailable(format!(
             "its topic {} was deleted or replaced. This gateway still serves the schemas from \
              memory, but accepts no changes. Start another gateway, copy the schemas to it with \
-             tools/import-schemas.py, and only then restart this one",
+             `millracectl mirror schemas`, and only then restart this one",
             self.config.topic
         )))
     }
@@ -114,6 +115,26 @@ impl Store {
         };
         self.is_topic_lost.store(is_lost, Ordering::Relaxed);
         self.require_topic()
+    }
+
+    /// Fails if the topic is known to be a mirror. This only gives a quick and clear error, because
+    /// the brokers reject writes to a mirror in any case.
+    pub async fn reject_mirror(&self) -> Result<()> {
+        let name = &self.config.topic;
+        let lookup = async {
+            let topic = find_topic(&self.admin, name).await.ok()?;
+            let status = topic_status(&self.admin, &topic).await.ok()??;
+            Some(status.state())
+        };
+        match tokio::time::timeout(CATCH_UP_TIMEOUT, lookup).await {
+            Ok(Some(MirrorState::Pending | MirrorState::Mirroring | MirrorState::Stopped)) => {
+                Err(ApiError::OperationNotPermitted(format!(
+                    "the registry is read-only, because its topic {name} is a mirror; make the \
+                     change in the source's registry, or promote the topic"
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Waits until the state includes every transaction that was committed before this call.

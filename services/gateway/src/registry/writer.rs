@@ -237,6 +237,11 @@ impl Registry {
     /// Fences the previous writer and commits a barrier record. A state that has reached the
     /// barrier includes every change of the earlier writers.
     async fn take_over(&self) -> Result<WriterProducer, Failure> {
+        self.store
+            .reject_mirror()
+            .await
+            .map_err(Failure::Rejected)?;
+
         let store = &self.store.config;
         let config = ProducerConfig {
             transactional_id: Some(format!("millrace-schema-registry-{}", store.topic)),

@@ -8,6 +8,7 @@ import { Card } from "../../components/layout";
 import { BrokerLink } from "../../components/links";
 import { type Column, numberColumn, Table } from "../../components/Table";
 import { AddPartitionsDialog } from "./dialogs";
+import { readOnlyReason } from "./Mirror";
 import { sizeColumns } from "./sizes";
 
 const COLUMNS: Column<PartitionDetails>[] = [
@@ -44,8 +45,9 @@ const COLUMNS: Column<PartitionDetails>[] = [
 ];
 
 export function Partitions({ topic }: { topic: TopicDetails }) {
+  const readOnly = protectionOf(topic) || readOnlyReason(topic);
   const add = (
-    <ChangeButton icon={Plus} label="Add partitions" disabledReason={protectionOf(topic)}>
+    <ChangeButton icon={Plus} label="Add partitions" disabledReason={readOnly}>
       <AddPartitionsDialog topic={topic} />
     </ChangeButton>
   );

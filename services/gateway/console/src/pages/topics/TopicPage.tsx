@@ -15,6 +15,7 @@ import { useSegment } from "../../lib/url";
 import { ProduceDialog } from "../records/ProduceDialog";
 import { Records } from "../records/Records";
 import { DeleteTopicDialog } from "./dialogs";
+import { MirrorPartitions, MirrorTiles, readOnlyReason } from "./Mirror";
 import { Partitions } from "./Partitions";
 import { SizeTiles } from "./sizes";
 
@@ -25,12 +26,13 @@ export function TopicPage() {
   // Each produced record repeats the search, so that the record appears.
   const [produced, setProduced] = useState(0);
   const protection = topic.data && protectionOf(topic.data);
+  const readOnly = protection || (topic.data && readOnlyReason(topic.data));
   const actions = topic.data && (
     <>
       <ChangeButton kind="danger" icon={Trash2} label="Delete topic" disabledReason={protection}>
         <DeleteTopicDialog name={name} />
       </ChangeButton>
-      <ChangeButton kind="primary" icon={Send} label="Produce record" disabledReason={protection}>
+      <ChangeButton kind="primary" icon={Send} label="Produce record" disabledReason={readOnly}>
         <ProduceDialog topic={topic.data} onSuccess={() => setProduced(produced + 1)} />
       </ChangeButton>
     </>
@@ -45,6 +47,7 @@ export function TopicPage() {
               tabs={{
                 Records: <Records topic={data} produced={produced} />,
                 Partitions: <Partitions topic={data} />,
+                ...(data.mirror && { Mirror: <MirrorPartitions mirror={data.mirror} /> }),
                 Settings: <ConfigTable url={configsUrl} ownSource="DYNAMIC_TOPIC_CONFIG" />,
               }}
             />
@@ -55,7 +58,7 @@ export function TopicPage() {
   );
 }
 
-function TopicTiles({ topic: { partitions } }: { topic: TopicDetails }) {
+function TopicTiles({ topic: { partitions, mirror } }: { topic: TopicDetails }) {
   // Compaction and transaction markers make this an upper bound.
   const records = partitions.map(({ start_offset: start, end_offset: end }) =>
     start === null || end === null ? null : end - start,
@@ -79,6 +82,7 @@ function TopicTiles({ topic: { partitions } }: { topic: TopicDetails }) {
         value={count(underReplicated)}
         tone={underReplicated ? "warn" : "good"}
       />
+      {mirror && <MirrorTiles mirror={mirror} />}
     </Tiles>
   );
 }

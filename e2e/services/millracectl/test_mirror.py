@@ -1,0 +1,134 @@
+"""`mirror`, from the secured cluster of the context "admin" to a new cluster."""
+
+import subprocess
+import urllib.request
+from contextlib import contextmanager
+
+import pytest
+from harness import wait_until
+from harness.clients import TIMEOUT_S, create_topic
+from harness.topic_data import commit, committed, messages, write
+
+from .runner import also_on_kafka, assert_no_secret, row
+
+RECORDS = [{"key": b"key", "value": b"%d" % number, "timestamp": 1} for number in range(3)]
+KEEP_FOREVER = {"retention.ms": "-1"}
+
+
+@pytest.fixture
+def target(start_cluster):
+    return start_cluster()
+
+
+@pytest.fixture
+def topic(cluster, name):
+    create_topic(cluster, name, config=KEEP_FOREVER)
+    write(cluster, name, RECORDS)
+    return name
+
+
+@pytest.fixture
+def target_only(target, topic):
+    return f"-b {target.bootstrap} --topics {topic}"
+
+
+@pytest.fixture
+def both(target_only):
+    return f"--source-context admin {target_only}"
+
+
+@contextmanager
+def copier(ctl, both, target_only):
+    """Runs the copier, from when it has caught up until the end of the block."""
+
+    def has_caught_up():
+        assert process.poll() is None, log.read_text()
+        return '"lag": 0' in ctl.attempt(f"mirror status {target_only} -o json").stdout
+
+    log = ctl.directory / "copier.log"
+    command = ctl.command(f"mirror run {both} --sync-interval 200ms")
+    with log.open("w") as output, subprocess.Popen(command, stderr=output) as process:
+        try:
+            wait_until("the copier has caught up", has_caught_up)
+            yield
+            process.terminate()
+            assert process.wait(TIMEOUT_S) == 0
+        finally:
+            process.kill()
+    assert_no_secret(log.read_text())
+
+
+def get(url):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(url, timeout=TIMEOUT_S) as response:
+        return response.read().decode()
+
+
+def test_topic_is_copied_promoted_and_verified(ctl, cluster, target, topic, both, target_only):
+    address = f"127.0.0.1:{target.ports.take()}"
+    with copier(ctl, f"{both} --metrics-address {address}", target_only):
+        status = ctl.json(f"mirror status {target_only}")
+        row(status, topic=topic, state="Mirroring", lag=0, catch_up_seconds=0)
+        lag = f'millrace_copier_lag_offsets{{topic="{topic}"}} 0\n'
+        wait_until("the lag is exported", lambda: lag in get(f"http://{address}/metrics"))
+        assert "millrace_copier_copied_records_total 3\n" in get(f"http://{address}/metrics")
+        assert get(f"http://{address}/livez") == "ok\n"
+        assert get(f"http://{address}/readyz") == "ready\n"
+
+        commit(cluster, topic, topic, 2)
+        row(ctl.confirm(f"mirror promote {both}"), state="Promoted", promoted_at=3)
+
+    assert committed(target, topic, topic) == 2
+    write(target, topic, [b"own"])
+    row(ctl.json(f"mirror verify {both}"), records=3, to_offset=3, not_copied=0, difference=None)
+
+
+def test_only_a_forced_promotion_accepts_lag(ctl, cluster, topic, both, target_only):
+    with copier(ctl, both, target_only):
+        pass
+    write(cluster, topic, [b"late"])
+
+    assert "lags behind" in ctl.error_of(f"mirror promote {both} --wait 200ms --yes")
+    row(ctl.confirm(f"mirror promote {target_only} --force"), promoted_at=3)
+    row(ctl.json(f"mirror verify {both}"), records=3, not_copied=1)
+
+
+def test_reverse_makes_the_source_a_mirror(ctl, target, topic, both, target_only):
+    with copier(ctl, both, target_only):
+        row(ctl.confirm(f"mirror reverse {both}"), state="Promoted")
+
+    status = ctl.json(f"mirror status --topics {topic} --partitions")
+    row(status, state="Mirroring", end_offset=3)
+    write(target, topic, [b"own"])
+    assert messages(target, topic)[3].value() == b"own"
+
+
+def test_verify_reports_each_kind_of_difference(ctl, target, topic, both):
+    def difference():
+        return row(ctl.json(f"mirror verify {both}", code=1))["difference"]
+
+    assert "does not have this partition" in difference()
+    create_topic(target, topic, config=KEEP_FOREVER)
+    write(target, topic, [RECORDS[0], RECORDS[1] | {"timestamp": 2}])
+    assert difference() == "the records at offset 1 differ in their timestamp"
+    write(target, topic, RECORDS)
+    assert "beyond the source's end" in difference()
+
+
+@also_on_kafka
+def test_check_names_settings_that_do_not_carry_over(ctl, cluster, name):
+    create_topic(cluster, name, config={"max.message.bytes": "20000000", "retention.ms": "9000000"})
+    write(cluster, name, [b"value"])
+
+    findings = ctl.json(f"mirror check --source-context admin --topics {name} --full")
+    finding = row(findings, subject=f"topic {name}", severity="warning")
+    assert "max.message.bytes=20000000" in finding["problem"]
+    row(ctl.json("mirror check --source-context admin --topics absent", code=1), severity="error")
+
+
+def test_source_and_topics_must_be_named(ctl):
+    assert "name the source" in ctl.run("mirror run --topics orders", code=1).stderr
+    assert "--topics" in ctl.error_of("mirror promote --force --yes")
+    assert "same cluster" in ctl.error_of("mirror verify --source-context admin")
+    # The registry's suite tests the import itself.
+    assert "--source-schema-registry-url" in ctl.run("mirror schemas", code=2).stderr
