@@ -59,6 +59,9 @@ BROKER_DECOMMISSIONED = (*BROKER_DOWN, "was decommissioned")
 # The store for tiered storage is down, hangs, or rejects the brokers' credentials.
 BUCKET_UNAVAILABLE = (r"tiered storage: .*(\((unavailable|denied)\)|no response from)",)
 
+# A broker of a mirror's source or target is down or unreachable.
+COPIER_INTERRUPTED = ('^(?=.*"target":"millrace_(mirror|client)).*; retrying',)
+
 TWO_REPLICAS = ("topic has replication factor 2",)
 
 

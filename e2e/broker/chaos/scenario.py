@@ -105,9 +105,10 @@ class Scenario:
             ClientPool(cluster.directory / "clients") as pool,
         ):
             workload = self.workload(pool, cluster.bootstrap, java_command, self.seed, self.rate)
-            self._start_workload(cluster, workload)
-            problems = self._inject_faults(cluster, workload, expected_warnings)
-            history = workload.finish(self.producer_stop_timeout_s)
+            with workload.servers(start_cluster):
+                self._start_workload(cluster, workload)
+                problems = self._inject_faults(cluster, workload, expected_warnings)
+                history = workload.finish(self.producer_stop_timeout_s)
             if store and not _downloaded_bytes(cluster):
                 problems.append("no consumer has read from the bucket")
             broker_logs = "".join(node.log() for node in cluster.nodes.values())

@@ -7,6 +7,7 @@ import pytest
 
 from .checker import KINDS, QUEUE_KINDS, TRANSACTION_KINDS
 from .faults import FAULTS, LONG_FAULTS
+from .mirror_workload import MirroredTransactions
 from .scenario import Scenario
 from .workloads import Queues, Transactions
 
@@ -63,6 +64,15 @@ class TestTransactions(ChaosRun):
     @pytest.mark.parametrize("kind", TRANSACTION_KINDS)
     def test_transactions_have_no_violation(self, report, kind):
         assert not report.findings.counts[kind], report.findings.describe(kind)
+
+
+@pytest.mark.millrace_only("Apache Kafka cannot append at a given offset")
+class TestMirror(TestTransactions):
+    scenario = Scenario(
+        ("kill", "isolate", "pause", "wipe", "transfer", "reassign"),
+        workload=MirroredTransactions,
+        load=2,
+    )
 
 
 # Network faults and pauses are left out. Until a replaced leader notices, it can deliver records

@@ -2,6 +2,7 @@
 
 import itertools
 import time
+from contextlib import nullcontext
 from random import Random
 
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -39,6 +40,10 @@ class Workload:
         self._bootstrap, self._java, self._rate = bootstrap, java, rate
         self._random, self._numbers = Random(seed + 1), itertools.count(1)
         self._journals, self._disturb_at = [], None
+
+    def servers(self, start_cluster):
+        """Returns a context manager that runs the servers, if any, that the clients also need."""
+        return nullcontext()
 
     def create_topics(self, is_tiered=False):
         config = TOPIC_CONFIG | (TIERED_CONFIG if is_tiered else {})
@@ -92,7 +97,10 @@ class Workload:
         )
         journal = self.pool.directory / f"{name}.journal"
         self._journals.append(journal)
-        self.pool.start(name, [*command, self._bootstrap, journal, name, *arguments])
+        self.pool.start(name, [*command, self._bootstrap_of(name), journal, name, *arguments])
+
+    def _bootstrap_of(self, client):
+        return self._bootstrap
 
     def _start_final_reader(self, isolation):
         name = f"last-{isolation}"
@@ -176,13 +184,16 @@ class Transactions(Workload):
         self._start_copier(copier)
 
     def read_to_the_end(self):
-        arguments = self.GROUP, self.INPUT, self.OUTPUT, self.SETTLE_TIMEOUT_S
-        self._start("settle", "await_settled.py", *arguments)
-        self.pool.request_stop("settle")
-        self.pool.stop("settle")
+        self._await_settled("settle")
         self.pool.stop("copier")
         self._start_final_reader("committed")
         self.pool.stop("last")
+
+    def _await_settled(self, name):
+        arguments = self.GROUP, self.INPUT, self.OUTPUT, self.SETTLE_TIMEOUT_S
+        self._start(name, "await_settled.py", *arguments)
+        self.pool.request_stop(name)
+        self.pool.stop(name)
 
     def _start_copier(self, copier):
         name = f"{copier}.{next(self._numbers)}"

@@ -1,10 +1,12 @@
+import java.io.IOException;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 
 /**
- * Usage: RunningSums BOOTSTRAP STATE_DIRECTORY
+ * Usage: RunningSums BOOTSTRAP STATE_DIRECTORY [PROPERTIES]
  *
  * <p>Reads the topic "numbers", regroups the numbers by their last digit, and writes "COUNT SUM" to
  * the topic "sums" after each number. The regrouping adds a repartition topic, so the application
@@ -13,8 +15,11 @@ import org.apache.kafka.streams.StreamsBuilder;
 final class RunningSums {
     private RunningSums() {}
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         Properties settings = new Properties();
+        if (arguments.length > 2) {
+            settings.putAll(Utils.loadProps(arguments[2]));
+        }
         settings.put("bootstrap.servers", arguments[0]);
         settings.put("state.dir", arguments[1]);
         settings.put("application.id", "running-sums");
@@ -38,6 +43,7 @@ final class RunningSums {
                 Runtime.getRuntime().halt(1);
             }
         });
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> streams.close()));
         streams.start();
     }
 

@@ -9,6 +9,7 @@ from harness import wait_until
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
 from harness.cluster import write_properties
 from harness.installed import REPOSITORY
+from harness.mirror import mirror_maker_settings
 from harness.program import Program
 from harness.systems import Kafka
 
@@ -79,24 +80,8 @@ def group_member(cluster, reset):
 
 
 def mirror_settings(source, target):
-    topics = ["checkpoints.topic", "heartbeats.topic", "offset-syncs.topic"]
-    topics += ["config.storage", "offset.storage", "status.storage"]
     intervals = ["emit.checkpoints", "sync.group.offsets", "refresh.groups"]
-    return {
-        "clusters": "old,new",
-        "old.bootstrap.servers": source.bootstrap,
-        "new.bootstrap.servers": target.bootstrap,
-        "old->new.enabled": "true",
-        "old->new.topics": TOPIC,
-        "old->new.sync.group.offsets.enabled": "true",
-        # Heartbeats would start a second worker, for the opposite direction.
-        "emit.heartbeats.enabled": "false",
-        "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
-        # The default also scans every class for plugins, which is slow.
-        "plugin.discovery": "service_load",
+    return mirror_maker_settings(source, target, TOPIC) | {
         "offset.lag.max": 0,
-        "replication.factor": 1,
-        "offset.storage.partitions": 1,
-        **{f"{topic}.replication.factor": 1 for topic in topics},
         **{f"{task}.interval.seconds": 1 for task in intervals},
     }

@@ -1,5 +1,5 @@
 # Mirrors the topic `invoices` and the offsets of its consumer groups from another cluster into the
-# cluster of ../secure.yaml, with MirrorMaker 2. See docs/guides/mirroring.md.
+# cluster of ../secure.yaml, with MirrorMaker 2. See docs/guides/mirror-maker.md.
 apiVersion: millrace.dev/v1
 kind: KafkaUser
 metadata:
