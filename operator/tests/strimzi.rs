@@ -128,6 +128,11 @@ fn access_control_is_never_left_out() {
             "{ type: tls, check: strict }",
             "authentication.check",
         ),
+        (
+            "default.replication.factor",
+            "principal.builder.class",
+            "ACLs",
+        ),
         ("type: simple", "type: keycloak", "keycloak"),
         ("[Write]", "[Write], operation: Read", "acls[0].operation"),
     ] {
@@ -135,4 +140,51 @@ fn access_control_is_never_left_out() {
         assert!(conversion.errors.concat().contains(named), "{new}");
         assert!(conversion.manifests.is_empty(), "{new}");
     }
+}
+
+#[test]
+fn stale_and_internal_topics_are_skipped() {
+    for (metadata, reason) in [
+        (
+            "a\n  annotations: { strimzi.io/managed: 'false' }",
+            "unmanaged",
+        ),
+        (
+            "a\n  annotations: { strimzi.io/pause-reconciliation: 'true' }",
+            "paused",
+        ),
+        (
+            "a\nstatus:\n  conditions: [{ type: Ready, status: 'False' }]",
+            "not ready",
+        ),
+        ("strimzi.cruisecontrol.metrics", "topic is internal"),
+    ] {
+        let conversion = convert(&V1.replacen("orders", metadata, 1));
+        assert!(conversion.warnings.concat().contains(reason), "{reason}");
+        assert_eq!(conversion.manifests.len(), convert(V1).manifests.len() - 1);
+    }
+}
+
+#[test]
+fn results_that_need_attention_are_named() {
+    let certificate = "9094, configuration: { brokerCertChainAndKey: { secretName: unrelated } }";
+    for (old, new, warning) in [
+        ("9094", certificate, "never renewed"),
+        ("  authentication:\n    type: tls\n", "", "with oauth"),
+        ("partitions: 1", "topicName: __own", "starts with __"),
+    ] {
+        let conversion = convert(&(V1.replacen(old, new, 1) + SECRETS));
+        assert!(conversion.warnings.concat().contains(warning), "{warning}");
+    }
+}
+
+#[test]
+fn broker_pool_gets_controllers_and_keeps_its_zone() {
+    let input = V1
+        .replace("controller, ", "")
+        .replace("dual-role", "brokers-eu-central-1a");
+    let conversion = convert(&input);
+    let pool = &find(&conversion, "shop")["spec"]["pools"][0];
+    assert_eq!(pool["name"], "brokersentral1a");
+    assert_eq!(pool["roles"], json!(["controller", "broker"]));
 }

@@ -13,6 +13,8 @@ spec:
     bootstrapServers: shop-kafka-bootstrap.kafka:9094
     secretName: source
   topics: .*
+  # Strimzi keeps writing to these topics, which would prevent the promotion.
+  excludeTopics: strimzi\.cruisecontrol\..*
 ---
 apiVersion: millrace.dev/v1
 kind: KafkaUser

@@ -6,10 +6,11 @@
 use super::objects::{self, MirrorObjects, PROMOTE};
 use crate::api::mirror::{Promotion, PromotionResult};
 use crate::api::{KafkaMirror, KafkaMirrorStatus};
-use crate::cluster::Error;
 use crate::dependent::Outcome;
+use crate::objects::Kind;
 use crate::untrusted::{MAX_MESSAGE_BYTES, cut};
 use crate::workload::{Interruption, KafkaAccess, Workload, WorkloadContext, WorkloadPod};
+use k8s_openapi::api::batch::v1::JobStatus;
 
 /// The state of a mirror's pods.
 pub struct PodOutcomes {
@@ -52,16 +53,31 @@ pub async fn deploy(
     };
     let (mut manifests, revision) =
         builder.copiers(&context.operator_namespace, &versions.join(" "));
-    manifests.extend(pending.map(|request| builder.promotion_job(request)));
-    context.sync(workload, &objects::KINDS, &manifests).await?;
+
+    // An existing Job is left alone, because a new image or pattern would replace and rerun it.
+    let mut kinds = objects::KINDS.to_vec();
+    let mut job = None;
+    if let Some(request) = pending {
+        let revision = objects::promotion_revision(request);
+        job = context
+            .job_statuses(workload, PROMOTE, &revision)
+            .await?
+            .pop();
+        if job.is_some() {
+            kinds.retain(|kind| !matches!(kind, Kind::Job));
+        } else {
+            manifests.push(builder.promotion_job(request));
+        }
+    }
+    context.sync(workload, &kinds, &manifests).await?;
 
     let (promoters, copiers): (Vec<_>, Vec<_>) = context
         .pods(workload)
         .await?
         .into_iter()
         .partition(|pod| pod.component == PROMOTE);
-    if let Some(request) = pending {
-        status.promotion = find_result(context, workload, request, &promoters).await?;
+    if let (Some(request), Some(job)) = (pending, &job) {
+        status.promotion = find_result(request, job, &promoters);
     }
 
     let promotion = match &status.promotion {
@@ -88,29 +104,31 @@ pub async fn deploy(
 }
 
 /// Returns the result of the Job for `request`, if that Job has ended.
-async fn find_result(
-    context: &WorkloadContext,
-    workload: &Workload,
+fn find_result(
     request: &Promotion,
+    job: &JobStatus,
     pods: &[WorkloadPod],
-) -> Result<Option<PromotionResult>, Error> {
+) -> Option<PromotionResult> {
     let revision = objects::promotion_revision(request);
     let result = |error| PromotionResult {
         request: request.clone(),
         error,
     };
-    if context
-        .has_job_succeeded(workload, PROMOTE, &revision)
-        .await?
-    {
-        return Ok(Some(result(None)));
+    if job.succeeded > Some(0) {
+        return Some(result(None));
     }
 
+    // Only the pod has the error message, but a drain may have deleted the pod.
+    let has_job_failed = job
+        .conditions
+        .iter()
+        .flatten()
+        .any(|condition| condition.type_ == "Failed" && condition.status == "True");
     let failed = pods
         .iter()
         .find(|pod| pod.revision == revision && pod.has_ended && !pod.has_succeeded);
-    Ok(failed.map(|pod| {
-        let problem = pod.problem.as_deref().unwrap_or("the pod was stopped");
-        result(Some(cut(problem, MAX_MESSAGE_BYTES)))
-    }))
+    let problem = failed
+        .and_then(|pod| pod.problem.as_deref())
+        .unwrap_or("the pod was stopped");
+    (has_job_failed || failed.is_some()).then(|| result(Some(cut(problem, MAX_MESSAGE_BYTES))))
 }

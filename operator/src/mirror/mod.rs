@@ -113,7 +113,11 @@ impl MirrorReconciler {
 
         let pods = deploy::deploy(context, &workload, mirror, &self.default_image, status).await?;
         let (topics, current) = match target::read_topics(context, mirror, patterns).await {
-            Ok(topics) => (progress::outcome(&topics), progress::summarize(topics)),
+            Ok(topics) => {
+                let outcome = progress::unknown_topics(&mirror.spec, &topics)
+                    .unwrap_or_else(|| progress::outcome(&topics));
+                (outcome, progress::summarize(topics))
+            }
             Err(outcome) => (outcome, MirrorProgress::default()),
         };
 

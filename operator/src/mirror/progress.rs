@@ -2,7 +2,7 @@
 
 use crate::api::KafkaMirrorStatus;
 use crate::api::conditions::whole_seconds;
-use crate::api::mirror::{MirrorProgress, MirrorTopicStatus};
+use crate::api::mirror::{KafkaMirrorSpec, MirrorProgress, MirrorTopicStatus};
 use crate::dependent::Outcome;
 use crate::untrusted::{MAX_LIST_ENTRIES, MAX_MESSAGE_BYTES, MAX_NAME_BYTES, cut};
 use jiff::{SignedDuration, Timestamp};
@@ -77,6 +77,19 @@ pub fn outcome(topics: &[TopicStatus]) -> Outcome {
         State::Stopped => Outcome::rejected("Stopped", message),
         _ => Outcome::waiting("NotCopying", message),
     }
+}
+
+/// Reports the entries of `spec.promote.topics` that are not among the mirror's topics.
+pub fn unknown_topics(spec: &KafkaMirrorSpec, topics: &[TopicStatus]) -> Option<Outcome> {
+    let mut names = spec.promote.as_ref()?.topics.clone()?;
+    names.retain(|name| topics.iter().all(|topic| topic.name != *name));
+    if names.is_empty() {
+        return None;
+    }
+
+    let names = cut(&names.join(", "), MAX_MESSAGE_BYTES);
+    let message = format!("spec.promote.topics: the mirror has no topic named {names}");
+    Some(Outcome::rejected("UnknownTopics", message))
 }
 
 pub fn ready_message(progress: &MirrorProgress) -> String {

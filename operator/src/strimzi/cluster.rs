@@ -7,6 +7,8 @@ use crate::api::validation::CLUSTERS;
 use serde_json::{Value, json};
 
 const MAX_POOL_NAME_CHARS: usize = 15;
+/// A shortened name keeps its end, which often names the zone.
+const POOL_NAME_TAIL_CHARS: usize = 8;
 
 /// The fields of a Kafka that are left out for a known reason.
 const OMITTED: [(&str, &str); 10] = [
@@ -44,12 +46,13 @@ pub fn convert(
     }
 
     // A Kafka of v1beta2 may describe its brokers itself.
-    let pools: Vec<Value> = pools
+    let mut pools: Vec<Value> = pools
         .iter_mut()
         .filter(|pool| pool.cluster_name() == Some(source.name))
         .map(node_pool)
         .collect();
     if !pools.is_empty() {
+        ensure_controllers(source, &mut pools);
         spec["pools"] = pools.into();
     } else if source.get("/spec/kafka/replicas").is_null() {
         source.reject(
@@ -63,13 +66,29 @@ pub fn convert(
     source.build("KafkaCluster", &CLUSTERS, spec)
 }
 
+/// The node pools of a cluster with ZooKeeper have only the broker role.
+fn ensure_controllers(source: &mut SourceObject<'_>, pools: &mut [Value]) {
+    if pools.iter().all(|pool| pool["roles"] == json!(["broker"])) {
+        source.warn(
+            "/spec/kafka",
+            "has no controllers, so every node pool also gets that role",
+        );
+        for pool in pools {
+            pool["roles"] = json!(["controller", "broker"]);
+        }
+    }
+}
+
 fn node_pool(source: &mut SourceObject<'_>) -> Value {
-    let name: String = source
+    let mut name: String = source
         .name
         .chars()
         .filter(char::is_ascii_alphanumeric)
-        .take(MAX_POOL_NAME_CHARS)
         .collect();
+    if name.len() > MAX_POOL_NAME_CHARS {
+        let middle = MAX_POOL_NAME_CHARS - POOL_NAME_TAIL_CHARS..name.len() - POOL_NAME_TAIL_CHARS;
+        name.replace_range(middle, "");
+    }
     if name != source.name {
         source.warn("/metadata/name", &format!("changed to {name}"));
     }

@@ -7,16 +7,37 @@ use crate::api::validation::{TOPICS, USERS};
 use serde_json::{Value, json};
 
 /// Older releases of Strimzi create KafkaTopics for the internal topics, whose names start so.
-const INTERNAL_PREFIXES: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__strimzi"];
+const INTERNAL_PREFIXES: [&str; 4] = [
+    "__consumer_offsets",
+    "__transaction_state",
+    "__strimzi",
+    "strimzi.cruisecontrol.",
+];
 
 pub fn topic(source: &mut SourceObject<'_>) -> Option<Value> {
-    let name = source.get("/spec/topicName").as_str().unwrap_or_default();
+    let name = source
+        .get("/spec/topicName")
+        .as_str()
+        .unwrap_or(source.name);
     if INTERNAL_PREFIXES
         .iter()
         .any(|prefix| name.starts_with(prefix))
     {
         source.omit("/spec", "the topic is internal");
         return None;
+    }
+    if let Some(state) = unreconciled_state(source) {
+        let message = format!("not converted: the resource is {state}, so it may be out of date");
+        source.take("/spec");
+        source.warn("/spec", &message);
+        return None;
+    }
+
+    if name.starts_with("__") {
+        source.warn(
+            "/spec/topicName",
+            "a mirror copies no topic whose name starts with __",
+        );
     }
     if source.get("/spec/replicas") == 2 {
         let message = "a write needs a majority, so two replicas tolerate no failure; use three";
@@ -31,6 +52,46 @@ pub fn topic(source: &mut SourceObject<'_>) -> Option<Value> {
         "config": settings::of_topic(source),
     });
     Some(source.build("KafkaTopic", &TOPICS, spec))
+}
+
+/// Returns why Strimzi does not apply a KafkaTopic. A stale retention could delete records.
+fn unreconciled_state(source: &SourceObject<'_>) -> Option<&'static str> {
+    let annotations = source.get("/metadata/annotations");
+    let has_condition = |kind: &str, status: &str| {
+        source
+            .items("/status/conditions")
+            .iter()
+            .map(|pointer| source.get(pointer))
+            .any(|condition| condition["type"] == kind && condition["status"] == status)
+    };
+
+    if annotations["strimzi.io/managed"] == "false" {
+        Some("unmanaged")
+    } else if annotations["strimzi.io/pause-reconciliation"] == "true" {
+        Some("paused")
+    } else if has_condition("Ready", "False") || has_condition("NotReady", "True") {
+        Some("not ready")
+    } else {
+        None
+    }
+}
+
+/// Warns if the user's Kafka is among `objects` and has no listener for the user's credentials.
+pub fn check_listeners(user: &mut SourceObject<'_>, objects: &[Value]) {
+    let kind = match user.get("/spec/authentication/type").as_str() {
+        Some("tls-external") => "tls",
+        other => other.unwrap_or("oauth"),
+    };
+    let accepts_user = |listener: &Value| listener["authentication"]["type"] == kind;
+    let listeners = objects
+        .iter()
+        .filter(|object| object["metadata"]["name"].as_str() == user.cluster_name())
+        .find_map(|object| object["spec"]["kafka"]["listeners"].as_array());
+
+    if listeners.is_some_and(|listeners| !listeners.iter().any(accepts_user)) {
+        let message = format!("the new user needs a listener with {kind}, and there is none");
+        user.warn("/spec/authentication", &message);
+    }
 }
 
 pub fn user(source: &mut SourceObject<'_>, secrets: &mut Secrets<'_>) -> Value {

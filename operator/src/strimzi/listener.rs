@@ -16,9 +16,14 @@ pub fn convert_all(source: &mut SourceObject<'_>, secrets: &mut Secrets<'_>) -> 
         convert_addresses(source, &listener);
         convert_audience(source, &format!("{listener}/authentication"));
 
+        let certificate = format!("{listener}/configuration/brokerCertChainAndKey");
+        if !source.get(&certificate).is_null() {
+            source.warn(&certificate, "check that it covers the new host names");
+        }
+
         let trusted = format!("{listener}/authentication/tlsTrustedCertificates");
         let mut references = source.items(&trusted);
-        references.push(format!("{listener}/configuration/brokerCertChainAndKey"));
+        references.push(certificate);
         for reference in references {
             secrets.copy_referenced(source, &format!("{reference}/secretName"));
         }

@@ -96,7 +96,10 @@ pub fn convert(objects: &[Value]) -> anyhow::Result<Conversion> {
         match source.kind {
             "Kafka" => resources.push(cluster::convert(source, &mut pools, &mut secrets)),
             "KafkaTopic" => resources.extend(dependents::topic(source)),
-            _ => resources.push(dependents::user(source, &mut secrets)),
+            _ => {
+                dependents::check_listeners(source, objects);
+                resources.push(dependents::user(source, &mut secrets));
+            }
         }
     }
 

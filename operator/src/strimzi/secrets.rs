@@ -50,6 +50,8 @@ impl<'a> Secrets<'a> {
         };
         if let Some(&data) = self.input.get(name) {
             self.output.insert(name.to_owned(), data.clone());
+            let message = format!("Secret {name} is copied once, and the copy is never renewed");
+            source.warn(pointer, &message);
         } else {
             let message = format!("the input lacks Secret {name}; create it in the new namespace");
             source.warn(pointer, &message);

@@ -7,6 +7,14 @@ use millrace_settings::{Support, table};
 use serde_json::{Map, Value, json};
 
 pub fn of_brokers(source: &mut SourceObject<'_>) -> Value {
+    let builder = "/spec/kafka/config/principal.builder.class";
+    if !source.take(builder).is_null() {
+        source.reject(
+            builder,
+            "has no equivalent and decides which ACLs apply; remove it to go without",
+        );
+    }
+
     convert(source, "/spec/kafka/config", |name, value| {
         // Replication factors are compared with the real number of brokers later.
         let spec = json!({ "replicas": 1000, "config": { name: value } });

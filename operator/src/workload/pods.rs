@@ -3,7 +3,7 @@
 use super::{Workload, WorkloadContext};
 use crate::cluster::Error;
 use crate::objects::names;
-use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::batch::v1::{Job, JobStatus};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
@@ -50,21 +50,30 @@ impl WorkloadContext {
         component: &str,
         revision: &str,
     ) -> Result<bool, Error> {
+        let jobs = self.job_statuses(workload, component, revision).await?;
+        Ok(jobs.iter().any(|job| job.succeeded > Some(0)))
+    }
+
+    /// Returns the status of each Job whose pods have the given component and revision.
+    pub async fn job_statuses(
+        &self,
+        workload: &Workload,
+        component: &str,
+        revision: &str,
+    ) -> Result<Vec<JobStatus>, Error> {
         let api: Api<Job> = Api::namespaced(self.client().clone(), &workload.key.namespace);
         let jobs = api
             .list(&ListParams::default().labels(&workload.selector()))
             .await?;
-        let succeeded = jobs.into_iter().filter_map(|job| {
-            job.status?.succeeded.filter(|count| *count > 0)?;
-            job.spec?.template.metadata
-        });
-        let mut pods = succeeded.map(|metadata| {
-            WorkloadPod::from(Pod {
-                metadata,
+        let statuses = jobs.into_iter().filter_map(|job| {
+            let pod = WorkloadPod::from(Pod {
+                metadata: job.spec?.template.metadata?,
                 ..Pod::default()
-            })
+            });
+            let is_match = pod.component == component && pod.revision == revision;
+            is_match.then_some(job.status.unwrap_or_default())
         });
-        Ok(pods.any(|pod| pod.component == component && pod.revision == revision))
+        Ok(statuses.collect())
     }
 
     pub async fn pods(&self, workload: &Workload) -> Result<Vec<WorkloadPod>, Error> {

@@ -134,6 +134,37 @@ async fn each_promotion_is_attempted_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn job_without_a_pod_is_not_replaced_and_reports_its_failure() {
+    let harness = with_cluster().await;
+    harness.create_dependent(MIRROR, spec());
+    harness.patch_spec(MIRROR, json!({ "promote": { "attempt": 1 } }));
+    harness.wait_for_reason(MIRROR, "Promoting").await;
+    let jobs = harness.list("jobs");
+
+    harness.patch_spec(MIRROR, json!({ "image": "new", "topics": "other" }));
+    harness.run_for_secs(5).await;
+    assert_eq!(harness.list("jobs"), jobs);
+
+    let failed = json!({ "type": "Failed", "status": "True" });
+    harness.patch(&jobs[0], json!({ "status": { "conditions": [failed] } }));
+    harness.wait_for_reason(MIRROR, "PromotionFailed").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn misspelled_topic_of_a_promotion_is_named() {
+    let harness = with_mirror_topic().await;
+    harness.create_dependent(MIRROR, spec());
+    let request = json!({ "topics": ["orders", "paymnts"] });
+    harness.patch_spec(MIRROR, json!({ "replicas": 0, "promote": request }));
+    harness.wait_for_reason(MIRROR, "Promoting").await;
+
+    let job = harness.list("jobs").remove(0);
+    harness.patch(&job, json!({ "status": { "succeeded": 1 } }));
+    let message = harness.wait_for_reason(MIRROR, "UnknownTopics").await;
+    assert!(message.contains("named paymnts"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn status_shows_the_topics_within_the_grants() {
     const TENANT_MIRROR: &str = "shop:kafkamirrors/east";
     let harness = with_mirror_topic().await;
