@@ -264,8 +264,9 @@ pub(super) fn read_batches(
 pub(super) fn push(entries: &mut Vec<RunEntry>, base: Offset, batch: Bytes, max_timestamp_ms: i64) {
     match entries.last_mut() {
         Some(last) if last.base == base => {
-            let mut joined = BytesMut::with_capacity(last.batches.len() + batch.len());
-            joined.extend_from_slice(&last.batches);
+            // The entry of a mirror can have thousands of batches. Its buffer has one owner, so
+            // the conversion reuses the buffer instead of copying it for each batch.
+            let mut joined = BytesMut::from(std::mem::take(&mut last.batches));
             joined.extend_from_slice(&batch);
             last.batches = joined.freeze();
             last.max_timestamp_ms = last.max_timestamp_ms.max(max_timestamp_ms);
@@ -275,5 +276,24 @@ pub(super) fn push(entries: &mut Vec<RunEntry>, base: Offset, batch: Bytes, max_
             batches: batch,
             max_timestamp_ms,
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_is_not_copied_for_each_of_its_batches() {
+        let mut entries = Vec::new();
+        let mut addresses = Vec::new();
+        for _ in 0..1_000 {
+            push(&mut entries, Offset(0), Bytes::from_static(b"batch"), 0);
+            addresses.push(entries[0].batches.as_ptr());
+        }
+
+        addresses.dedup();
+        assert!(addresses.len() < 20, "{} copies", addresses.len());
+        assert_eq!(entries[0].batches, b"batch".repeat(1_000));
     }
 }
