@@ -55,6 +55,10 @@ async fn submit(ctx: &RequestContext, partition: &MirrorAppendPartition) -> Subm
     ctx.authorize(Operation::Delete, ResourceType::Topic, &partition.topic)?;
     let leader = authorized_leader(ctx, &partition.topic, partition.partition)?;
 
+    // The batches are not decompressed, so they bypass the limits that protect the cleaner from a
+    // producer. A tenant that only administers its own topics must therefore not append.
+    ctx.authorize_cluster(Operation::Create)?;
+
     // Wait as a producer does, for a follower that is catching up and for the raft worker's queue.
     if let Some(resume_at) = leader
         .handle

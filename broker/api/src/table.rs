@@ -236,5 +236,6 @@ apis! {
     AlterMirrors: AlterMirrorsRequest => alter_mirrors after hosted_topics_barrier,
         [handler(Alter, Topic), handler(Write, Topic)];
     MirrorAppend: MirrorAppendRequest => mirror_append,
-        [handler(Alter, Topic), handler(Write, Topic), handler(Delete, Topic)];
+        [handler(Alter, Topic), handler(Write, Topic), handler(Delete, Topic),
+         handler(Create, Cluster)];
 }

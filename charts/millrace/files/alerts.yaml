@@ -355,6 +355,18 @@ groups:
             {{ $value | humanizeDuration }}.
           runbook: docs/operations/runbooks.md#millracemirrorlag
 
+      - alert: MillraceMirrorIncomplete
+        expr: |
+          sum by (namespace, job) (millrace_mirror_partitions{state="pending"}) > 0
+          or sum by (namespace, job) (rate(millrace_copier_errors_total[2m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Some topics, partitions or groups are not being mirrored.
+          description: >-
+            {{ $labels.job }} has mirror partitions without a copier, or a copier that keeps failing.
+          runbook: docs/operations/runbooks.md#millracemirrorincomplete
+
       - alert: MillraceMirrorStopped
         expr: sum by (namespace, job) (millrace_mirror_partitions{state="stopped"}) > 0
         for: 1m
@@ -362,7 +374,7 @@ groups:
         annotations:
           summary: A mirror partition can no longer follow its source.
           description: >-
-            {{ $value }} mirror partitions of {{ $labels.job }} have stopped, and do not resume.
+            {{ $value }} mirror partitions of {{ $labels.job }} have stopped.
           runbook: docs/operations/runbooks.md#millracemirrorstopped
 
   - name: millrace-clients

@@ -183,6 +183,7 @@ CASES = {
         remote_errors("delete", missing=rising(9)),
     ],
     "MirrorLag": single("mirror_behind_seconds", rising(60), 5, "0+60x8 0x50"),
+    "MirrorIncomplete": single("copier_errors_total", rising(12), 7, "0+9x5 45x50"),
     "MirrorStopped": single("mirror_partitions", 1, 0, state="stopped")
     + single("mirror_partitions", 1, state="following"),
     "ConsumerLagGrowing": [
@@ -297,6 +298,11 @@ def test_alert_fires_only_on_its_condition(name, run_promtool):
 def test_corrupt_remote_object_is_reported_like_a_missing_one(run_promtool):
     inputs = remote_errors("download", corrupt="0x44 1x5")
     run_promtool(fires("MillraceRemoteObjectUnreadable", inputs))
+
+
+def test_mirror_partition_without_a_copier_is_reported(run_promtool):
+    inputs = {series("mirror_partitions", state="pending"): 1}
+    run_promtool(fires("MillraceMirrorIncomplete", inputs))
 
 
 def test_unknown_lag_of_a_share_group_is_reported(run_promtool):

@@ -27,8 +27,14 @@ def operator_metrics():
     ]
 
 
+def copier_counters():
+    source = (REPOSITORY / "cli/millracectl/src/commands/mirror/metrics.rs").read_text()
+    names = re.findall(r'\("(\w+)", "[^"]*", progress\.', source)
+    return [("Counter", f"millrace_copier_{name}") for name in names]
+
+
 def unknown_metrics(text):
-    metrics = broker_metrics() + operator_metrics()
+    metrics = broker_metrics() + operator_metrics() + copier_counters()
     known = {name + suffix for kind, name in metrics for suffix in SUFFIXES[kind]}
     return set(re.findall(r"\b(?:millrace|process)_\w+", text)) - known
 

@@ -2,12 +2,13 @@
 
 import subprocess
 import urllib.request
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
+from confluent_kafka.admin import AdminClient, ConfigResource
 from harness import wait_until
-from harness.clients import TIMEOUT_S, create_topic
-from harness.topic_data import commit, committed, messages, write
+from harness.clients import TIMEOUT_S, consume, continuous_writes, create_topic
+from harness.topic_data import commit, committed, messages, open_consumer, write
 
 from .runner import also_on_kafka, assert_no_secret, row
 
@@ -90,7 +91,43 @@ def test_only_a_forced_promotion_accepts_lag(ctl, cluster, topic, both, target_o
 
     assert "lags behind" in ctl.error_of(f"mirror promote {both} --wait 200ms --yes")
     row(ctl.confirm(f"mirror promote {target_only} --force"), promoted_at=3)
-    row(ctl.json(f"mirror verify {both}"), records=3, not_copied=1)
+    row(ctl.json(f"mirror verify {both}", code=1), records=3, not_copied=1)
+
+
+def test_running_producer_prevents_the_promotion(ctl, cluster, topic, both, target_only):
+    with copier(ctl, both, target_only), continuous_writes(cluster, topic, 1):
+        assert "lags behind" in ctl.error_of(f"mirror promote {both} --wait 3s --yes")
+    row(ctl.json(f"mirror status {target_only}"), state="Mirroring")
+
+
+def test_promotion_waits_for_a_consumers_commit(ctl, cluster, target, topic, both, target_only):
+    commit(cluster, topic, topic, 1)
+    member = open_consumer(cluster, topic, {"enable.auto.commit": False})
+    with copier(ctl, both, target_only), closing(member):
+        member.subscribe([topic])
+        consume(member, 2)
+        assert "still has members" in ctl.error_of(f"mirror promote {both} --wait 1s --yes")
+
+        member.commit(asynchronous=False)
+        ctl.confirm(f"mirror promote {both}")
+    assert committed(target, topic, topic) == 3
+
+
+def test_adopted_topic_gets_the_given_settings(ctl, target, topic, both, target_only):
+    create_topic(target, topic)
+    with copier(ctl, f"{both} --topic-config retention.ms=-1", target_only):
+        admin = AdminClient(target.client_config())
+        (settings,) = admin.describe_configs([ConfigResource("topic", topic)]).values()
+        assert settings.result(TIMEOUT_S)["retention.ms"].value == "-1"
+
+
+def test_compacted_topic_is_copied_without_tiering(ctl, cluster, target, name):
+    create_topic(cluster, name, config={"cleanup.policy": "compact"})
+    write(cluster, name, RECORDS)
+    target_only = f"-b {target.bootstrap} --topics {name}"
+    options = f"--source-context admin {target_only} --topic-config remote.storage.enable=true"
+    with copier(ctl, options, target_only):
+        assert messages(target, name)[-1].offset() == 2
 
 
 def test_reverse_makes_the_source_a_mirror(ctl, target, topic, both, target_only):

@@ -30,14 +30,15 @@ class Administrator:
 
     def follow(self, page, heading, replacements=None):
         """Runs a section, with real values in place of the examples in `replacements`."""
-        steps = read_steps(code_blocks(page, heading))
-        for step in steps:
+        for step in read_steps(code_blocks(page, heading)):
             for example, value in (replacements or {}).items():
                 step.text = step.text.replace(example, value)
-            # Nothing reads a copier's terminal, so its log could fill the terminal's buffer.
             if step.marker == KEEPS_RUNNING:
+                # The guides say to stop one copier before starting the next.
+                self.stop_copiers()
+                # Nothing reads a copier's terminal, so its log could fill the terminal's buffer.
                 step.text = f"{step.text.rstrip()} 2>>{self.copier_log}\n"
-        self._reader.follow(steps)
+            self._reader.follow([step])
 
     def connect(self, old, new):
         """Creates the contexts of the migration guide for two secured clusters."""

@@ -19,7 +19,7 @@ pub struct CopierConfig {
     pub shard: Shard,
     /// The replication factor of new topics. `None` selects the target's default.
     pub replication_factor: Option<i16>,
-    /// Further settings of new topics. Settings with these names are not copied from the source.
+    /// Further settings of new mirrors. Settings with these names are not copied from the source.
     pub topic_settings: BTreeMap<String, String>,
     /// The time between two comparisons of topics, settings, group offsets and ACLs.
     pub sync_interval: Duration,

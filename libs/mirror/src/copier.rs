@@ -133,7 +133,7 @@ impl Copier {
                 topics: &topics,
                 groups: &self.config.groups,
                 shard: self.config.shard,
-                requires_stable: false,
+                final_ends: None,
             };
             match copier.copy(&mut copied).await {
                 Ok(failures) => {

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const MAX_CONCURRENT_GROUPS: usize = 32;
 
+type Groups = BTreeMap<String, ListedGroup>;
 type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 /// The offsets of each group on the target that this process knows to be copies. It can follow a
@@ -35,8 +36,9 @@ pub(crate) struct GroupCopier<'a> {
     pub topics: &'a BTreeSet<String>,
     pub groups: &'a Selection,
     pub shard: Shard,
-    /// Whether to wait for the transactions that have pending offsets on the source.
-    pub requires_stable: bool,
+    /// The ends of the partitions, in the last pass before a promotion. That pass fails for a group
+    /// whose offsets on the source can still advance.
+    pub final_ends: Option<&'a BTreeMap<TopicPartition, i64>>,
 }
 
 impl GroupCopier<'_> {
@@ -64,6 +66,10 @@ impl GroupCopier<'_> {
             .buffered(MAX_CONCURRENT_GROUPS)
             .collect()
             .await;
+        if self.final_ends.is_some() {
+            self.check_unlisted(&on_source, &on_target).await?;
+        }
+
         let failures = on_source
             .keys()
             .zip(results)
@@ -72,7 +78,26 @@ impl GroupCopier<'_> {
         Ok(failures)
     }
 
-    async fn list(&self, client: &Client) -> Result<BTreeMap<String, ListedGroup>, ClientError> {
+    /// Fails if the source's list lacks a copied group only because its coordinator was offline.
+    async fn check_unlisted(&self, on_source: &Groups, on_target: &Groups) -> Result<(), Error> {
+        for (name, group) in on_target {
+            if on_source.contains_key(name) || has_had_members(group) {
+                continue;
+            }
+            match self.read(self.source, group).await {
+                Ok(offsets) if offsets.is_empty() => {}
+                Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {}
+                _ => {
+                    return Err(Error::Lag(format!(
+                        "the coordinator of group {name} is unavailable on the source"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn list(&self, client: &Client) -> Result<Groups, ClientError> {
         let mut groups = client.list_groups(&GroupFilter::default()).await?;
         groups
             .retain(|group| self.groups.matches(&group.name) && self.shard.has_group(&group.name));
@@ -92,7 +117,7 @@ impl GroupCopier<'_> {
         // source's offset look like a rewind.
         let current = self.read(self.target, group).await.map_err(Error::Target)?;
         let mut wanted = self.read(self.source, group).await.map_err(Error::Source)?;
-        if self.requires_stable && !is_share_group(group) && !wanted.is_empty() {
+        if self.final_ends.is_some() && !is_share_group(group) && !wanted.is_empty() {
             let partitions = Vec::from_iter(wanted.keys().cloned());
             wanted = self
                 .source
@@ -100,9 +125,12 @@ impl GroupCopier<'_> {
                 .await
                 .map_err(Error::Source)?;
         }
+        if let Some(ends) = self.final_ends {
+            check_finished(group, &wanted, ends)?;
+        }
 
-        // A group gets a protocol type from its first member, and consumers commit leader epochs.
-        let had_members = on_target.is_some_and(|listed| !listed.protocol_type.is_empty());
+        // Consumers commit leader epochs, and the copier does not.
+        let had_members = on_target.is_some_and(has_had_members);
         wanted.retain(|tp, wanted| {
             let Some(current) = current.get(tp) else {
                 return true;
@@ -138,8 +166,7 @@ impl GroupCopier<'_> {
             return outcome;
         }
 
-        let state = on_target.and_then(|listed| listed.state);
-        if !matches!(state, None | Some(GroupState::Empty | GroupState::Dead)) {
+        if on_target.is_some_and(has_members) {
             return Err(Error::Lag(format!(
                 "group {} has older offsets on the target, and members there; stop them, or \
                  exclude the group",
@@ -197,6 +224,39 @@ impl GroupCopier<'_> {
             .await?;
         results.into_values().collect()
     }
+}
+
+/// Fails if a member on the source could still commit, because the group would then repeat records.
+///
+/// Members alone are no obstacle. Those of Kafka Streams, and static members, stay in their group
+/// until the session timeout although they have stopped.
+fn check_finished(
+    group: &ListedGroup,
+    offsets: &Offsets,
+    ends: &BTreeMap<TopicPartition, i64>,
+) -> Result<(), Error> {
+    let is_behind = offsets
+        .iter()
+        .any(|(tp, committed)| ends.get(tp).is_some_and(|&end| committed.offset < end));
+    if is_behind && has_members(group) {
+        return Err(Error::Lag(format!(
+            "group {} still has members on the source; stop them, or exclude the group",
+            group.name
+        )));
+    }
+    Ok(())
+}
+
+fn has_members(group: &ListedGroup) -> bool {
+    !matches!(
+        group.state,
+        None | Some(GroupState::Empty | GroupState::Dead)
+    )
+}
+
+/// A group gets its protocol type from its first member.
+fn has_had_members(group: &ListedGroup) -> bool {
+    !group.protocol_type.is_empty()
 }
 
 fn is_share_group(group: &ListedGroup) -> bool {

@@ -85,11 +85,16 @@ fn with_current_names(mut settings: Settings) -> Settings {
     settings
 }
 
+pub(crate) fn is_compacted(settings: &Settings) -> bool {
+    settings
+        .get("cleanup.policy")
+        .is_some_and(|policy| policy.contains("compact"))
+}
+
 /// Returns how long a topic keeps tombstones and transaction markers, if it is compacted.
 pub(crate) fn tombstone_retention(settings: &Settings) -> Option<Duration> {
-    let is_compacted = settings.get("cleanup.policy")?.contains("compact");
     let retention_ms = settings.get("delete.retention.ms")?.parse().ok()?;
-    is_compacted.then_some(Duration::from_millis(retention_ms))
+    is_compacted(settings).then_some(Duration::from_millis(retention_ms))
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ spec:
   authorization:
     acls:
       - resource: { type: topic, name: "*" }
-        operations: [Create, Read, Write, Alter, Delete, AlterConfigs]
+        operations: [Read, Write, Alter, Delete, AlterConfigs]
+      - resource: { type: cluster }
+        operations: [Create]
       - resource: { type: group, name: "*" }
         operations: [Read]

@@ -182,7 +182,7 @@ metrics! {
     SHARE_BLOCKED_DEAD_LETTERS: Gauge "millrace_share_blocked_dead_letters" []
         "Records that wait because their share group's dead-letter topic cannot be written.",
     MIRROR_PARTITIONS: Gauge "millrace_mirror_partitions" ["state"]
-        "Mirror partitions that this broker leads, by state: following or stopped.",
+        "Mirror partitions that this broker leads, by state: pending, following or stopped.",
     MIRROR_LAG: Gauge "millrace_mirror_lag_offsets" []
         "Offsets that the following mirrors have yet to copy, as of their copiers' last reports.",
     MIRROR_BEHIND: Gauge "millrace_mirror_behind_seconds" []

@@ -42,15 +42,15 @@ impl MirrorChange {
             MirrorChange::Follow {
                 source_id,
                 source_start,
-            } => {
-                if let Some(state) = current {
-                    return state.check_follows(source_id).map(|()| None);
-                }
-                if log_end > Offset(0) {
-                    return Err(MirrorRejection::NotEmpty);
-                }
-                MirrorState::following(source_id, source_start, now_ms)
-            }
+            } => match current {
+                Some(state) if state.is_stopped() && state.source_id == source_id => MirrorState {
+                    phase: MirrorPhase::Following,
+                    ..state.clone()
+                },
+                Some(state) => return state.check_follows(source_id).map(|()| None),
+                None if log_end > Offset(0) => return Err(MirrorRejection::NotEmpty),
+                None => MirrorState::following(source_id, source_start, now_ms),
+            },
 
             MirrorChange::Reverse {
                 source_id,
@@ -68,7 +68,7 @@ impl MirrorChange {
                 ref reason,
             } => {
                 let state = current.ok_or(MirrorRejection::NotMirror)?;
-                if matches!(state.phase, MirrorPhase::Stopped { .. }) {
+                if state.is_stopped() {
                     return Ok(None);
                 }
                 state.check_follows(source_id)?;

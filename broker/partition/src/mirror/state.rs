@@ -55,6 +55,10 @@ impl MirrorState {
         }
     }
 
+    pub(super) fn is_stopped(&self) -> bool {
+        matches!(self.phase, MirrorPhase::Stopped { .. })
+    }
+
     pub fn is_promoted(&self) -> bool {
         matches!(self.phase, MirrorPhase::Promoted { .. })
     }

@@ -174,7 +174,7 @@ fn local_marker_takes_no_offset_and_ends_no_mirrored_transaction() {
 }
 
 #[test]
-fn stopped_mirror_accepts_only_a_promotion() {
+fn stopped_mirror_accepts_no_records_until_it_is_promoted() {
     let mut replica = mirror_from(0);
     replica.commit(change(MirrorChange::Stop {
         source_id: SOURCE_ID,
@@ -183,7 +183,11 @@ fn stopped_mirror_accepts_only_a_promotion() {
     let reopened = restored(&replica.snapshot());
     assert_eq!(reopened.view().mirror(), replica.partition.view().mirror());
 
-    for command in [follow(0), reverse(0), copy(0, 0..1, &[])] {
+    let follow_other = change(MirrorChange::Follow {
+        source_id: Uuid::max(),
+        source_start: Offset(0),
+    });
+    for command in [follow_other, reverse(0), copy(0, 0..1, &[])] {
         replica.assert_rejects(command, MirrorRejection::Stopped);
     }
     replica.assert_rejects(append(plain(1)), MirrorRejection::ReadOnly);

@@ -9,12 +9,23 @@ use millrace_process::clock;
 pub fn mirrors(families: &mut Vec<MetricFamily>, broker: &Broker) {
     let now_ms = clock::now_ms();
     let hosting = broker.replicas.hosted();
-    let statuses = hosting
-        .topics
-        .values()
-        .flat_map(|topic| topic.partitions.iter().flatten())
-        .filter(|handle| handle.positions().is_serving_leader())
-        .filter_map(|handle| handle.view().mirror());
+
+    let mut statuses = Vec::new();
+    let mut pending = 0;
+    for topic in hosting.topics.values() {
+        let leaders = topic
+            .partitions
+            .iter()
+            .flatten()
+            .filter(|handle| handle.positions().is_serving_leader());
+        for leader in leaders {
+            match leader.view().mirror() {
+                Some(status) => statuses.push(status),
+                None if topic.config.is_mirror => pending += 1,
+                None => {}
+            }
+        }
+    }
 
     let mut following = 0;
     let mut stopped = 0;
@@ -35,8 +46,12 @@ pub fn mirrors(families: &mut Vec<MetricFamily>, broker: &Broker) {
         lost = lost.saturating_add(status.state.lost_offsets);
     }
 
-    let by_state = [("following", following), ("stopped", stopped)]
-        .map(|(state, count)| (vec![state.to_owned()], MetricValue::Integer(count)));
+    let by_state = [
+        ("pending", pending),
+        ("following", following),
+        ("stopped", stopped),
+    ]
+    .map(|(state, count)| (vec![state.to_owned()], MetricValue::Integer(count)));
     families.extend([
         MetricFamily::new(&table::MIRROR_PARTITIONS, by_state),
         MetricFamily::single(&table::MIRROR_LAG, lag.unsigned_abs()),

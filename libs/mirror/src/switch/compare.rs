@@ -37,7 +37,7 @@ pub(super) async fn complete_mirrors(
     }
     let mirrored = BTreeSet::from_iter(described.keys().cloned());
 
-    // Leave out the partitions that need no change. If none remains, the source may be gone.
+    // Leave out the partitions that need no change.
     let target_metadata = target.metadata();
     let on_source = match scope {
         Scope::Following => BTreeMap::new(),
@@ -80,7 +80,7 @@ pub(super) async fn complete_mirrors(
     let mut ends = EndOffsets::new();
     for (name, mirrors) in described {
         let Some(topic) = source_metadata.topics.get(&name) else {
-            return Err(needs_force(&format!("the source has no topic {name}")));
+            return Err(not_comparable(&format!("the source has no topic {name}")));
         };
         if topic
             .partitions
@@ -102,10 +102,10 @@ fn copied_ends(source: &Topic, mirrors: TopicMirrors) -> Result<EndOffsets, Erro
     for (tp, result) in mirrors {
         let mirror = result.map_err(Error::Target)?;
         if let Some(reason) = &mirror.stop_reason {
-            return Err(needs_force(&format!("{tp} has stopped: {reason}")));
+            return Err(not_comparable(&format!("{tp} has stopped: {reason}")));
         }
         if mirror.has_other_source_than(source.id) {
-            return Err(needs_force(&format!(
+            return Err(not_comparable(&format!(
                 "{tp} was copied from a topic with another ID than the source's"
             )));
         }
@@ -149,8 +149,10 @@ pub(super) async fn check_source_ends(source: &Client, ends: &EndOffsets) -> Res
     Ok(())
 }
 
-fn needs_force(problem: &str) -> Error {
-    Error::Refused(format!("{problem}; only a forced promotion is possible"))
+fn not_comparable(problem: &str) -> Error {
+    Error::Refused(format!(
+        "{problem}; check the source's address, or exclude or delete this mirror"
+    ))
 }
 
 /// Corrects the error of a function that took the source for a target.

@@ -21,6 +21,10 @@ use tracing::warn;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// How long the source must receive no record before a switch. A copier keeps up with a slow
+/// producer, so equal ends alone do not show that the producers have stopped.
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
+
 /// The topics to switch, and the groups whose offsets are copied once more before that.
 #[derive(Clone, Debug)]
 pub struct SwitchOptions {
@@ -35,7 +39,7 @@ impl SwitchOptions {
         SwitchOptions {
             topics,
             groups: Selection::all(),
-            timeout: Duration::from_secs(30),
+            timeout: Duration::from_secs(60),
         }
     }
 }
@@ -51,16 +55,33 @@ pub async fn promote(
     let promoted = promote_at(target, &options.topics, &ends).await?;
 
     // The source still accepts records, so a producer that was overlooked may have added some.
-    match check_source_ends(source, &ends).await {
+    match check_nothing_was_left(source, &promoted).await {
         Ok(()) => {}
         Err(Error::Lag(difference)) => {
             return Err(Error::Refused(format!(
-                "the topics were promoted, but a producer still writes to the source: {difference}"
+                "the topics are promoted, but a producer has written to the source: {difference}"
             )));
         }
         Err(error) => warn!("cannot confirm that the source got no further records: {error}"),
     }
     Ok(promoted)
+}
+
+async fn check_nothing_was_left(source: &Client, promoted: &[TopicStatus]) -> Result<(), Error> {
+    let mut ends = EndOffsets::new();
+    for topic in promoted {
+        for status in &topic.partitions {
+            if let Some(offset) = status.promoted_at {
+                ends.insert(
+                    TopicPartition::new(topic.name.as_str(), status.partition),
+                    offset,
+                );
+            }
+        }
+    }
+
+    cluster::metadata(source).await.map_err(Error::Source)?;
+    check_source_ends(source, &ends).await
 }
 
 /// Makes the mirrors writable as they are, without the source. Open transactions are aborted.
@@ -152,6 +173,8 @@ async fn compare_and_copy_groups(
         return Ok(ends);
     }
 
+    sleep(QUIET_PERIOD).await;
+
     let topics = topic_names(&ends);
     let copier = GroupCopier {
         source,
@@ -160,7 +183,7 @@ async fn compare_and_copy_groups(
         topics: &topics,
         groups: &options.groups,
         shard: Shard::default(),
-        requires_stable: true,
+        final_ends: Some(&ends),
     };
     let mut failures = copier.copy(&mut CopiedOffsets::new()).await?;
     match failures.pop_first() {
@@ -169,7 +192,6 @@ async fn compare_and_copy_groups(
             "cannot copy the offsets of group {group}: {error}"
         ))),
         None => {
-            // The groups may have taken a while.
             check_source_ends(source, &ends).await?;
             Ok(ends)
         }

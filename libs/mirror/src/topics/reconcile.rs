@@ -12,6 +12,10 @@ use millrace_wire::ErrorCode;
 use millrace_wire::mirror::{MIRROR_SETTING, MirrorMode};
 use tracing::info;
 
+/// The stop reason of a mirror whose copier has found another topic under the source's name.
+const OTHER_SOURCE: &str =
+    "the source's topic has another ID: it was recreated, or a copier reads the wrong cluster";
+
 impl TopicCopier<'_> {
     /// Takes the next step for one topic. Returns whether it added or started partitions.
     pub(super) async fn reconcile(&self, pair: &TopicPair) -> Result<bool, Error> {
@@ -33,8 +37,10 @@ impl TopicCopier<'_> {
 
         if !pair.has_mode(MirrorMode::Following) && !pair.has_mode(MirrorMode::Stopped) {
             self.adopt(pair).await?;
+        } else {
+            self.apply_settings(pair, self.settings_to_copy(pair))
+                .await?;
         }
-        self.copy_settings(pair).await?;
         if pair.mirrors.len() < pair.source.partitions.len() {
             return self.add_partitions(pair).await;
         }
@@ -50,16 +56,36 @@ impl TopicCopier<'_> {
         copied
     }
 
+    /// Returns the settings that a topic gets when it becomes a mirror.
+    fn initial_settings(&self, pair: &TopicPair) -> Settings {
+        let mut initial = self.settings_to_copy(pair);
+        initial.extend(self.config.topic_settings.clone());
+        initial.insert(MIRROR_SETTING.to_owned(), "true".to_owned());
+
+        // Compacted topics cannot be tiered, and must be copied nevertheless.
+        if settings::is_compacted(&initial) {
+            initial.retain(|name, _| !name.starts_with("remote.") && !name.starts_with("local."));
+        }
+        initial
+    }
+
     async fn create(&self, pair: &TopicPair) -> Result<bool, Error> {
-        let mut configs = self.settings_to_copy(pair);
-        configs.extend(self.config.topic_settings.clone());
-        configs.insert(MIRROR_SETTING.to_owned(), "true".to_owned());
+        // A copier in the wrong direction would bring a deleted topic back from its own mirror.
+        if settings::is_mirror(&pair.source_settings) {
+            return Err(Error::Refused(format!(
+                "topic {} is itself a mirror on the source; check the direction, or create it on \
+                 the target with {MIRROR_SETTING}=true",
+                pair.source.name
+            )));
+        }
+
         let topic = NewTopic {
             name: pair.source.name.clone(),
             partitions: Some(pair.source.partitions.len() as i32),
             replication_factor: self.config.replication_factor,
             assignment: Vec::new(),
-            configs: configs
+            configs: self
+                .initial_settings(pair)
                 .into_iter()
                 .map(|(name, value)| (name, Some(value)))
                 .collect(),
@@ -104,17 +130,11 @@ impl TopicCopier<'_> {
             return refuse("has more partitions than the source's; delete it to mirror it");
         }
 
-        if is_writable {
-            settings::set_mirror(&self.target, name, true)
-                .await
-                .map_err(Error::Target)?;
-        }
-        Ok(())
+        self.apply_settings(pair, self.initial_settings(pair)).await
     }
 
-    async fn copy_settings(&self, pair: &TopicPair) -> Result<(), Error> {
-        let changes: Vec<AlterConfig> = self
-            .settings_to_copy(pair)
+    async fn apply_settings(&self, pair: &TopicPair, wanted: Settings) -> Result<(), Error> {
+        let changes: Vec<AlterConfig> = wanted
             .into_iter()
             .filter(|(name, value)| pair.target_settings.get(name) != Some(value))
             .map(|(name, value)| AlterConfig::Set(name, value))
@@ -129,6 +149,7 @@ impl TopicCopier<'_> {
             .map_err(Error::Target)
     }
 
+    /// Starts the new partitions, and resumes those that a copier for the wrong source has stopped.
     async fn follow(&self, pair: &TopicPair) -> Result<bool, Error> {
         let pending: Vec<TopicPartition> = pair
             .mirrors
@@ -137,6 +158,7 @@ impl TopicCopier<'_> {
             .filter(|(_, result)| {
                 result.as_ref().is_ok_and(|mirror| {
                     matches!(mirror.mode, MirrorMode::Pending | MirrorMode::Ordinary)
+                        || mirror.stop_reason.as_deref() == Some(OTHER_SOURCE)
                 })
             })
             .map(|(tp, _)| tp.clone())
@@ -175,12 +197,11 @@ impl TopicCopier<'_> {
     }
 
     async fn stop_recreated(&self, pair: &TopicPair) -> Result<(), Error> {
-        let reason = "the source's topic has another ID: it was deleted and recreated";
         for (tp, result) in &pair.mirrors {
             if let Ok(mirror) = result
                 && mirror.mode == MirrorMode::Following
             {
-                records::stop(&self.target, tp, mirror.source_topic_id, reason).await?;
+                records::stop(&self.target, tp, mirror.source_topic_id, OTHER_SOURCE).await?;
             }
         }
         Ok(())

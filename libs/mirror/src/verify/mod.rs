@@ -10,10 +10,10 @@ mod reader;
 
 pub use compare::Difference;
 
+use crate::settings::{self, Settings};
 use crate::{Error, Selection, State, topic_status};
 use compare::Comparator;
 use futures_util::{StreamExt as _, stream};
-use millrace_client::admin::ConfigResource;
 use millrace_client::consumer::Isolation::{self, ReadCommitted, ReadUncommitted};
 use millrace_client::{Client, Topic, TopicPartition};
 use reader::Log;
@@ -30,6 +30,8 @@ pub struct Comparison {
     pub records: u64,
     /// The number of the source's offsets that the target has not received.
     pub not_copied: i64,
+    /// The number of the source's oldest offsets that the target does not retain.
+    pub not_retained: i64,
     pub difference: Option<Difference>,
 }
 
@@ -44,20 +46,24 @@ pub async fn verify(
     let mut originals = source.list_topics().await.map_err(Error::Source)?;
     originals.retain(|topic| topics.matches_topic(topic));
     let copies = target.list_topics().await.map_err(Error::Target)?;
+    let names = Vec::from_iter(originals.iter().map(|topic| topic.name.clone()));
+    let all_settings = settings::read(source, names).await.map_err(Error::Source)?;
 
     let mut comparisons = Comparisons::new();
     for original in &originals {
         original.check().map_err(Error::Source)?;
         let copy = copies.iter().find(|copy| copy.name == original.name);
         let promotions = &promotion_offsets(target, copy).await?;
-        let is_compacted = is_compacted(source, original).await?;
+        let source_settings = &all_settings[&original.name]
+            .clone()
+            .map_err(Error::Source)?;
 
         let pending = original.partitions.iter().map(|partition| async move {
             let id = partition.id;
             let partition = TopicPartition::new(original.name.as_str(), id);
             let exists = copy.is_some_and(|copy| (id as usize) < copy.partitions.len());
             let result = if exists {
-                let logs = LogPair::new(source, target, &partition, is_compacted);
+                let logs = LogPair::new(source, target, &partition, source_settings);
                 logs.compare(promotions.get(&id).copied()).await
             } else {
                 Ok(Comparison {
@@ -71,17 +77,6 @@ pub async fn verify(
         comparisons.extend(results.collect::<Vec<_>>().await);
     }
     Ok(comparisons)
-}
-
-async fn is_compacted(source: &Client, topic: &Topic) -> Result<bool, Error> {
-    let resource = ConfigResource::topic(&topic.name);
-    let settings = source.describe_configs(&resource).await;
-    let policy = settings
-        .map_err(Error::Source)?
-        .into_iter()
-        .find(|setting| setting.name == "cleanup.policy")
-        .and_then(|setting| setting.value);
-    Ok(policy.is_some_and(|policy| policy.contains("compact")))
 }
 
 /// Returns the offset from which each promoted partition has records of its own.
@@ -117,6 +112,9 @@ struct LogPair<'a> {
     source: Log<'a>,
     target: Log<'a>,
     is_compacted: bool,
+    /// Whether the source is a mirror, as it is after `reverse`. It then follows the target beyond
+    /// the promotion.
+    is_reversed: bool,
 }
 
 impl<'a> LogPair<'a> {
@@ -124,7 +122,7 @@ impl<'a> LogPair<'a> {
         source: &'a Client,
         target: &'a Client,
         partition: &'a TopicPartition,
-        is_compacted: bool,
+        source_settings: &Settings,
     ) -> LogPair<'a> {
         LogPair {
             source: Log {
@@ -137,7 +135,8 @@ impl<'a> LogPair<'a> {
                 partition,
                 to_error: Error::Target,
             },
-            is_compacted,
+            is_compacted: settings::is_compacted(source_settings),
+            is_reversed: settings::is_mirror(source_settings),
         }
     }
 
@@ -149,21 +148,28 @@ impl<'a> LogPair<'a> {
         };
         let source_end = self.source.end(ReadUncommitted).await?;
 
-        let mut range = 0..copied_end;
+        let target_start = self.target.start().await?;
+        let source_start = self.source.start().await?;
+        let mut range = source_start.max(target_start)..copied_end;
         for log in [self.source, self.target] {
             range.end = range.end.min(log.end(ReadCommitted).await?);
-            range.start = range.start.max(log.start().await?);
         }
         range.start = range.start.min(range.end);
 
         let mut comparator = Comparator::new(self.is_compacted);
-        let difference = if copied_end > source_end {
+        let mut difference = if copied_end > source_end {
             Some(Difference::BeyondSource(source_end))
         } else {
             self.find_difference(&range, &mut comparator).await?
         };
+
+        // No copier will bring the records that the source has beyond a promotion.
+        if promoted_at.is_some() && source_end > copied_end && !self.is_reversed {
+            difference.get_or_insert(Difference::BeyondPromotion(copied_end));
+        }
         Ok(Comparison {
             range,
+            not_retained: (target_start.min(source_end) - source_start).max(0),
             records: comparator.records,
             not_copied: (source_end - copied_end).max(0),
             difference,

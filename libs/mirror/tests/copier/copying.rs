@@ -6,6 +6,7 @@ use millrace_client::admin::{
     AlterConfig, CommittedOffset, ConfigResource, NewPartitions, TopicRef,
 };
 use millrace_mirror::State;
+use millrace_server::test_util::BackgroundBroker;
 use std::collections::BTreeMap;
 
 #[test]
@@ -146,6 +147,50 @@ fn recreated_source_stops_the_mirror() {
         let stopped = mirror(target).await.unwrap();
         assert!(stopped.reason().unwrap().contains("recreated"));
         assert_eq!(stopped.partitions[0].end_offset, Some(1));
+    });
+}
+
+#[test]
+fn mirror_resumes_after_a_copier_for_the_wrong_source() {
+    let broker = BackgroundBroker::start_with(&[]);
+    let wrong_source = client_of(&broker);
+    with_clusters(async |source, target| {
+        create_topic(source, 1).await;
+        create_topic(&wrong_source, 1).await;
+        let copier = start_copier(source, target);
+        wait_for_ends(target, &[0]).await;
+        drop(copier);
+
+        let copier = start_copier(&wrong_source, target);
+        wait_until("the mirror stops", async || {
+            mirror(target).await.unwrap().state() == State::Stopped
+        })
+        .await;
+        drop(copier);
+
+        produce(source, 0, 2).await.unwrap();
+        let _copier = start_copier(source, target);
+        wait_for_ends(target, &[2]).await;
+    });
+}
+
+#[test]
+fn deleted_topic_does_not_return_from_its_mirror() {
+    with_clusters(async |source, target| {
+        create_topic(source, 1).await;
+        let _copier = start_copier(source, target);
+        wait_for_ends(target, &[0]).await;
+        source
+            .delete_topics(&[TopicRef::Name(TOPIC.to_owned())])
+            .await
+            .unwrap();
+
+        let opposite = start_copier(target, source);
+        wait_until("the direction is reported", async || {
+            opposite.monitor.snapshot().errors > 2
+        })
+        .await;
+        assert_eq!(mirror(source).await, None);
     });
 }
 

@@ -28,15 +28,16 @@ pub fn with_clusters(test: impl AsyncFnOnce(&Client, &Client)) {
         ];
         BackgroundBroker::start_with(&settings.map(str::to_owned))
     });
-    let [source, target] = brokers.each_ref().map(|broker| {
-        Client::new(ClientConfig::new(
-            Address::parse_list(&broker.bootstrap).unwrap(),
-        ))
-    });
+    let [source, target] = brokers.each_ref().map(client_of);
 
     // With one thread, a copier sends nothing after it is dropped.
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(Box::pin(test(&source, &target)));
+}
+
+pub fn client_of(broker: &BackgroundBroker) -> Client {
+    let addresses = Address::parse_list(&broker.bootstrap).unwrap();
+    Client::new(ClientConfig::new(addresses))
 }
 
 /// A copier that stops when it is dropped.

@@ -35,6 +35,9 @@ fn promotion_copies_the_last_offsets_and_survives_a_new_copier() {
         let promoted = promote(source, target, &options(30)).await.unwrap();
         assert_eq!(promoted[0].partitions[0].promoted_at, Some(3));
 
+        let repeated = promote(source, target, &options(30)).await.unwrap();
+        assert_eq!(repeated[0].state(), State::Promoted);
+
         produce(source, 0, 1).await.unwrap();
         commit(source, "billing", 3).await;
         let copier = start_copier(source, target);
@@ -42,8 +45,8 @@ fn promotion_copies_the_last_offsets_and_survives_a_new_copier() {
             copier.monitor.snapshot().is_ready
         })
         .await;
-        let repeated = promote(source, target, &options(30)).await.unwrap();
-        assert_eq!(repeated[0].state(), State::Promoted);
+        let error = promote(source, target, &options(30)).await.unwrap_err();
+        assert!(error.to_string().contains("has written"), "{error}");
         assert_eq!(committed(target, "billing").await.unwrap().offset, 2);
 
         // This batch has the same producer ID and sequence numbers as the mirrored one.

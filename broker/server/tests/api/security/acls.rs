@@ -6,8 +6,8 @@ use crate::harness::{
     Broker, Client, batch, error, fetch_request, name, text, wait_for_coordinator,
 };
 use crate::{mirrors, share_groups};
-use millrace_metadata::acls::Operation::{Alter, Delete, Read, Write};
-use millrace_metadata::acls::ResourceType::{Group, Topic};
+use millrace_metadata::acls::Operation::{Alter, Create, Delete, Read, Write};
+use millrace_metadata::acls::ResourceType::{Cluster, Group, Topic};
 use millrace_wire::ErrorCode::{self, TopicAuthorizationFailed};
 use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
@@ -59,7 +59,7 @@ async fn acls_are_enforced_after_a_restart() {
 }
 
 #[tokio::test]
-async fn mirroring_needs_alter_write_and_delete() {
+async fn mirroring_needs_rights_on_the_topic_and_on_the_cluster() {
     let (broker, mut admin, mut alice) = start_with_topics().await;
     admin.create_topic("t", 1, &[]).await;
     let described = mirrors::describe(&mut alice).await;
@@ -83,6 +83,11 @@ async fn mirroring_needs_alter_write_and_delete() {
         TopicAuthorizationFailed
     );
     admin.allow("alice", Delete, Topic, "t").await;
+    assert_eq!(
+        mirrors::append(&mut alice, 0, &[]).await,
+        ErrorCode::ClusterAuthorizationFailed
+    );
+    admin.allow("alice", Create, Cluster, "kafka-cluster").await;
     assert_eq!(mirrors::append(&mut alice, 0, &[]).await, ErrorCode::None);
 }
 

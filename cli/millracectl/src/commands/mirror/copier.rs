@@ -34,7 +34,7 @@ pub struct Options {
     /// The number of replicas of the topics that the copier creates.
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// A setting for new topics, instead of the source's value. This option can be repeated.
+    /// A setting for new mirrors, instead of the source's value. This option can be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = input::parse_pair)]
     topic_config: Vec<(String, String)>,
     /// How often new topics, settings, group offsets and ACLs are copied.

@@ -57,12 +57,14 @@ pub async fn verify(options: VerifyOptions, session: &Session) -> Result<()> {
     let mut gaps = Gaps::default();
     let mut rows = Vec::new();
     let mut not_copied = 0;
+    let mut not_retained = 0;
     let mut differs = false;
     for (partition, result) in results {
         let Some(comparison) = gaps.take(&partition.to_string(), result) else {
             continue;
         };
         not_copied += comparison.not_copied;
+        not_retained += comparison.not_retained;
         differs |= comparison.difference.is_some();
         rows.push(fields! {
             topic: partition.topic,
@@ -71,6 +73,7 @@ pub async fn verify(options: VerifyOptions, session: &Session) -> Result<()> {
             to_offset: comparison.range.end,
             records: comparison.records,
             not_copied: comparison.not_copied,
+            not_retained: comparison.not_retained,
             difference: comparison.difference.map(|difference| difference.to_string()),
         });
     }
@@ -81,8 +84,14 @@ pub async fn verify(options: VerifyOptions, session: &Session) -> Result<()> {
             "warning: the target lacks the source's newest offsets, {not_copied} in total"
         ));
     }
+    if not_retained > 0 {
+        output::note(format!(
+            "warning: the target has deleted {not_retained} old offsets that the source still \
+             has; compare their retention"
+        ));
+    }
     gaps.finish()?;
     ensure!(!differs, "the target differs from the source");
-    output::note("No difference found.");
+    output::note("No difference found in the compared offsets.");
     Ok(())
 }

@@ -18,8 +18,8 @@ pub struct Options {
     topics: TopicOptions,
     #[command(flatten)]
     groups: GroupOptions,
-    /// How long to wait for the copier to catch up.
-    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    /// How long to wait for the copier to catch up, and for the source's consumers to leave.
+    #[arg(long, value_name = "DURATION", default_value = "60s")]
     #[arg(value_parser = input::parse_duration)]
     wait: Duration,
 }
