@@ -43,8 +43,8 @@ class Copier(Server):
 
         wait_until(f"{topics} are mirrored", are_mirroring, interval_s=0.5)
 
-    def promote(self):
-        run(self._command("promote", *self._source, "--wait", "60s", "--yes"))
+    def promote(self, *options):
+        run(self._command("promote", *self._source, "--yes", *options))
 
     def verify(self):
         """Fails unless the target has all records of the source. Returns the compared topics."""

@@ -2,7 +2,7 @@
 
 import subprocess
 import urllib.request
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
@@ -101,11 +101,10 @@ def test_running_producer_prevents_the_promotion(ctl, cluster, topic, both, targ
 
 
 def test_promotion_waits_for_a_consumers_commit(ctl, cluster, target, topic, both, target_only):
-    commit(cluster, topic, topic, 1)
-    member = open_consumer(cluster, topic, {"enable.auto.commit": False})
-    with copier(ctl, both, target_only), closing(member):
+    config = {"enable.auto.commit": False, "auto.offset.reset": "earliest"}
+    with copier(ctl, both, target_only), open_consumer(cluster, topic, config) as member:
         member.subscribe([topic])
-        consume(member, 2)
+        consume(member, 3)
         assert "still has members" in ctl.error_of(f"mirror promote {both} --wait 1s --yes")
 
         member.commit(asynchronous=False)
@@ -146,6 +145,7 @@ def test_verify_reports_each_kind_of_difference(ctl, target, topic, both):
 
     assert "does not have this partition" in difference()
     create_topic(target, topic, config=KEEP_FOREVER)
+    assert "does not follow" in difference()
     write(target, topic, [RECORDS[0], RECORDS[1] | {"timestamp": 2}])
     assert difference() == "the records at offset 1 differ in their timestamp"
     write(target, topic, RECORDS)

@@ -1,6 +1,6 @@
 //! Copies ACLs. They are only added, so an ACL that is deleted on the source stays on the target.
 
-use crate::{CopierConfig, Error, Selection};
+use crate::{CopierConfig, Error, Selection, State, status};
 use millrace_client::Client;
 use millrace_client::admin::{
     AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
@@ -8,6 +8,7 @@ use millrace_client::admin::{
 use std::collections::BTreeSet;
 use tracing::info;
 
+const ALL_USERS: &str = "User:*";
 const MAX_ACLS_PER_REQUEST: usize = 500;
 
 /// Creates the selected ACLs that the target lacks.
@@ -29,6 +30,24 @@ pub(crate) async fn copy(
         .map_err(Error::Target)?;
     let existing = BTreeSet::from_iter(existing);
     missing.retain(|acl| is_selected(acl, config) && !existing.contains(acl));
+    if missing.is_empty() {
+        return Ok(());
+    }
+
+    // Once applications use the target, its ACLs are its own. A copy could undo a revocation, or
+    // bring the denial with which the administrator has closed the source.
+    for topic in status(target, &config.topics).await? {
+        let may_be_promoted = topic
+            .partitions
+            .iter()
+            .any(|partition| matches!(partition.state, State::Promoted | State::Unavailable));
+        if may_be_promoted {
+            return Err(Error::Refused(format!(
+                "topic {} is promoted or unavailable; after a promotion, run without --acls",
+                topic.name
+            )));
+        }
+    }
 
     // Denials come first, so that a grant never takes effect without its exceptions.
     let (denials, grants): (Vec<_>, Vec<_>) = missing
@@ -49,10 +68,11 @@ fn is_selected(acl: &AclBinding, config: &CopierConfig) -> bool {
         return false;
     };
 
-    // A denial for all users also restricts the selected ones.
+    // A denial for all users also restricts the selected ones, and a grant for all users needs
+    // the denials of every user.
     let is_denial = entry.permission == AclPermission::Deny;
-    let denies_all_users = is_denial && entry.principal == "User:*";
-    if !denies_all_users && !principals.matches(&entry.principal) {
+    let is_exception = is_denial && (entry.principal == ALL_USERS || principals.matches(ALL_USERS));
+    if !is_exception && !principals.matches(&entry.principal) {
         return false;
     }
 

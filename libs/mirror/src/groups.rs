@@ -126,7 +126,7 @@ impl GroupCopier<'_> {
                 .map_err(Error::Source)?;
         }
         if let Some(ends) = self.final_ends {
-            check_finished(group, &wanted, ends)?;
+            self.check_finished(group, &wanted, ends).await?;
         }
 
         // Consumers commit leader epochs, and the copier does not.
@@ -178,6 +178,49 @@ impl GroupCopier<'_> {
         outcome
     }
 
+    /// Fails if a member on the source could still commit. The group would then repeat records.
+    ///
+    /// Members alone are no obstacle. Those of Kafka Streams, and static members, stay in their
+    /// group until the session timeout although they have stopped.
+    async fn check_finished(
+        &self,
+        group: &ListedGroup,
+        offsets: &Offsets,
+        ends: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<(), Error> {
+        if !has_members(group) {
+            return Ok(());
+        }
+
+        // A consumer may not have made its first commit yet.
+        let mut partitions = Vec::from_iter(offsets.keys().cloned());
+        if group.protocol_type == "consumer" {
+            let described = self
+                .source
+                .describe_group(&group.name)
+                .await
+                .map_err(Error::Source)?;
+            partitions.extend(
+                described
+                    .members
+                    .into_iter()
+                    .flat_map(|member| member.assignment),
+            );
+        }
+
+        let is_behind = partitions.iter().any(|tp| {
+            let offset = offsets.get(tp).map_or(0, |committed| committed.offset);
+            ends.get(tp).is_some_and(|&end| offset < end)
+        });
+        if is_behind {
+            return Err(Error::Lag(format!(
+                "group {} still has members on the source; stop them, or exclude the group",
+                group.name
+            )));
+        }
+        Ok(())
+    }
+
     /// Returns the group's offsets in the mirrored topics.
     async fn read(&self, client: &Client, group: &ListedGroup) -> Result<Offsets, ClientError> {
         let result = if is_share_group(group) {
@@ -224,27 +267,6 @@ impl GroupCopier<'_> {
             .await?;
         results.into_values().collect()
     }
-}
-
-/// Fails if a member on the source could still commit, because the group would then repeat records.
-///
-/// Members alone are no obstacle. Those of Kafka Streams, and static members, stay in their group
-/// until the session timeout although they have stopped.
-fn check_finished(
-    group: &ListedGroup,
-    offsets: &Offsets,
-    ends: &BTreeMap<TopicPartition, i64>,
-) -> Result<(), Error> {
-    let is_behind = offsets
-        .iter()
-        .any(|(tp, committed)| ends.get(tp).is_some_and(|&end| committed.offset < end));
-    if is_behind && has_members(group) {
-        return Err(Error::Lag(format!(
-            "group {} still has members on the source; stop them, or exclude the group",
-            group.name
-        )));
-    }
-    Ok(())
 }
 
 fn has_members(group: &ListedGroup) -> bool {

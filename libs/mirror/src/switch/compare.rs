@@ -63,9 +63,6 @@ pub(super) async fn complete_mirrors(
         );
     }
     described.retain(|_, mirrors| !mirrors.is_empty());
-    if described.is_empty() {
-        return Ok(EndOffsets::new());
-    }
 
     // The clients would otherwise move without a topic that is new, or that cannot be copied.
     let source_metadata = cluster::metadata(source).await.map_err(Error::Source)?;

@@ -21,8 +21,8 @@ use tracing::warn;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long the source must receive no record before a switch. A copier keeps up with a slow
-/// producer, so equal ends alone do not show that the producers have stopped.
+/// How long the source must receive no record or commit before a switch. A copier keeps up with a
+/// slow producer, so equal ends alone do not show that the producers have stopped.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// The topics to switch, and the groups whose offsets are copied once more before that.
@@ -173,8 +173,6 @@ async fn compare_and_copy_groups(
         return Ok(ends);
     }
 
-    sleep(QUIET_PERIOD).await;
-
     let topics = topic_names(&ends);
     let copier = GroupCopier {
         source,
@@ -185,16 +183,30 @@ async fn compare_and_copy_groups(
         shard: Shard::default(),
         final_ends: Some(&ends),
     };
-    let mut failures = copier.copy(&mut CopiedOffsets::new()).await?;
+    let before = copy_all_groups(&copier).await?;
+    sleep(QUIET_PERIOD).await;
+
+    // A consumer that assigns its own partitions is not a member, so only its commits reveal it.
+    for (group, offsets) in copy_all_groups(&copier).await? {
+        if !offsets.is_empty() && before.get(&group) != Some(&offsets) {
+            return Err(Error::Lag(format!(
+                "group {group} still commits on the source; stop it, or exclude it"
+            )));
+        }
+    }
+    check_source_ends(source, &ends).await?;
+    Ok(ends)
+}
+
+async fn copy_all_groups(copier: &GroupCopier<'_>) -> Result<CopiedOffsets, Error> {
+    let mut copied = CopiedOffsets::new();
+    let mut failures = copier.copy(&mut copied).await?;
     match failures.pop_first() {
         Some((_, error)) if error.is_retriable() => Err(error),
         Some((group, error)) => Err(Error::Refused(format!(
             "cannot copy the offsets of group {group}: {error}"
         ))),
-        None => {
-            check_source_ends(source, &ends).await?;
-            Ok(ends)
-        }
+        None => Ok(copied),
     }
 }
 

@@ -12,8 +12,8 @@ pub enum Difference {
     MissingPartition,
     #[error("the target continues beyond the source's end, which is offset {0}")]
     BeyondSource(i64),
-    #[error("the source continues beyond the promotion, which was at offset {0}")]
-    BeyondPromotion(i64),
+    #[error("the source continues from offset {0}, and the target does not follow it")]
+    NotFollowed(i64),
     #[error("only the source has a record at offset {0}")]
     OnlyOnSource(i64),
     #[error("only the target has a record at offset {0}")]

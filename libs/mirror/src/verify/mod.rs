@@ -11,7 +11,7 @@ mod reader;
 pub use compare::Difference;
 
 use crate::settings::{self, Settings};
-use crate::{Error, Selection, State, topic_status};
+use crate::{Error, PartitionStatus, Selection, State, topic_status};
 use compare::Comparator;
 use futures_util::{StreamExt as _, stream};
 use millrace_client::consumer::Isolation::{self, ReadCommitted, ReadUncommitted};
@@ -53,7 +53,7 @@ pub async fn verify(
     for original in &originals {
         original.check().map_err(Error::Source)?;
         let copy = copies.iter().find(|copy| copy.name == original.name);
-        let promotions = &promotion_offsets(target, copy).await?;
+        let statuses = &mirror_statuses(target, copy).await?;
         let source_settings = &all_settings[&original.name]
             .clone()
             .map_err(Error::Source)?;
@@ -64,7 +64,7 @@ pub async fn verify(
             let exists = copy.is_some_and(|copy| (id as usize) < copy.partitions.len());
             let result = if exists {
                 let logs = LogPair::new(source, target, &partition, source_settings);
-                logs.compare(promotions.get(&id).copied()).await
+                logs.compare(statuses.get(&id)).await
             } else {
                 Ok(Comparison {
                     difference: Some(Difference::MissingPartition),
@@ -79,32 +79,27 @@ pub async fn verify(
     Ok(comparisons)
 }
 
-/// Returns the offset from which each promoted partition has records of its own.
-async fn promotion_offsets(
+/// Returns the status of each partition, or none if the topic has never been a mirror.
+async fn mirror_statuses(
     target: &Client,
     copy: Option<&Topic>,
-) -> Result<BTreeMap<i32, i64>, Error> {
+) -> Result<BTreeMap<i32, PartitionStatus>, Error> {
     let Some(copy) = copy else {
         return Ok(BTreeMap::new());
     };
     let topic = topic_status(target, copy).await?;
 
-    let mut offsets = BTreeMap::new();
-    for status in topic.iter().flat_map(|topic| &topic.partitions) {
-        match (status.state, status.promoted_at) {
-            (State::Promoted, Some(offset)) => {
-                offsets.insert(status.partition, offset);
-            }
-            (State::Unavailable, _) => {
-                return Err(Error::Refused(format!(
-                    "partition {}-{} is unavailable on the target",
-                    copy.name, status.partition
-                )));
-            }
-            _ => {}
+    let mut statuses = BTreeMap::new();
+    for status in topic.into_iter().flat_map(|topic| topic.partitions) {
+        if status.state == State::Unavailable {
+            return Err(Error::Refused(format!(
+                "partition {}-{} is unavailable on the target",
+                copy.name, status.partition
+            )));
         }
+        statuses.insert(status.partition, status);
     }
-    Ok(offsets)
+    Ok(statuses)
 }
 
 /// One partition on both clusters.
@@ -140,9 +135,9 @@ impl<'a> LogPair<'a> {
         }
     }
 
-    async fn compare(&self, promoted_at: Option<i64>) -> Result<Comparison, Error> {
+    async fn compare(&self, status: Option<&PartitionStatus>) -> Result<Comparison, Error> {
         // The target is asked first, so that a running copier cannot make it seem to be ahead.
-        let copied_end = match promoted_at {
+        let copied_end = match status.and_then(|status| status.promoted_at) {
             Some(offset) => offset,
             None => self.target.end(ReadUncommitted).await?,
         };
@@ -163,9 +158,10 @@ impl<'a> LogPair<'a> {
             self.find_difference(&range, &mut comparator).await?
         };
 
-        // No copier will bring the records that the source has beyond a promotion.
-        if promoted_at.is_some() && source_end > copied_end && !self.is_reversed {
-            difference.get_or_insert(Difference::BeyondPromotion(copied_end));
+        // Lag is no difference, but only a partition that follows the source can catch up.
+        let follows = status.is_some_and(|status| status.state == State::Mirroring);
+        if !follows && source_end > copied_end && !self.is_reversed {
+            difference.get_or_insert(Difference::NotFollowed(copied_end));
         }
         Ok(Comparison {
             range,

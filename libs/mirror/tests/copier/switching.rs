@@ -85,6 +85,30 @@ fn selected_topic_without_a_mirror_blocks_the_promotion() {
         let error = promote(source, target, &options(0)).await.unwrap_err();
         assert!(error.to_string().contains("payments"), "{error}");
         assert_read_only(target).await;
+
+        force_promote(target, &Selection::all()).await.unwrap();
+        let error = promote(source, target, &options(0)).await.unwrap_err();
+        assert!(error.to_string().contains("payments"), "{error}");
+    });
+}
+
+#[test]
+fn commits_without_members_block_the_promotion() {
+    with_clusters(async |source, target| {
+        copy_three_records(source, target).await;
+        commit(source, "billing", 1).await;
+        let commit_after_first_copy = async {
+            wait_until("the offset is copied", async || {
+                committed(target, "billing").await.is_some()
+            })
+            .await;
+            commit(source, "billing", 2).await;
+        };
+
+        let options = options(0);
+        let (result, ()) = tokio::join!(promote(source, target, &options), commit_after_first_copy);
+        let error = result.unwrap_err();
+        assert!(error.to_string().contains("still commits"), "{error}");
     });
 }
 

@@ -1,0 +1,40 @@
+"""`mirror run --acls`, between two secured clusters."""
+
+import pytest
+from confluent_kafka.admin import AclBindingFilter, AdminClient
+from harness import wait_until
+from harness.clients import TIMEOUT_S, create_topic
+from harness.faults import COPIER_INTERRUPTED
+from harness.mirror import Copier
+from harness.security import SecuredCluster, acl, create_acls
+
+OPTIONS = ["--acls", "User:.*", "--exclude-acls", "User:bob", "--sync-interval", "200ms"]
+
+
+def topic_acls(cluster):
+    admin = AdminClient(cluster.client_config())
+    selection = AclBindingFilter("TOPIC", "orders", "ANY", None, None, "ANY", "ANY")
+    return set(admin.describe_acls(selection).result(TIMEOUT_S))
+
+
+@pytest.mark.expect_warnings(*COPIER_INTERRUPTED)
+def test_grants_are_copied_with_their_exceptions_until_a_promotion(start_cluster, tmp_path):
+    source = start_cluster(SecuredCluster)
+    target = start_cluster(SecuredCluster)
+    for topic in ("orders", "payments"):
+        create_topic(source, topic)
+    original = {
+        acl("*", "TOPIC", "orders", "ALL"),
+        acl("bob", "TOPIC", "orders", "ALL", permission="DENY"),
+    }
+    create_acls(source, *original)
+
+    clusters = source.client_config(), target.client_config()
+    with Copier(tmp_path / "copier", *clusters, options=OPTIONS) as copier:
+        copier.wait_until_mirroring("orders", "payments")
+        wait_until("the ACLs are copied", lambda: topic_acls(target) == original)
+
+        copier.promote("--exclude-topics", "payments")
+        create_acls(source, acl("*", "TOPIC", "orders", "WRITE", permission="DENY"))
+        wait_until("the copier refuses the new ACL", lambda: "without --acls" in copier.log())
+        assert topic_acls(target) == original
