@@ -56,7 +56,7 @@ ln -s ../millrace/bin "$root/opt/kafka/bin"
 # millrace-tools selects the tool by the name it is invoked as. bin/run-tool would need a shell,
 # which the image lacks.
 for tool in bin/*.sh; do
-    [[ $tool == bin/millrace-gateway.sh ]] || ln -s millrace-tools "$bin/$(basename "$tool")"
+    [[ $(readlink "$tool") != run-tool ]] || ln -s millrace-tools "$bin/$(basename "$tool")"
 done
 cp config/image/server.properties "$root/etc/millrace/server.properties"
 # All but the operator verify other systems' certificates against the system roots. The

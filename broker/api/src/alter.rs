@@ -253,11 +253,12 @@ pub(super) fn config_mutations(ctx: &RequestContext, bytes: usize) -> f64 {
 
 /// Removes the changes that only ask this broker to reload certificates, and returns their listeners.
 fn take_reloads(ctx: &RequestContext, alteration: &mut ConfigAlteration) -> BTreeSet<String> {
+    let is_for_this_node = alteration.name.parse::<i32>() == Ok(ctx.broker.id());
     let (ConfigChanges::Incremental(list) | ConfigChanges::Replace(list)) = &mut alteration.changes;
     let mut listeners = BTreeSet::new();
     list.retain(|(name, change)| {
         let listener = match change {
-            ConfigChange::Set(value) if !alteration.name.is_empty() => {
+            ConfigChange::Set(value) if is_for_this_node => {
                 ctx.broker.static_config.listener_to_reload(name, value)
             }
             _ => None,
@@ -365,7 +366,10 @@ fn plan_broker(
                     "Broker resource name '{name}' is not a numeric broker ID."
                 ))
             })?;
-            if id != node_id {
+            // A controller also changes the configs of other nodes, which may be down.
+            let is_registered = ctx.broker.metadata.image().brokers.contains_key(&id);
+            let acts_for_node = ctx.caller.is_on_controller_listener && is_registered;
+            if id != node_id && !acts_for_node {
                 return Err(invalid_request(&format!(
                     "This is broker {node_id}; send config changes for broker {name} to that \
                      broker."
@@ -385,15 +389,21 @@ fn plan_broker(
     let altered = settings
         .alter(alteration.changes.list(), level)
         .map_err(broker_config_error)?;
-    altered
-        .check(&ctx.broker.static_config)
-        .map_err(broker_config_error)?;
 
     let stored = |resource: &ConfigResource, level| {
         let pairs = image.configs(resource).into_iter().flat_map(pairs);
         DynamicSettings::from_stored(pairs, level).0
     };
     let current = stored(&resource, level);
+    let checked = match &resource {
+        ConfigResource::Broker(id) if *id != ctx.broker.id() => {
+            check_cordons_nothing_new(&current, &altered)?;
+            altered.check_bounds(&ctx.broker.static_config)
+        }
+        _ => altered.check(&ctx.broker.static_config),
+    };
+    checked.map_err(broker_config_error)?;
+
     let cluster = stored(&ConfigResource::AllBrokers, DynamicLevel::Cluster);
     // A cluster-wide default must also be safe for brokers that have no settings of their own.
     let none = DynamicSettings::default();
@@ -408,6 +418,20 @@ fn plan_broker(
 
     let after = owned(altered.iter());
     Ok((resource, before, after))
+}
+
+/// Only a broker knows its log directories, so a controller can only uncordon them (KIP-1066).
+fn check_cordons_nothing_new(
+    current: &DynamicSettings,
+    altered: &DynamicSettings,
+) -> Result<(), ApiError> {
+    let before = BTreeSet::from_iter(current.cordoned_log_dirs());
+    let after = BTreeSet::from_iter(altered.cordoned_log_dirs());
+    if after.is_subset(&before) {
+        return Ok(());
+    }
+    let reason = "A controller cannot add to cordoned.log.dirs; send this change to the broker.";
+    Err(ApiError::new(ErrorCode::InvalidConfig, reason))
 }
 
 fn plan_group(

@@ -1,6 +1,6 @@
 //! ApiVersions: reports the supported APIs and versions, derived from [`SERVED`].
 
-use super::{Broker, Reply, RequestContext, SERVED, code, text};
+use super::{Broker, Reply, RequestContext, SERVED, SERVED_BY_CONTROLLERS, code, text};
 use millrace_config::name_limits;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::features::{Feature, SUPPORTED, max_level};
@@ -25,6 +25,7 @@ pub async fn handle(
 ) -> Reply<ApiVersionsResponse> {
     Reply::Response(respond(
         &ctx.broker,
+        ctx.caller.is_on_controller_listener,
         ctx.version,
         &request,
         &ctx.caller.software,
@@ -35,6 +36,7 @@ pub async fn handle(
 /// also used before authentication.
 pub fn respond(
     broker: &Broker,
+    is_controller_listener: bool,
     version: i16,
     request: &ApiVersionsRequest,
     software: &OnceLock<(String, String)>,
@@ -71,6 +73,7 @@ pub fn respond(
     response.api_keys = SERVED
         .iter()
         .filter(|api| !api.is_extension())
+        .filter(|api| !is_controller_listener || SERVED_BY_CONTROLLERS.contains(api))
         .map(|api| entry(*api))
         .collect();
     if version >= FIRST_VERSION_WITH_FEATURES {

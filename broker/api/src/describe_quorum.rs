@@ -134,7 +134,7 @@ fn replica(
     state
 }
 
-/// Returns the voters' client endpoints, since there is no separate controller listener.
+/// Returns each voter's controller listener if that serves clients, and else its other listeners.
 fn nodes(image: &MetadataImage, topics: &[TopicData]) -> Vec<Node> {
     let brokers = topics
         .iter()
@@ -144,7 +144,11 @@ fn nodes(image: &MetadataImage, topics: &[TopicData]) -> Vec<Node> {
     let node = |broker: &std::sync::Arc<metadata::Broker>| {
         let mut node = Node::default();
         node.node_id = BrokerId(broker.id);
-        let listeners = broker.endpoints.iter().map(|endpoint| {
+        let endpoints = match &broker.peer {
+            Some(peer) if broker.endpoints.contains(peer) => std::slice::from_ref(peer),
+            _ => broker.endpoints.as_slice(),
+        };
+        let listeners = endpoints.iter().map(|endpoint| {
             let mut listener = Listener::default();
             listener.name = text(&*endpoint.listener);
             listener.host = text(&*endpoint.host);

@@ -25,9 +25,12 @@ mod broker;
 mod config_rules;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
+mod controller_listener;
 mod create_acls;
+mod create_delegation_token;
 mod create_partitions;
 mod create_topics;
+mod delegation_tokens;
 mod delete_acls;
 mod delete_groups;
 mod delete_records;
@@ -39,6 +42,7 @@ mod describe_balancer;
 mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
+mod describe_delegation_token;
 mod describe_groups;
 mod describe_log_dirs;
 mod describe_mirrors;
@@ -51,6 +55,7 @@ mod describe_user_scram_credentials;
 mod disable_tiering;
 mod elect_leaders;
 mod end_txn;
+mod expire_delegation_token;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
@@ -86,6 +91,7 @@ mod push_telemetry;
 mod raft_commands;
 mod release_principal;
 mod remove_raft_voter;
+mod renew_delegation_token;
 mod response_errors;
 mod response_frame;
 mod sasl_authenticate;
@@ -109,6 +115,8 @@ mod work;
 mod write_txn_markers;
 
 pub use broker::{Broker, BrokerParts};
+pub use controller_listener::SERVED_BY_CONTROLLERS;
+pub use delegation_tokens::remove_expired_tokens;
 pub use fetch::ReadAhead;
 pub use memory::{MemoryPools, request_cost};
 pub use produce::DeferredAppends;
@@ -144,6 +152,7 @@ const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Caller {
     /// The name of the listener that accepted the connection.
     pub listener: Arc<str>,
+    pub is_on_controller_listener: bool,
     pub address: SocketAddr,
     /// The client's principal, and what it may do.
     pub access: Access,
@@ -265,6 +274,12 @@ pub fn serve(
         Ok(api) => api,
         Err(error) => return close(error.to_string()),
     };
+    if caller.is_on_controller_listener
+        && let Err(reason) = controller_listener::admit(broker, caller, api)
+    {
+        return close(reason);
+    }
+
     let version = header.api_version;
     let correlation_id = header.correlation_id;
     if !api.versions().contains(&version) {

@@ -163,6 +163,13 @@ apis! {
     SaslAuthenticate: SaslAuthenticateRequest => sasl_authenticate, [none()];
     CreatePartitions: CreatePartitionsRequest => create_partitions after metadata_barrier,
         [handler(Alter, Topic)];
+    CreateDelegationToken: CreateDelegationTokenRequest => create_delegation_token,
+        [handler(CreateTokens, User)];
+    RenewDelegationToken: RenewDelegationTokenRequest => renew_delegation_token, [none()];
+    ExpireDelegationToken: ExpireDelegationTokenRequest => expire_delegation_token, [none()];
+    DescribeDelegationToken: DescribeDelegationTokenRequest =>
+        describe_delegation_token after metadata_barrier,
+        [handler(Describe, DelegationToken), handler(DescribeTokens, User)];
     DeleteGroups: DeleteGroupsRequest => delete_groups, [handler(Delete, Group)];
     ElectLeaders: ElectLeadersRequest => elect_leaders after metadata_barrier,
         [request(Alter, Cluster)];
@@ -189,7 +196,8 @@ apis! {
         [request(Alter, Cluster)];
     DescribeQuorum: DescribeQuorumRequest => describe_quorum, [request(Describe, Cluster)];
     UpdateFeatures: UpdateFeaturesRequest => update_features, [request(Alter, Cluster)];
-    DescribeCluster: DescribeClusterRequest => describe_cluster, [handler(Describe, Cluster)];
+    DescribeCluster: DescribeClusterRequest => describe_cluster,
+        [handler(Describe, Cluster), handler(Alter, Cluster)];
     DescribeProducers: DescribeProducersRequest => describe_producers, [handler(Read, Topic)];
     UnregisterBroker: UnregisterBrokerRequest => unregister_broker after metadata_barrier,
         [request(Alter, Cluster)];

@@ -9,7 +9,7 @@ use super::sources::{ConfigSources, ParsedSources};
 use super::topic::{TopicConfig, TopicSettings};
 use super::value::Value;
 use super::{ConfigErrors, ConfigWarning, table};
-use millrace_tls::TlsSettings;
+use millrace_tls::{Password, TlsSettings};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -27,7 +27,8 @@ macro_rules! broker_config {
             pub node_id: i32,
             /// The client listeners. Empty only on a dedicated controller.
             pub listeners: Vec<Listener>,
-            /// The settings of each client listener, by name.
+            /// The settings of each client listener, by name. This includes the controller listener
+            /// if it may serve clients.
             pub listener_settings: BTreeMap<String, ListenerSettings>,
             /// The entries of `listeners` reserved for inter-broker traffic by
             /// `controller.listener.names`, in that setting's order.
@@ -110,6 +111,10 @@ broker_config! {
     allow_everyone_if_no_acl_found: bool = "allow.everyone.if.no.acl.found";
     authentication_timeout_ms: u64 = "millrace.authentication.timeout.ms";
     connection_failed_authentication_delay_ms: u64 = "connection.failed.authentication.delay.ms";
+    delegation_token_secret_key: Option<Password> = "delegation.token.secret.key";
+    delegation_token_expiry_check_interval_ms: u64 = "delegation.token.expiry.check.interval.ms";
+    delegation_token_expiry_time_ms: i64 = "delegation.token.expiry.time.ms";
+    delegation_token_max_lifetime_ms: i64 = "delegation.token.max.lifetime.ms";
     quota_window_num: i32 = "quota.window.num";
     quota_window_size_seconds: i32 = "quota.window.size.seconds";
     controller_quota_window_num: i32 = "controller.quota.window.num";
@@ -209,6 +214,7 @@ broker_config! {
     raft_tick_ms: u64 = "millrace.raft.tick.ms";
     liveness_timeout_ms: u64 = "millrace.liveness.timeout.ms";
     peer_keepalive_ms: u64 = "millrace.peer.keepalive.ms";
+    controller_admin_enabled: Option<bool> = "millrace.controller.admin.enabled";
     peer_allow_plaintext: bool = "millrace.peer.allow.plaintext";
     peer_allow_unauthenticated: bool = "millrace.peer.allow.unauthenticated";
     peer_timeout_ms: u64 = "millrace.peer.timeout.ms";
@@ -274,6 +280,12 @@ impl Field for String {
             Value::Text(value) => Some(value),
             _ => None,
         }
+    }
+}
+
+impl Field for Password {
+    fn read(value: Option<Value>) -> Option<Password> {
+        String::read(value).map(Password)
     }
 }
 

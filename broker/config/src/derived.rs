@@ -267,6 +267,15 @@ impl<'a> SettingsReader<'a> {
         let position =
             |listener: &Listener| controllers.iter().position(|name| *name == listener.name);
         peers.sort_by_key(position);
+        if derived.is_controller
+            && let Some(listener) = peers.first()
+            && let Some(settings) = per_listener::derive_for_controller(self, listener)
+        {
+            derived
+                .listener_settings
+                .insert(listener.name.clone(), settings);
+        }
+
         let (for_peers, advertised) = match self.static_value("advertised.listeners") {
             Some(_) => self.advertised(&map, &client, &controllers),
             None => (Vec::new(), client.clone()),

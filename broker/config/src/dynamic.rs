@@ -112,14 +112,25 @@ impl DynamicSettings {
 
     /// Checks the settings against the bounds in this broker's static configuration.
     pub fn check(&self, broker: &BrokerConfig) -> Result<(), DynamicConfigError> {
-        let cordoned = table::broker_setting(cordon::SETTING).and_then(|row| self.0.get(row));
-        if let Some(Value::List(cordoned)) = cordoned {
-            cordon::check(&cordoned, &broker.log_dirs).map_err(|reason| InvalidValue::Value {
-                name: cordon::SETTING,
-                value: cordoned.join(","),
-                reason,
-            })?;
+        let cordoned = self.cordoned_log_dirs();
+        cordon::check(&cordoned, &broker.log_dirs).map_err(|reason| InvalidValue::Value {
+            name: cordon::SETTING,
+            value: cordoned.join(","),
+            reason,
+        })?;
+        self.check_bounds(broker)
+    }
+
+    /// Returns the entries of `cordoned.log.dirs`.
+    pub fn cordoned_log_dirs(&self) -> Vec<String> {
+        match table::broker_setting(cordon::SETTING).and_then(|row| self.0.get(row)) {
+            Some(Value::List(cordoned)) => cordoned,
+            _ => Vec::new(),
         }
+    }
+
+    /// Like [`DynamicSettings::check`], but without the log directories.
+    pub fn check_bounds(&self, broker: &BrokerConfig) -> Result<(), DynamicConfigError> {
         for (name, min, max) in BOUNDED.iter().copied() {
             let set = table::broker_setting(name).and_then(|row| self.0.get(row));
             let Some(Value::Number(set)) = set else {

@@ -9,7 +9,7 @@ use super::setting::Setting;
 use super::value::Value;
 use super::{ConfigProblem, table, tls};
 use millrace_sasl::Mechanism;
-use millrace_tls::{PrincipalMappingRules, TlsSettings};
+use millrace_tls::{ClientAuth, PrincipalMappingRules, TlsSettings};
 
 const PREFIX: &str = "listener.name.";
 pub(super) const SUPER_USERS: &str = "super.users";
@@ -26,6 +26,16 @@ pub struct ListenerSettings {
     /// The listener's own limits, which apply in addition to those of the broker.
     pub max_connections: Option<usize>,
     pub max_connection_creation_rate: Option<i32>,
+    /// Whether this is the controller listener, which serves only administration (KIP-919).
+    pub is_controller: bool,
+}
+
+impl ListenerSettings {
+    /// Returns true if every client must log in, with SASL or with a certificate.
+    pub fn requires_login(&self) -> bool {
+        let client_auth = self.tls.as_ref().map(|tls| tls.client_auth);
+        self.sasl.is_some() || client_auth == Some(ClientAuth::Required)
+    }
 }
 
 /// Identifies a per-listener value.
@@ -221,6 +231,22 @@ pub(super) fn derive(reader: &mut SettingsReader<'_>, listener: &Listener) -> Li
         settings.sasl = Some(sasl::derive(&mut reader));
     }
     settings
+}
+
+/// Derives the settings with which the controller listener serves clients, if it may do so. Its
+/// logins are read only on request, because the brokers need none.
+pub(super) fn derive_for_controller(
+    reader: &mut SettingsReader<'_>,
+    listener: &Listener,
+) -> Option<ListenerSettings> {
+    let may_serve = match reader.value("millrace.controller.admin.enabled") {
+        Some(Value::Boolean(is_enabled)) => is_enabled,
+        _ => listener.protocol == crate::SecurityProtocol::Plaintext,
+    };
+    may_serve.then(|| ListenerSettings {
+        is_controller: true,
+        ..derive(reader, listener)
+    })
 }
 
 fn super_users(reader: &mut ListenerReader<'_, '_>) -> Vec<String> {

@@ -109,6 +109,8 @@ fn oauth(
         reader.report_missing(JWKS_URL, message);
         return None;
     };
+    require_expected_claims(reader);
+
     let millis = |setting| Duration::from_millis(reader.number(setting));
     Some(ValidatorSettings {
         jwks_url,
@@ -123,6 +125,27 @@ fn oauth(
         retry_backoff_max: millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
         tls: issuer_tls(&module.map(|module| module.options).unwrap_or_default()),
     })
+}
+
+/// As in Kafka 4.4, a token's issuer and audience are verified unless a setting waives that.
+fn require_expected_claims(reader: &mut ListenerReader<'_, '_>) {
+    for (expected, waiver) in [
+        (
+            "sasl.oauthbearer.expected.issuer",
+            "sasl.oauthbearer.allow.unverified.issuer",
+        ),
+        (
+            "sasl.oauthbearer.expected.audience",
+            "sasl.oauthbearer.allow.unverified.audience",
+        ),
+    ] {
+        let is_missing = reader.text(expected).is_none_or(|value| value.is_empty());
+        let is_waived = reader.text(waiver).as_deref() == Some("true");
+        if is_missing && !is_waived {
+            let message = format!("set it, or accept any value with {waiver}=true");
+            reader.report_missing(expected, &message);
+        }
+    }
 }
 
 /// As in Kafka, the CAs of the issuer's HTTPS endpoint are options of the login module.

@@ -8,6 +8,7 @@ use super::owners::OwnerRecord;
 use super::quotas::{EntityQuotas, QuotasChanged};
 use super::remote::{self, RemoteChanged, RemoteStorageState, RemoteTopic};
 use super::scram::ScramChanged;
+use super::tokens::{DelegationToken, TokensChanged};
 use super::{BrokerId, Requester, Rewind, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
     )]
     pub kind: Option<ChangeKind>,
     #[prost(message, optional, tag = "100")]
@@ -71,6 +72,8 @@ pub enum ChangeKind {
     TopicPinChanged(TopicPinChanged),
     #[prost(message, tag = "28")]
     RemoteChanged(RemoteChanged),
+    #[prost(message, tag = "29")]
+    TokensChanged(TokensChanged),
 }
 
 impl ChangeKind {
@@ -117,6 +120,7 @@ impl ChangeKind {
             | ChangeKind::UncleanLeaderElected(_)
             | ChangeKind::AclsChanged(_)
             | ChangeKind::ScramChanged(_)
+            | ChangeKind::TokensChanged(_)
             | ChangeKind::BrokerStatesChanged(_)
             | ChangeKind::TopicPinChanged(_)
             | ChangeKind::RemoteChanged(_) => MillraceVersion::Base.level(),
@@ -182,6 +186,8 @@ pub struct BrokerRecord {
     /// The node's `millrace.memory.bytes`.
     #[prost(uint64, tag = "12")]
     pub memory_bytes: u64,
+    #[prost(bool, tag = "13")]
+    pub has_authorizer: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -387,6 +393,8 @@ pub struct MetadataSnapshot {
     /// The objects that each tenant owns, by principal.
     #[prost(btree_map = "string, message", tag = "25")]
     pub owners: BTreeMap<String, OwnerRecord>,
+    #[prost(message, repeated, tag = "26")]
+    pub tokens: Vec<DelegationToken>,
     /// Metadata replicas that a cluster recovery declared permanently lost. They may never rejoin.
     #[prost(uint64, repeated, tag = "40")]
     pub fenced_replicas: Vec<u64>,

@@ -22,7 +22,7 @@ use super::reader::{FrameReader, IncomingFrame, ReadError};
 use super::rpc::RpcResponder;
 use super::secure::{self, PeerStream};
 use super::settings::PeerAddress;
-use super::{BrokerId, Lane, messages, monitor};
+use super::{BrokerId, Lane, clients, messages, monitor};
 
 /// Maximum number of connections that have not authenticated yet. Further connections are closed
 /// immediately, and a real broker will dial again.
@@ -70,6 +70,8 @@ enum AcceptError {
     Stopped,
     #[error("the connection was only a discovery probe")]
     Probe,
+    #[error("the connection was handed to the client listener")]
+    Client,
 }
 
 pub(super) async fn accept_loop(context: Arc<PeerContext>, listener: TcpListener) {
@@ -103,7 +105,7 @@ pub(super) async fn accept_loop(context: Arc<PeerContext>, listener: TcpListener
             drop(permit);
             match result {
                 Ok((connection, reader)) => serve_connection(connection, reader).await,
-                Err(AcceptError::Stopped | AcceptError::Probe) => {}
+                Err(AcceptError::Stopped | AcceptError::Probe | AcceptError::Client) => {}
                 // The dialer logs its own reason. Most likely it timed out while this broker was
                 // starting.
                 Err(AcceptError::Handshake(HandshakeError::Closed)) => {
@@ -202,6 +204,16 @@ async fn run_handshake(
     context: &Arc<PeerContext>,
     stream: TcpStream,
 ) -> Result<(InboundGuard, PeerStream, FrameMac), AcceptError> {
+    let client_queue = context.clients.lock().clone();
+    if let Some(queue) = client_queue {
+        let is_client = clients::is_client(&stream, context.settings.tls.is_some()).await;
+        if is_client.map_err(HandshakeError::from)? {
+            // Waiting for room would let clients use up the brokers' places for handshakes.
+            let _ = queue.try_send(stream);
+            return Err(AcceptError::Client);
+        }
+    }
+
     stream.set_nodelay(true)?;
     let from = stream.peer_addr().ok();
     let mut stream = match &context.settings.tls {

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
-use tokio::sync::Notify;
+use tokio::net::TcpStream;
+use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -36,6 +37,8 @@ pub(super) struct PeerContext {
     pub(super) link_changed: Notify,
     pub(super) dials: Pacer,
     pub(super) slow_redials: Pacer,
+    /// Takes the connections of Kafka clients, once this node serves them.
+    pub(super) clients: Mutex<Option<mpsc::Sender<TcpStream>>>,
     peers: RwLock<BTreeMap<BrokerId, Arc<Peer>>>,
     log_limiter: LogLimiter,
     /// Deduplicates log lines about failed inbound handshakes.
@@ -70,6 +73,7 @@ impl PeerContext {
             link_changed: Notify::new(),
             dials: Pacer::new(DIAL_INTERVAL),
             slow_redials: Pacer::new(SLOW_REDIAL_INTERVAL),
+            clients: Mutex::default(),
             peers: RwLock::default(),
             log_limiter: LogLimiter::default(),
             logged_errors: LogDeduplicator::default(),

@@ -32,6 +32,11 @@ pub enum HandshakeError {
     TimedOut,
     #[error("the peer does not speak the inter-broker protocol: its first bytes are {0:02x?}")]
     NotABroker([u8; 4]),
+    #[error(
+        "the peer seems to be a Kafka client, which only a controller that has finished starting \
+         can serve on this listener (millrace.controller.admin.enabled)"
+    )]
+    KafkaClient,
     #[error("handshake part of {0} bytes exceeds the limit of {MAX_PART_BYTES}")]
     TooLong(usize),
     #[error("{0}")]
@@ -365,6 +370,7 @@ async fn expect_magic<S: AsyncRead + Unpin>(
         [secure::HANDSHAKE | secure::ALERT, secure::MAJOR_VERSION, ..] => {
             Err(HandshakeError::PeerRequiresTls)
         }
+        [0, ..] => Err(HandshakeError::KafkaClient),
         other => Err(HandshakeError::NotABroker(other)),
     }
 }

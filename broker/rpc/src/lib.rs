@@ -45,7 +45,7 @@
 //! With [`PeerTls`], all of this runs inside a mutually authenticated TLS 1.3 session
 //! (`secure.rs`). The proofs are bound to that session, and the MAC is 16 zero bytes because TLS
 //! already protects integrity. A broker must then both know the secret and present a certificate
-//! for its host.
+//! for its host. The dialer offers the ALPN protocol `millrace-peers` (`clients.rs`).
 //!
 //! **Evolving the protocol:** a hello consists of tagged fields. Unknown fields are skipped, as are
 //! any bytes after the nonces, so a release can add to either without a new version. A new frame
@@ -75,8 +75,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft::eraftpb::Message;
-use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -84,6 +84,7 @@ use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_tls::Certificates;
 
 mod accept;
+mod clients;
 mod context;
 mod cursor;
 mod detector;
@@ -132,7 +133,7 @@ pub type BrokerId = i32;
 const MAX_BROKERS: usize = 4096;
 
 /// The protocol versions that this release supports.
-const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 3, max: 3 };
+const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 4, max: 4 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {
@@ -249,6 +250,14 @@ impl Peers {
             let accepting = accept::accept_loop(self.context.clone(), listener);
             self.context.tasks.spawn(accepting);
         }
+    }
+
+    /// Starts handing over the connections that Kafka clients open to the inter-broker listener.
+    /// They are neither read from nor authenticated.
+    pub fn accept_clients(&self) -> mpsc::Receiver<TcpStream> {
+        let (sender, receiver) = mpsc::channel(clients::MAX_WAITING);
+        *self.context.clients.lock() = Some(sender);
+        receiver
     }
 
     /// Sets the other brokers and their addresses. New brokers are dialed and removed brokers are

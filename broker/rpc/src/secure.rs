@@ -2,6 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -20,6 +21,9 @@ pub(super) const ALERT: u8 = 21;
 pub(super) const MAJOR_VERSION: u8 = 3;
 /// A TLS `protocol_version` alert, sent to peers that connect without TLS.
 const PROTOCOL_VERSION_ALERT: [u8; 7] = [ALERT, MAJOR_VERSION, 3, 0, 2, 2, 70];
+
+/// The protocol name by which a controller tells a broker from a client; see `clients.rs`.
+pub(super) const ALPN_PROTOCOL: &[u8] = b"millrace-peers";
 
 /// Limits on how long and how much to keep reading from a rejected peer, so that it receives the
 /// reason.
@@ -84,7 +88,10 @@ pub(super) async fn dial(
 ) -> Result<PeerStream, HandshakeError> {
     let name = ServerName::try_from(host.to_owned())
         .map_err(|_| HandshakeError::InvalidHost(host.to_owned()))?;
-    let connector = TlsConnector::from(tls.certificates.client());
+    let mut config = Arc::unwrap_or_clone(tls.certificates.client());
+    config.alpn_protocols = vec![ALPN_PROTOCOL.to_vec()];
+
+    let connector = TlsConnector::from(Arc::new(config));
     match connector.connect(name, stream).await {
         Ok(stream) => Ok(PeerStream::Tls(Box::new(stream.into()))),
         Err(error) => Err(match HandshakeError::from(error) {

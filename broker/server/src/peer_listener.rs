@@ -140,9 +140,90 @@ pub fn check_authentication(
     }
 }
 
+/// Returns whether the listener at `address` also serves administrative clients (KIP-919). Fails if
+/// the settings ask for that, but a client could then bypass the cluster's security.
+pub fn serves_clients(config: &BrokerConfig, address: SocketAddr) -> Result<bool, ServerError> {
+    let mut listeners = config.listener_settings.values();
+    let Some(settings) = listeners.find(|settings| settings.is_controller) else {
+        return Ok(false);
+    };
+    let has_secret = !config.peer_secret_files.is_empty();
+
+    // By default, clients are served only where any process may already join as a broker.
+    if config.controller_admin_enabled.is_none() {
+        let is_trusted_network = !is_exposed(config, address) || config.peer_allow_unauthenticated;
+        return Ok(is_trusted_network && !has_secret && !config.restricts_access());
+    }
+
+    if config.restricts_access() && !settings.requires_login() {
+        return Err(ServerError::UnsafeControllerAdmin(
+            "a controller listener with SASL or with ssl.client.auth=required",
+        ));
+    }
+    if config.restricts_access() && !has_secret {
+        return Err(ServerError::UnsafeControllerAdmin(
+            "millrace.peer.secret.files, so that a client cannot join as a broker",
+        ));
+    }
+    Ok(true)
+}
+
 #[cfg(test)]
 mod tests {
     use millrace_config::{BrokerConfig, ConfigSources};
+
+    fn controller(protocol: &str, more: &[&str]) -> BrokerConfig {
+        let settings = format!(
+            "node.id=1 process.roles=controller controller.listener.names=C \
+             controller.quorum.voters=1@one:9093 listeners=C://:9093 \
+             listener.security.protocol.map=C:{protocol} {}",
+            more.join(" ")
+        );
+        let sources = ConfigSources {
+            overrides: settings.split_whitespace().map(str::to_owned).collect(),
+            environment: Vec::new(),
+            file: None,
+        };
+        BrokerConfig::load(&sources).expect("valid settings").config
+    }
+
+    const SECRET: &str = "millrace.peer.secret.files=secret";
+
+    #[test]
+    fn only_an_open_controller_serves_clients_by_default() {
+        let serves = |address: &str, protocol: &str, more: &[&str]| {
+            let address = address.parse().expect("a valid address");
+            super::serves_clients(&controller(protocol, more), address).expect("safe settings")
+        };
+        let consent = "millrace.peer.allow.unauthenticated=true";
+        let disabled = "millrace.controller.admin.enabled=false";
+
+        assert!(serves("127.0.0.1:1", "PLAINTEXT", &[]));
+        assert!(serves("0.0.0.0:1", "PLAINTEXT", &[consent]));
+        assert!(!serves("0.0.0.0:1", "PLAINTEXT", &[]));
+        assert!(!serves("127.0.0.1:1", "PLAINTEXT", &[disabled]));
+        assert!(!serves("127.0.0.1:1", "PLAINTEXT", &[SECRET]));
+        assert!(!serves("127.0.0.1:1", "PLAINTEXT,B:SSL", &[]));
+        assert!(!serves("127.0.0.1:1", "SASL_PLAINTEXT", &[]));
+    }
+
+    #[test]
+    fn secured_controller_needs_a_login_and_a_secret_to_serve_clients() {
+        let serves = |protocol: &str, more: &[&str]| {
+            let settings = [more, &["millrace.controller.admin.enabled=true"]].concat();
+            let address = "0.0.0.0:1".parse().expect("a valid address");
+            super::serves_clients(&controller(protocol, &settings), address).ok()
+        };
+        let stores = "ssl.keystore.location=key ssl.truststore.location=ca";
+        let required = "ssl.client.auth=required";
+        let requested = "ssl.client.auth=requested";
+
+        assert_eq!(serves("PLAINTEXT", &[SECRET]), Some(true));
+        assert_eq!(serves("PLAINTEXT,B:SSL", &[SECRET]), None);
+        assert_eq!(serves("SSL", &[stores, required, SECRET]), Some(true));
+        assert_eq!(serves("SSL", &[stores, requested, SECRET]), None);
+        assert_eq!(serves("SSL", &[stores, required]), None);
+    }
 
     #[test]
     fn controller_with_a_secured_listener_needs_a_secret() {
@@ -152,17 +233,7 @@ mod tests {
             ("PLAINTEXT,BROKERS:SASL_SSL", true),
             ("SASL_PLAINTEXT", true),
         ] {
-            let settings = format!(
-                "node.id=1 process.roles=controller controller.listener.names=C \
-                 controller.quorum.voters=1@one:9093 listeners=C://:9093 \
-                 listener.security.protocol.map=C:{protocol}"
-            );
-            let sources = ConfigSources {
-                overrides: settings.split(' ').map(str::to_owned).collect(),
-                environment: Vec::new(),
-                file: None,
-            };
-            let config = BrokerConfig::load(&sources).expect("valid settings").config;
+            let config = controller(protocol, &[]);
             assert_eq!(super::needs_secret(&config), expected, "{protocol}");
         }
     }

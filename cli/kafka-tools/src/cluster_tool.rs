@@ -53,7 +53,11 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .client(&properties, connect::ADMIN_CLIENT_ID)?;
     match args.command {
         ClusterCommand::ClusterId => {
-            let cluster = client.describe_cluster(false).await?;
+            let cluster = if client.uses_controllers().await? {
+                client.describe_controllers().await?
+            } else {
+                client.describe_cluster(false).await?
+            };
             if !cluster.cluster_id.is_empty() {
                 writeln!(out, "Cluster ID: {}", cluster.cluster_id)?
             } else {
@@ -65,8 +69,21 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         ClusterCommand::ListEndpoints {
             include_fenced_brokers,
         } => {
-            let cluster = client.describe_cluster(include_fenced_brokers).await?;
-            write!(out, "{}", format_endpoints(&cluster.brokers))?;
+            let are_controllers = client.uses_controllers().await?;
+            let cluster = if !are_controllers {
+                client.describe_cluster(include_fenced_brokers).await?
+            } else if include_fenced_brokers {
+                return Err(Failure::usage(
+                    "--include-fenced-brokers needs a broker's address",
+                ));
+            } else {
+                client.describe_controllers().await?
+            };
+            write!(
+                out,
+                "{}",
+                format_endpoints(&cluster.brokers, are_controllers)
+            )?;
             Ok(())
         }
     }
@@ -86,7 +103,7 @@ async fn unregister(client: &Client, id: i32, out: &mut Output) -> Result<(), Fa
     }
 }
 
-fn format_endpoints(brokers: &[DescribedBroker]) -> String {
+fn format_endpoints(brokers: &[DescribedBroker], are_controllers: bool) -> String {
     if brokers.is_empty() {
         return "No endpoints found.\n".to_owned();
     }
@@ -103,9 +120,18 @@ fn format_endpoints(brokers: &[DescribedBroker]) -> String {
         .max()
         .unwrap_or(10);
     let row = |id: &str, host: &str, port: &str, rack: &str, state: &str, kind: &str| {
-        format!(
-            "{id:<10} {host:<host_width$} {port:<10} {rack:<rack_width$} {state:<10} {kind:<15}\n"
-        )
+        let node = format!("{id:<10} {host:<host_width$} {port:<10} {rack:<rack_width$}");
+        if are_controllers {
+            format!("{node} {kind:<15}\n")
+        } else {
+            format!("{node} {state:<10} {kind:<15}\n")
+        }
+    };
+
+    let kind = if are_controllers {
+        "controller"
+    } else {
+        "broker"
     };
     let mut text = row("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE");
     for broker in brokers {
@@ -117,7 +143,7 @@ fn format_endpoints(brokers: &[DescribedBroker]) -> String {
         };
         let id = broker.id.to_string();
         let port = broker.port.to_string();
-        text.push_str(&row(&id, &broker.host, &port, rack, state, "broker"));
+        text.push_str(&row(&id, &broker.host, &port, rack, state, kind));
     }
     text
 }
@@ -136,10 +162,10 @@ mod tests {
             is_fenced: false,
         };
         assert_eq!(
-            format_endpoints(&[broker]),
+            format_endpoints(&[broker], false),
             "ID         HOST      PORT       RACK       STATE      ENDPOINT_TYPE  \n1          \
              127.0.0.1 29092      null       unfenced   broker         \n"
         );
-        assert_eq!(format_endpoints(&[]), "No endpoints found.\n");
+        assert_eq!(format_endpoints(&[], false), "No endpoints found.\n");
     }
 }

@@ -81,7 +81,7 @@ impl BootstrapFallback for () {
 
 #[derive(Debug, Args)]
 pub struct BootstrapController {
-    /// Same as --bootstrap-server: every Millrace broker accepts controller requests.
+    /// Controllers to contact instead of brokers, separated by commas.
     #[arg(long, global = true, value_name = "host:port,...")]
     bootstrap_controller: Option<String>,
 }

@@ -6,7 +6,6 @@
 //! the Kafka protocol.
 
 mod acls;
-mod alternatives;
 mod api_versions;
 mod args;
 mod balancer;
@@ -16,10 +15,12 @@ mod configs;
 mod connect;
 mod console;
 mod consumer_groups;
+mod delegation_tokens;
 mod delete_records;
 mod failure;
 mod features;
 mod get_offsets;
+mod group_tables;
 mod groups;
 mod json_file;
 mod leader_election;
@@ -33,6 +34,7 @@ mod reassign;
 mod server;
 mod share_groups;
 mod storage;
+mod streams_groups;
 mod streams_reset;
 mod table;
 mod topics;
@@ -79,6 +81,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-console-share-consumer" => console::share_consumer::run,
     "kafka-consumer-groups" => consumer_groups::run,
     "kafka-consumer-perf-test" => perf::consumer::run,
+    "kafka-delegation-tokens" => delegation_tokens::run,
     "kafka-delete-records" => delete_records::run,
     "kafka-dump-log" => server::dump_log,
     "kafka-e2e-latency" => perf::end_to_end::run,
@@ -96,6 +99,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-share-groups" => share_groups::run,
     "kafka-storage" => storage::run,
     "kafka-streams-application-reset" => streams_reset::run,
+    "kafka-streams-groups" => streams_groups::run,
     "kafka-topics" => topics::run,
     "kafka-transactions" => transactions::run,
     "kafka-verifiable-consumer" => verifiable::consumer::run,
@@ -140,14 +144,7 @@ fn main() -> ExitCode {
         .and_then(|name| find_tool(name))
         .map(|tool| (tool, 2));
     let Some((tool, args_start)) = by_program_name.or(by_first_arg) else {
-        let names = args.iter().take(2).map(|name| tool_name(name));
-        return match names.filter_map(alternatives::advice).next() {
-            Some(advice) => {
-                eprintln!("{advice}");
-                ExitCode::FAILURE
-            }
-            None => print_tool_list(args.get(1).map(String::as_str)),
-        };
+        return print_tool_list(args.get(1).map(String::as_str));
     };
 
     let mut out: BufWriter<Stdout> = BufWriter::with_capacity(64 << 10, io::stdout());
@@ -190,10 +187,6 @@ fn print_tool_list(name: Option<&str>) -> ExitCode {
     }
     for tool in TOOLS {
         eprintln!("  {}", tool.name);
-    }
-    eprintln!("These tools are not included (run one to see the alternative):");
-    for name in alternatives::names() {
-        eprintln!("  {name}");
     }
     ExitCode::FAILURE
 }

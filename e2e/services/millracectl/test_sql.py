@@ -4,7 +4,6 @@ import pytest
 from harness.installed import REPOSITORY, service_class_path
 from harness.schemas import avro, record
 from harness.sql import JAVA_OPTIONS
-from harness.systems import Millrace
 
 
 @pytest.fixture
@@ -28,7 +27,3 @@ def test_missing_script_is_explained(new_ctl, tmp_path):
     new_ctl.environment["PATH"] = tmp_path
     error = new_ctl.error_of("sql")
     assert "millrace-sql.sh is not installed" in error and "JDK" in error
-
-    # The broker image has this link in place of the script.
-    (tmp_path / "millrace-sql.sh").symlink_to(Millrace().tools)
-    assert "needs a JVM, which the broker image lacks" in new_ctl.error_of("sql")

@@ -7,6 +7,7 @@
 
 use crate::address::Address;
 use crate::connection::{Connection, ConnectionSlot};
+use crate::controllers::request_controllers;
 use crate::metadata::{Metadata, Topic};
 use crate::wire::messages::metadata_request::MetadataRequestTopic;
 use crate::wire::messages::traits::Request;
@@ -340,6 +341,10 @@ pub(crate) async fn request_metadata(
     topics: TopicSelection<'_>,
     allow_auto_create: bool,
 ) -> Result<MetadataResponse, Error> {
+    if matches!(topics, TopicSelection::None) && connection.versions().is_controller() {
+        return request_controllers(connection).await;
+    }
+
     let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
     let request = metadata_request(topics, allow_auto_create, version);
     connection.send_version(version, &request).await

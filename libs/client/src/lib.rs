@@ -28,6 +28,7 @@ mod client;
 pub mod config;
 pub mod connection;
 pub mod consumer;
+mod controllers;
 mod coordinator;
 mod error;
 #[cfg(test)]

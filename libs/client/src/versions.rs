@@ -38,6 +38,12 @@ impl Versions {
             .map(|(&key, &(min, max))| (key, min, max))
     }
 
+    /// Returns whether these are the APIs of a controller listener (KIP-919).
+    pub fn is_controller(&self) -> bool {
+        let has = |api: ApiKey| self.ranges.contains_key(&i16::from(api));
+        has(ApiKey::DescribeCluster) && !has(ApiKey::Metadata)
+    }
+
     /// Returns the highest version that both the broker and this client support, at most `cap`.
     pub fn choose(&self, api: ApiKey, cap: i16) -> Option<i16> {
         let &(min, max) = self.ranges.get(&i16::from(api))?;

@@ -42,19 +42,24 @@ pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<BrokerLi
     };
     let mut all = Vec::from_iter(plan.cluster.spec.listeners.iter().map(client_listener));
     let mut operator = internal(names::OPERATOR_LISTENER, names::OPERATOR_PORT.into(), true);
+    let uses_tls = plan.inter_broker_tls != TlsMode::Off;
+    let mut peer = internal(names::PEER_LISTENER, names::PEER_PORT, uses_tls);
+
     if plan.cluster.spec.authorization.is_some() {
         // On any other listener, a CA or a token issuer could give these names to a client.
         let users = [names::OPERATOR_COMMON_NAME, names::BROKER_COMMON_NAME];
         let users = users.map(|name| internal_principal(plan, name));
         operator.settings.push(super_users(&users));
+
+        let config = &plan.cluster.spec.config;
+        if config.contains_key("millrace.controller.admin.enabled") {
+            peer.settings.push(super_users(&users));
+        }
     }
+
     all.push(operator);
     all.retain(|_| pool.spec.is_broker());
-    all.push(internal(
-        names::PEER_LISTENER,
-        names::PEER_PORT,
-        plan.inter_broker_tls != TlsMode::Off,
-    ));
+    all.push(peer);
     all
 }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -48,23 +49,57 @@ impl ReservedPort {
         // Connections inherit this, so that they do not block the port after a restart.
         self.socket.set_reuseaddr(true)?;
         Ok(BoundListener {
-            listener: self.socket.listen(backlog)?,
+            source: ConnectionSource::Port(self.socket.listen(backlog)?),
             address: self.address,
         })
     }
 }
 
+enum ConnectionSource {
+    Port(TcpListener),
+    /// The clients among the connections that the inter-broker listener has accepted.
+    PeerListener(mpsc::Receiver<TcpStream>),
+}
+
+impl ConnectionSource {
+    async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        match self {
+            ConnectionSource::Port(listener) => listener.accept().await,
+            ConnectionSource::PeerListener(clients) => {
+                while let Some(socket) = clients.recv().await {
+                    // A connection that was reset in the meantime has no address.
+                    if let Ok(address) = socket.peer_addr() {
+                        return Ok((socket, address));
+                    }
+                }
+                Err(io::Error::other("the inter-broker listener has stopped"))
+            }
+        }
+    }
+}
+
 /// A listening client port. Clients may already be waiting in its backlog.
 pub struct BoundListener {
-    listener: TcpListener,
+    source: ConnectionSource,
     pub address: SocketAddr,
 }
 
 impl BoundListener {
+    /// Returns a listener for the clients of the inter-broker listener at `address`.
+    pub fn shared_with_peers(
+        clients: mpsc::Receiver<TcpStream>,
+        address: SocketAddr,
+    ) -> BoundListener {
+        BoundListener {
+            source: ConnectionSource::PeerListener(clients),
+            address,
+        }
+    }
+
     /// Accepts connections until `stop` is canceled, which also closes them. Connection tasks are
     /// spawned on `tasks`.
     pub async fn serve(
-        self,
+        mut self,
         broker: Arc<Broker>,
         security: Arc<ListenerSecurity>,
         stop: CancellationToken,
@@ -83,7 +118,7 @@ impl BoundListener {
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => return,
-                accepted = self.listener.accept() => accepted,
+                accepted = self.source.accept() => accepted,
             };
             let (socket, address) = match accepted {
                 Ok((socket, address)) => {

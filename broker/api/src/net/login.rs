@@ -92,6 +92,7 @@ pub async fn run(
     let caller = Caller {
         anonymous_name: principal.is_anonymous().then(address_name),
         listener: handshake.listener.name.clone(),
+        is_on_controller_listener: handshake.listener.settings.is_controller,
         address: handshake.address,
         access: Access::new(
             config,
@@ -222,12 +223,14 @@ impl<'a> Handshake<'a> {
             }
             ApiKey::ApiVersions => {
                 let request: ApiVersionsRequest = decode_request(&mut body, version)?;
-                encode(
-                    api,
+                let response = api_versions::respond(
+                    self.broker,
+                    self.listener.settings.is_controller,
                     version,
-                    id,
-                    &api_versions::respond(self.broker, version, &request, &self.software),
-                )
+                    &request,
+                    &self.software,
+                );
+                encode(api, version, id, &response)
             }
             ApiKey::SaslHandshake => {
                 // A request's tagged fields can take much memory, so they are dropped before waiting.

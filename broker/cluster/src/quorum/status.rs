@@ -67,6 +67,12 @@ impl Quorum {
         })
     }
 
+    /// Returns the active controller, as far as the local replica knows.
+    pub async fn known_leader(&self) -> Option<BrokerId> {
+        let status = self.context.metadata.get()?.status().await?;
+        self.context.broker_of(status.leader)
+    }
+
     /// Returns the active controller's view of the quorum, or `None` if there is no active
     /// controller or it is unreachable.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {

@@ -68,11 +68,9 @@ fn kerberos_and_delegation_tokens_are_rejected_by_name() {
             LISTENER,
             "sasl.enabled.mechanisms=GSSAPI",
             "sasl.kerberos.service.name=kafka",
-            "delegation.token.secret.key=x",
         ],
         expect![[r#"
             --override: sasl.kerberos.service.name=kafka: Kerberos (GSSAPI) is not supported; remove this setting
-            --override: delegation.token.secret.key=[hidden]: delegation tokens are not supported; remove this setting
             --override: sasl.enabled.mechanisms=GSSAPI: Kerberos (GSSAPI) is not supported; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER
         "#]],
     );
@@ -87,6 +85,26 @@ fn mechanism_without_a_source_of_credentials_is_rejected() {
             listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.jwks.endpoint.url: missing; OAUTHBEARER needs the URL of the issuer's signing keys, because unsigned tokens are never accepted
         "#]],
     );
+}
+
+#[test]
+fn oauth_needs_an_issuer_and_an_audience_unless_they_are_waived() {
+    let mut settings = vec![
+        LISTENER,
+        "sasl.enabled.mechanisms=OAUTHBEARER",
+        "sasl.oauthbearer.jwks.endpoint.url=https://example.com/keys",
+    ];
+    rejected(
+        &settings,
+        expect![[r#"
+            listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.expected.issuer: missing; set it, or accept any value with sasl.oauthbearer.allow.unverified.issuer=true
+            listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer.expected.audience: missing; set it, or accept any value with sasl.oauthbearer.allow.unverified.audience=true
+        "#]],
+    );
+
+    settings.push("sasl.oauthbearer.allow.unverified.issuer=true");
+    settings.push("sasl.oauthbearer.allow.unverified.audience=true");
+    broker(&settings);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use uuid::Uuid;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Broker {
     pub id: BrokerId,
+    /// The listeners that serve clients, which can include the controller listener.
     pub endpoints: Vec<Endpoint>,
     pub rack: Option<String>,
     /// The broker's inter-broker endpoint. `None` for a standalone broker.
@@ -28,6 +29,8 @@ pub struct Broker {
     pub is_cordoned: bool,
     /// The node's effective `millrace.memory.bytes`.
     pub memory_bytes: u64,
+    /// The node enforces ACLs.
+    pub has_authorizer: bool,
 }
 
 /// An advertised listener of a broker.
@@ -57,6 +60,7 @@ impl Broker {
             is_dedicated_controller: record.is_dedicated_controller,
             is_cordoned: record.is_cordoned,
             memory_bytes: record.memory_bytes,
+            has_authorizer: record.has_authorizer,
         })
     }
 
@@ -72,6 +76,7 @@ impl Broker {
             is_dedicated_controller: self.is_dedicated_controller,
             is_cordoned: self.is_cordoned,
             memory_bytes: self.memory_bytes,
+            has_authorizer: self.has_authorizer,
         }
     }
 

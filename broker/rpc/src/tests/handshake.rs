@@ -243,7 +243,7 @@ async fn reflected_proof_is_rejected() {
             .expect("the read succeeds");
         let opening = read_part(&mut mirror).await;
         let nonce = &opening[8..];
-        let mut message = b"MLRC\0\0\x03\0\0".to_vec();
+        let mut message = b"MLRC\0\0\x04\0\0".to_vec();
         message.extend((nonce.len() as u32).to_be_bytes());
         message.extend(nonce);
         mirror
@@ -294,7 +294,7 @@ async fn version_mismatch_reports_both_ranges() {
         )
         .await
         .expect("the read succeeds");
-        assert_eq!(response, b"MLRC\x01\0\x03\0\x03\0\0\0\0");
+        assert_eq!(response, b"MLRC\x01\0\x04\0\x04\0\0\0\0");
     }
 
     let (mut dialer, mut other) = duplex(1 << 16);
@@ -308,6 +308,6 @@ async fn version_mismatch_reports_both_ranges() {
         .err();
     assert_eq!(
         error.expect("there is no common version").to_string(),
-        "no common protocol version: this broker supports 3 to 3, the peer supports 7 to 9"
+        "no common protocol version: this broker supports 4 to 4, the peer supports 7 to 9"
     );
 }

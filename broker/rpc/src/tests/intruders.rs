@@ -26,7 +26,7 @@ async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
 async fn non_broker_client_is_disconnected_without_a_response() {
     let one = Broker::start(settings(1)).await;
     let api_versions = b"\0\0\0\x0f\0\x12\0\x03\0\0\0\x01\0\x05kafka";
-    let endless_part = b"MLRC\0\x03\0\x03\xff\xff\xff\xff";
+    let endless_part = b"MLRC\0\x04\0\x04\xff\xff\xff\xff";
     for bytes in [
         &api_versions[..],
         b"GET / HTTP/1.1\r\n\r\n",

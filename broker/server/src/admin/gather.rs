@@ -171,9 +171,11 @@ fn connections(families: &mut Vec<MetricFamily>, admin: &Admin, limits: &Connect
 }
 
 fn security(families: &mut Vec<MetricFamily>, broker: &Broker) {
-    let expiry = broker
+    // A controller listener loads its certificates once for brokers and once for clients.
+    let expiry: BTreeMap<_, _> = broker
         .certificates()
-        .map(|it| (vec![it.listener()], MetricValue::Integer(it.valid_until())));
+        .map(|it| (vec![it.listener()], MetricValue::Integer(it.valid_until())))
+        .collect();
     families.extend([
         MetricFamily::single(&table::ACLS, broker.metadata.acls().len() as u64),
         MetricFamily::new(&table::CERTIFICATE_EXPIRY, expiry),

@@ -3,7 +3,7 @@
 
 use super::ServerError;
 use millrace_api::Broker;
-use millrace_api::net::{self, ConnectionLimits, ReservedPort};
+use millrace_api::net::{self, BoundListener, ConnectionLimits, ReservedPort};
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::{BrokerConfig, Listener};
 use millrace_metadata::Endpoint;
@@ -29,18 +29,31 @@ pub(super) async fn reserve_all(
     Ok(reserved)
 }
 
-/// Starts accepting clients on the reserved ports. Returns the address of each listener, by name.
+/// Starts accepting clients on the reserved ports, and on the inter-broker listener if
+/// `controller_address` names it. Returns the address of each listener, by name.
 pub(super) fn serve_clients(
     reserved: Vec<(Listener, ReservedPort)>,
+    controller_address: Option<SocketAddr>,
     broker: &Arc<Broker>,
     stop: &CancellationToken,
     tasks: &TaskTracker,
 ) -> Result<Vec<(String, SocketAddr)>, ServerError> {
-    let mut addresses = Vec::new();
-    for ((listener, port), security) in reserved.into_iter().zip(&broker.listeners) {
+    // The order is that of `broker.listeners`.
+    let mut listeners = Vec::new();
+    for (listener, port) in reserved {
         let bound = port
             .listen(broker.connections.backlog)
             .map_err(listen_error(&listener))?;
+        listeners.push((listener, bound));
+    }
+    if let Some(address) = controller_address {
+        let clients = broker.replicas.cluster().peers().accept_clients();
+        let bound = BoundListener::shared_with_peers(clients, address);
+        listeners.push((broker.static_config.peer_listeners[0].clone(), bound));
+    }
+
+    let mut addresses = Vec::new();
+    for ((listener, bound), security) in listeners.into_iter().zip(&broker.listeners) {
         tracing::info!(
             listener = listener.name,
             protocol = listener.protocol.name(),

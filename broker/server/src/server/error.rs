@@ -40,6 +40,8 @@ pub enum ServerError {
          without millrace.peer.allow.plaintext is also enough"
     )]
     UnauthenticatedPeers { address: SocketAddr },
+    #[error("on a cluster with TLS, SASL or ACLs, millrace.controller.admin.enabled needs {0}")]
+    UnsafeControllerAdmin(&'static str),
     #[error(transparent)]
     Security(#[from] SecurityLoadError),
     #[error(transparent)]

@@ -53,7 +53,7 @@ impl Server {
         let reserved = reserve_all(&config).await?;
 
         let metrics = Arc::new(Metrics::new(config.metrics_max_topics));
-        let listeners = config
+        let mut listeners = config
             .listeners
             .iter()
             .map(|it| ListenerSecurity::load(&config, &it.name, &metrics).map(Arc::new))
@@ -70,6 +70,15 @@ impl Server {
         let peer_listener = peer_listener::bind(&config, &identity).await?;
         let peer_address = peer_listener.as_ref().map(|listener| listener.address);
         let recovery = load_recovery(&config, &identity)?;
+
+        let mut controller_address = None;
+        if let Some(peer) = &peer_listener
+            && peer_listener::serves_clients(&config, peer.address)?
+        {
+            let security = ListenerSecurity::load(&config, &peer.listener.name, &metrics)?;
+            listeners.push(Arc::new(security));
+            controller_address = Some(peer.address);
+        }
 
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -99,17 +108,22 @@ impl Server {
         let mut effective = EffectiveConfig::new(config.clone());
         effective.update(&metadata.image());
         let plan = memory::plan(&config);
+        let mut endpoints = endpoints(&config, &reserved).await;
+        if controller_address.is_some() {
+            endpoints.extend(peer_endpoint.clone());
+        }
         let broker = metadata::Broker {
             is_dedicated_controller: config.is_dedicated_controller,
             is_cordoned: effective.current().are_all_log_dirs_cordoned(),
             id: config.node_id,
-            endpoints: endpoints(&config, &reserved).await,
+            endpoints,
             rack: config.broker_rack.clone(),
             peer: peer_endpoint,
             metadata_replica: identity.metadata_replica,
             metadata_directory: identity.metadata_directory_id,
             features: features::supported(),
             memory_bytes: plan.total_bytes as u64,
+            has_authorizer: config.has_authorizer(),
         };
         tokio::select! {
             registered = register(&metadata, &config, &identity, broker) => registered?,
@@ -202,10 +216,11 @@ impl Server {
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
         tasks.spawn(api::run_share_delivery(broker.clone()));
+        tasks.spawn(api::remove_expired_tokens(broker.clone()));
         tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
 
         // Registering has brought the local metadata up to date, so the ACLs are loaded by now.
-        let addresses = serve_clients(reserved, &broker, &stop, &tasks)?;
+        let addresses = serve_clients(reserved, controller_address, &broker, &stop, &tasks)?;
         broker.replicas.cluster().impact().set_serving(true);
         admin_state.set_serving(&broker, &limits);
 

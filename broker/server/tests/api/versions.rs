@@ -1,7 +1,7 @@
 //! ApiVersions, and the handling of unsupported or malformed requests.
 
 use crate::harness::{Broker, error, text};
-use millrace_api::SERVED;
+use millrace_api::{SERVED, SERVED_BY_CONTROLLERS};
 use millrace_wire::frame::decode_response_header;
 use millrace_wire::messages::{ApiVersionsRequest, ApiVersionsResponse, MetadataRequest};
 use millrace_wire::{ApiKey, ErrorCode, decode_response, encode_request};
@@ -100,4 +100,25 @@ async fn malformed_request_closes_only_its_connection() {
         assert_eq!(client.read_frame().await, None, "{frame:?}");
     }
     assert_eq!(other.call(4, &api_versions_request()).await.error_code, 0);
+}
+
+#[test]
+fn reference_page_lists_every_api_of_kafka() {
+    let page = include_str!("../../../../docs/reference/apis.md");
+    for api in ApiKey::ALL {
+        let versions = match api.versions().into_inner() {
+            (min, max) if min == max => min.to_string(),
+            (min, max) => format!("{min}-{max}"),
+        };
+        let support = if !SERVED.contains(api) {
+            "none | Not needed: ".to_owned()
+        } else if SERVED_BY_CONTROLLERS.contains(api) {
+            format!("{versions} | Brokers and controllers |")
+        } else {
+            format!("{versions} | Brokers |")
+        };
+
+        let row = format!("| {} | {api} | {support}", *api as i16);
+        assert!(page.contains(&row), "apis.md lacks the row {row}");
+    }
 }

@@ -207,6 +207,17 @@ fn target_levels(
     }
 }
 
+/// Returns whether `--release-version` sets this feature. It skips the features that the cluster
+/// lacks, such as `kraft.version` in Millrace. An upgrade also keeps a level that is already higher.
+fn applies_to_cluster(command: UpdateCommand, name: &str, level: i16, cluster: &Features) -> bool {
+    if name == METADATA_VERSION {
+        return true;
+    }
+    cluster.by_name.get(name).is_some_and(|feature| {
+        command != UpdateCommand::Upgrade || feature.finalized.unwrap_or(0) <= level
+    })
+}
+
 async fn update(
     command: UpdateCommand,
     args: &FeaturesArgs,
@@ -215,9 +226,8 @@ async fn update(
     let mut levels = target_levels(command, args)?;
     let client = args.connection.admin_client()?;
     if args.release_version.is_some() {
-        // A feature that this cluster does not know needs no update to level 0.
-        let known = client.describe_features().await?.by_name;
-        levels.retain(|name, level| *level > 0 || known.contains_key(name));
+        let cluster = client.describe_features().await?;
+        levels.retain(|name, level| applies_to_cluster(command, name, *level, &cluster));
     }
 
     let upgrade_type = match (command, args.allow_unsafe) {
@@ -302,6 +312,24 @@ mod tests {
             "--feature a=1 --release-version 4.0",
             "--release-version cannot be combined with --feature or --metadata",
         );
+    }
+
+    #[test]
+    fn release_skips_unknown_features_and_an_upgrade_lowers_none() {
+        let feature = Feature {
+            supported: Some((0, 2)),
+            finalized: Some(2),
+        };
+        let cluster = Features {
+            by_name: [("share.version".to_owned(), feature)].into(),
+            epoch: None,
+        };
+        let applies = |command, name, level| applies_to_cluster(command, name, level, &cluster);
+
+        assert!(!applies(UpdateCommand::Upgrade, "kraft.version", 1));
+        assert!(!applies(UpdateCommand::Upgrade, "share.version", 1));
+        assert!(applies(UpdateCommand::Upgrade, "share.version", 2));
+        assert!(applies(UpdateCommand::Downgrade, "share.version", 1));
     }
 
     #[test]

@@ -529,8 +529,14 @@ async fn cancel_directory_moves(
     plan: &ReassignmentPlan,
     out: &mut Output,
 ) -> Result<(), Failure> {
+    // A plan without directories needs no broker, so a controller can cancel it.
+    let directories = requested_directories(plan);
+    if directories.is_empty() {
+        return Ok(());
+    }
+
     let known = broker_racks(client).await?;
-    for (broker, requested) in requested_directories(plan) {
+    for (broker, requested) in directories {
         let (mut current, future) = replica_directories(client, &known, broker).await?;
         current.retain(|tp, _| requested.contains_key(tp) && future.contains_key(tp));
         if current.is_empty() {

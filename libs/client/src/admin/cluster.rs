@@ -4,6 +4,7 @@
 //! and log directories are requested from the broker that they belong to.
 
 use crate::client::{Client, TopicSelection};
+use crate::controllers::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
 use crate::wire::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, UnregisterBrokerRequest,
 };
@@ -57,10 +58,25 @@ impl Client {
         &self,
         include_fenced: bool,
     ) -> Result<ClusterDescription, Error> {
+        self.describe_nodes(ENDPOINT_TYPE_BROKER, include_fenced)
+            .await
+    }
+
+    /// Lists the controllers in place of the brokers. See [`Client::uses_controllers`].
+    pub async fn describe_controllers(&self) -> Result<ClusterDescription, Error> {
+        self.describe_nodes(ENDPOINT_TYPE_CONTROLLER, false).await
+    }
+
+    async fn describe_nodes(
+        &self,
+        endpoint_type: i8,
+        include_fenced: bool,
+    ) -> Result<ClusterDescription, Error> {
         self.retry("describeCluster", || async {
             let connection = self.any_broker().await?;
             let version = connection.negotiated_version::<DescribeClusterRequest>(i16::MAX)?;
             let mut request = DescribeClusterRequest::default();
+            request.endpoint_type = endpoint_type;
             if include_fenced {
                 if version < 2 {
                     return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));

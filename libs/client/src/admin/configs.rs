@@ -6,6 +6,7 @@
 use super::topics::{classify_result, missing_result};
 use crate::Error;
 use crate::client::Client;
+use crate::connection::Connection;
 use crate::wire::messages::describe_configs_request::DescribeConfigsResource;
 use crate::wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -235,10 +236,7 @@ impl Client {
 
         let entries = self
             .retry(operation_name, || async {
-                let connection = match resource.broker() {
-                    Some(id) => self.broker(id).await?,
-                    None => self.any_broker().await?,
-                };
+                let connection = self.connection_for(resource).await?;
                 let version = connection.negotiated_version::<DescribeConfigsRequest>(i16::MAX)?;
                 let mut request = request.clone();
                 request.include_documentation = version >= FIRST_VERSION_WITH_DOCUMENTATION;
@@ -365,10 +363,7 @@ impl Client {
         }
 
         self.retry(operation_name, || async {
-            let connection = match resource.broker() {
-                Some(id) => self.broker(id).await?,
-                None => self.any_broker().await?,
-            };
+            let connection = self.connection_for(resource).await?;
             let response = connection.send(&request).await?;
             let result = response
                 .responses
@@ -378,5 +373,21 @@ impl Client {
             classify_result(result.error_code, result.error_message.as_deref())
         })
         .await?
+    }
+
+    /// Returns a connection to the node that serves the resource's configs.
+    async fn connection_for(&self, resource: &ConfigResource) -> Result<Connection, Error> {
+        let Some(id) = resource.broker() else {
+            return self.any_broker().await;
+        };
+
+        // A controller lists no brokers, and answers in their place.
+        if !self.metadata().brokers.contains_key(&id) {
+            let connection = self.any_broker().await?;
+            if connection.versions().is_controller() {
+                return Ok(connection);
+            }
+        }
+        self.broker(id).await
     }
 }

@@ -11,7 +11,7 @@ const MAX_TIME_SECONDS: f64 = 253_402_300_799.0;
 pub struct ClaimRules {
     /// If this is `None`, a token may have any issuer or none.
     pub expected_issuer: Option<String>,
-    /// If this is empty, a token must have no audience (RFC 7519, section 4.1.3).
+    /// If this is empty, a token may have any audience or none.
     pub expected_audiences: Vec<String>,
     pub subject_claim: String,
     pub clock_skew: Duration,
@@ -64,8 +64,11 @@ impl ClaimRules {
     }
 
     fn check_audience(&self, claims: &Map<String, Value>) -> Result<(), TokenError> {
+        if self.expected_audiences.is_empty() {
+            return Ok(());
+        }
+
         let audiences = match claims.get("aud") {
-            None | Some(Value::Null) if self.expected_audiences.is_empty() => return Ok(()),
             None => &[],
             Some(Value::Array(audiences)) => audiences.as_slice(),
             Some(audience) => std::slice::from_ref(audience),

@@ -73,6 +73,10 @@ settings! {
         "Whether a broker in a cluster of several may start with neither a shared secret nor TLS, \
          although its inter-broker listener is not on loopback. Any process that can reach the \
          listener can then join as a broker.";
+    "millrace.controller.admin.enabled", Boolean, none, Any, Medium, ReadOnly, Supported,
+        "Whether a controller serves administrative clients on its controller listener (KIP-919). \
+         If unset, it does so only without TLS, SASL, ACLs and a shared secret, and only on \
+         loopback or with millrace.peer.allow.unauthenticated.";
     "millrace.peer.keepalive.ms", Int, "100", Between(10, 10_000), Low, ReadOnly, Supported,
         "How often brokers send keepalives to each other.";
     "millrace.peer.timeout.ms", Int, "2000", Between(100, 60_000), Medium, ReadOnly, Supported,

@@ -20,7 +20,7 @@ settings! {
          inter.broker.listener.name.";
     "controller.listener.names", List, none, Any, High, ReadOnly, Supported,
         "The listeners reserved for traffic between brokers. The first one is advertised to other \
-         brokers. Clients cannot use them.";
+         brokers. For clients, see millrace.controller.admin.enabled.";
     "early.start.listeners", List, none, Any, High, ReadOnly, Ignored("all listeners open \
          together, once the broker is ready"),
         "The listeners that open before the broker is ready.";

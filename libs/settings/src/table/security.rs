@@ -1,6 +1,6 @@
 //! Settings for authentication, authorization and TLS.
 
-use super::reasons::{ANY_NAME, BROKER_LOGIN, JAVA_TLS, KERBEROS, NO_CLASSES, TOKENS};
+use super::reasons::{ANY_NAME, BROKER_LOGIN, JAVA_TLS, KERBEROS, NO_CLASSES};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Between, OneOf, OneOfAnyCase};
@@ -32,13 +32,14 @@ settings! {
         "The Java class that derives a principal from a connection.";
     "security.providers", String, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
         "The Java classes that provide cryptographic algorithms.";
-    "delegation.token.secret.key", Password, none, Any, Medium, ReadOnly, Rejected(TOKENS),
-        "The key that signs delegation tokens.";
-    "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), Low, ReadOnly, Ignored(TOKENS),
-        "How often the broker checks for expired delegation tokens.";
-    "delegation.token.expiry.time.ms", Long, "86400000", AtLeast(1), Medium, ReadOnly, Ignored(TOKENS),
+    "delegation.token.secret.key", Password, none, Any, Medium, ReadOnly, Supported,
+        "The key that signs delegation tokens, which are disabled without it. It must be the same \
+         on all brokers.";
+    "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), Low, ReadOnly, Supported,
+        "How often the active controller removes expired delegation tokens.";
+    "delegation.token.expiry.time.ms", Long, "86400000", AtLeast(1), Medium, ReadOnly, Supported,
         "How long a delegation token stays valid without renewal.";
-    "delegation.token.max.lifetime.ms", Long, "604800000", AtLeast(1), Medium, ReadOnly, Ignored(TOKENS),
+    "delegation.token.max.lifetime.ms", Long, "604800000", AtLeast(1), Medium, ReadOnly, Supported,
         "How long a delegation token can stay valid, including renewals.";
     "ssl.allow.dn.changes", Boolean, "false", Any, Low, ReadOnly, Ignored(ANY_NAME),
         "Whether a replacement certificate may have a different distinguished name.";
@@ -157,6 +158,12 @@ settings! {
         "The client ID sent to the OAuth token endpoint.";
     "sasl.oauthbearer.client.credentials.client.secret", Password, none, Any, Medium, ReadOnly, Ignored(BROKER_LOGIN),
         "The client secret sent to the OAuth token endpoint.";
+    "sasl.oauthbearer.allow.unverified.audience", Boolean, "false", Any, Low, ReadOnly, Supported,
+        "Whether sasl.oauthbearer.expected.audience may be unset. Tokens that were issued for \
+         other services are then accepted.";
+    "sasl.oauthbearer.allow.unverified.issuer", Boolean, "false", Any, Low, ReadOnly, Supported,
+        "Whether sasl.oauthbearer.expected.issuer may be unset. Tokens of every issuer that has \
+         the signing keys are then accepted.";
     "sasl.oauthbearer.clock.skew.seconds", Int, "30", Any, Low, ReadOnly, Supported,
         "How far the clocks of the broker and the identity provider may differ.";
     "sasl.oauthbearer.expected.audience", List, "", Any, High, ReadOnly, Supported,

@@ -174,6 +174,7 @@ async fn only_valid_tokens_are_accepted() {
             keys.display()
         ),
         "listener.name.sasl_plaintext.sasl.oauthbearer.expected.audience=kafka",
+        "sasl.oauthbearer.allow.unverified.issuer=true",
     ])
     .await;
     let now = millrace_process::clock::now_ms() / 1000;

@@ -203,14 +203,11 @@ fn issuer_audience_and_subject_are_checked() {
 }
 
 #[test]
-fn token_must_have_no_audience_if_none_is_expected() {
+fn token_may_have_any_audience_if_none_is_expected() {
     let mut rules = rules();
     rules.expected_audiences.clear();
     assert_eq!(with_claim(&rules, "aud", Value::Null).err(), None);
-    assert_eq!(
-        with_claim(&rules, "aud", json!("kafka")),
-        Err(TokenError::WrongAudience)
-    );
+    assert_eq!(with_claim(&rules, "aud", json!("other")).err(), None);
 }
 
 #[test]

@@ -56,8 +56,17 @@ final class LoginRelay {
   private void forward(Socket client) throws IOException {
     try (client;
         var connection = new Connection(route.brokerPort())) {
-      connection.logIn(route.user());
+      byte[] start = new byte[0];
+      if (route.user().equals(BrokerClient.USER)) {
+        // Other nodes also dial a controller's relay. Only a Kafka request begins with a zero.
+        start = client.getInputStream().readNBytes(1);
+      }
+      if (start.length == 0 || start[0] == 0) {
+        connection.logIn(route.user());
+      }
+
       Socket broker = connection.socket();
+      broker.getOutputStream().write(start);
       broker.setSoTimeout(0);
       client.setTcpNoDelay(true);
 

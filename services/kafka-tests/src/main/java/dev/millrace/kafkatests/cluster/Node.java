@@ -73,6 +73,11 @@ public final class Node {
     return cluster.port(id, listener);
   }
 
+  /** Returns the port at which a controller serves a test's clients. With ACLs, it is a relay's. */
+  public int adminPort() {
+    return port(hasAuthorizer() ? PEER_LISTENER + " relay" : PEER_LISTENER);
+  }
+
   public boolean hasAuthorizer() {
     return !config.getString("authorizer.class.name").isEmpty();
   }

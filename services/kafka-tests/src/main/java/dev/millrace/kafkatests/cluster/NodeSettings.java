@@ -148,7 +148,18 @@ final class NodeSettings {
     Path secret = cluster.directory().resolve("node-" + node.id() + ".secret");
     Files.writeString(secret, cluster.id().repeat(2));
 
-    listen(Node.PEER_LISTENER, node.port(Node.PEER_LISTENER), SecurityProtocol.PLAINTEXT);
+    // With ACLs, a controller serves only clients that log in, which those of the tests do not.
+    int port = node.port(Node.PEER_LISTENER);
+    if (!node.isBroker() && node.hasAuthorizer()) {
+      listenWithLogin(Node.PEER_LISTENER, port, BrokerClient.USER);
+      routes.add(new LoginRelay.Route(node.adminPort(), port, BrokerClient.USER));
+      String relay = Ports.HOST + ":" + node.adminPort();
+      values.put("advertised.listeners", Node.PEER_LISTENER + "://" + relay);
+    } else {
+      listen(Node.PEER_LISTENER, port, SecurityProtocol.PLAINTEXT);
+    }
+
+    values.put("millrace.controller.admin.enabled", "true");
     values.put("controller.listener.names", Node.PEER_LISTENER);
     values.put("controller.quorum.voters", cluster.voters(node.config()));
     values.put("millrace.peer.secret.files", secret.toString());

@@ -8,6 +8,7 @@ import dev.millrace.kafkatests.fakes.Fake;
 import dev.millrace.kafkatests.fakes.FakeAuthorizer;
 import java.util.Map;
 import java.util.stream.Collectors;
+import kafka.network.SocketServer;
 import kafka.server.ControllerServer;
 import net.bytebuddy.implementation.bind.annotation.This;
 import org.apache.kafka.common.Uuid;
@@ -38,6 +39,10 @@ public final class ControllerMethods {
 
   public static Option<Plugin<Authorizer>> authorizerPlugin(@This ControllerServer server) {
     return new FakeAuthorizer(nodeOf(server)).build();
+  }
+
+  public static SocketServer socketServer(@This ControllerServer server) {
+    return Fake.of(SocketServer.class).on("boundPort", call -> nodeOf(server).adminPort()).build();
   }
 
   public static Controller controller(@This ControllerServer server) {

@@ -28,7 +28,6 @@ import net.bytebuddy.pool.TypePool;
 public final class Patcher {
   /** Methods that fail with a clear error unless they have a replacement. */
   private static final String[] INTERNALS = {
-    "bootstrapControllers",
     "brokerTopicStats",
     "clientMetricsManager",
     "clientToControllerChannelManager",
