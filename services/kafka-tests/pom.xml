@@ -182,6 +182,18 @@
       <artifactId>mockito-core</artifactId>
       <version>5.20.0</version>
     </dependency>
+    <!-- StreamsGroupDescribeRequestTest uses the assertions of JUnit 4. -->
+    <dependency>
+      <groupId>junit</groupId>
+      <artifactId>junit</artifactId>
+      <version>4.13.2</version>
+      <exclusions>
+        <exclusion>
+          <groupId>org.hamcrest</groupId>
+          <artifactId>hamcrest-core</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
     <dependency>
       <groupId>org.hamcrest</groupId>
       <artifactId>hamcrest</artifactId>

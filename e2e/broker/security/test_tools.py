@@ -94,6 +94,7 @@ def test_topics_are_created_and_listed_within_the_rights_of_the_user(broker, too
         "kafka-consumer-groups.sh --delete-offsets --group foreign --topic {topic}:0",
         "kafka-consumer-groups.sh --reset-offsets --group foreign --all-topics --to-latest",
         "kafka-share-groups.sh --describe --group foreign",
+        "kafka-streams-groups.sh --describe --group foreign",
         "kafka-console-share-consumer.sh --topic {topic} --group foreign",
     ],
 )

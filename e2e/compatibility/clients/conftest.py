@@ -5,6 +5,7 @@ import uuid
 
 import pytest
 from harness.share_groups import FAST_ASSIGNMENT
+from harness.streams_groups import FAST_TASK_ASSIGNMENT
 
 pytest.register_assert_rewrite(
     "compatibility.clients.check_program", "compatibility.clients.groups.group"
@@ -19,6 +20,7 @@ SETTINGS = {
     "group.consumer.min.heartbeat.interval.ms": 500,
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
     **FAST_ASSIGNMENT,
+    **FAST_TASK_ASSIGNMENT,
 }
 
 # An existing broker must not depend on the `system` fixture, which requires Millrace's binaries.

@@ -32,8 +32,12 @@ class TestJavaShareGroups(ProgramChecks):
 
 class TestStreams(ProgramChecks):
     name = "streams"
-    build = staticmethod(lambda: programs.framework_command("WordCount"))
+    build = staticmethod(lambda: [*programs.framework_command("WordCount"), "classic"])
     is_sequence = True
+
+
+class TestStreamsProtocol(TestStreams):
+    build = staticmethod(lambda: [*programs.framework_command("WordCount"), "streams"])
 
 
 class TestConnect(ProgramChecks):

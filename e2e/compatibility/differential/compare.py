@@ -45,6 +45,7 @@ PLACEHOLDERS = {
     "ErrorMessage": _if_set("<text>"),
     "AcknowledgeErrorMessage": _if_set("<text>"),
     "BatchIndexErrorMessage": _if_set("<text>"),
+    "StatusDetail": _if_set("<text>"),
     "Documentation": _if_set("<text>"),
 }
 # Kafka advertises the client telemetry APIs (71, 72) only with a receiver plugin, and

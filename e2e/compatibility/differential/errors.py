@@ -64,6 +64,7 @@ CODES = {
     "SHARE_SESSION_NOT_FOUND": 122,
     "INVALID_SHARE_SESSION_EPOCH": 123,
     "INVALID_REGULAR_EXPRESSION": 128,
+    "STREAMS_INVALID_TOPOLOGY": 130,
 }
 ERROR_FIELDS = ("ErrorCode", "PartitionErrorCode", "AcknowledgeErrorCode")
 

@@ -1,9 +1,10 @@
-"""Consumer groups, share groups and transactions."""
+"""Groups of all types, and transactions."""
 
 import pytest
 from confluent_kafka import KafkaException
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import SecuredCluster
+from harness.streams_groups import running_word_count
 from harness.tools import release_odd_offsets
 from harness.topic_data import commit, committed, write
 from playwright.sync_api import expect
@@ -100,6 +101,21 @@ def test_share_group_shows_its_redeliveries_and_is_reset(console, cluster, topic
     console.button("Reset").click()
     expect(console.tile("Total lag")).to_have_text("10")
     expect(console.tile("Redeliveries")).to_have_text("0")
+
+
+def test_streams_group_shows_its_tasks(open_console, plaintext_cluster, plaintext_gateway, name):
+    create_topic(plaintext_cluster, name)
+    write_numbers(plaintext_cluster, name, range(10))
+    commit(plaintext_cluster, name, name, 4)
+
+    console = open_console(plaintext_gateway, user=None)
+    with running_word_count(plaintext_cluster.bootstrap, name, name):
+        console.open(f"/groups?q={name}")
+        expect(console.column("groups", "Lag")).to_have_text(["6"])
+        console.link(name).click()
+        expect(console.tile("Total lag")).to_have_text("6")
+        console.link("Members").click()
+        expect(console.column("members", "Active tasks")).to_have_text(["0_0, 1_0"])
 
 
 def test_aborting_a_transaction_fences_its_producer(console, cluster, topic, name):

@@ -1,7 +1,8 @@
 """`group`."""
 
 import pytest
-from harness.clients import consume
+from harness.clients import consume, create_topic
+from harness.streams_groups import running_word_count
 from harness.tools import release_odd_offsets
 from harness.topic_data import commit, committed, open_consumer, write
 
@@ -68,3 +69,26 @@ def test_share_group_is_created_reset_and_deleted(ctl, topic, group):
 
     ctl.confirm(f"group delete {queue}")
     assert "does not exist" in ctl.error_of(f"group describe {queue}")
+
+
+def test_streams_group_shows_its_tasks_and_is_reset(new_ctl, cluster, start_cluster):
+    # The test's member cannot log in.
+    plaintext = start_cluster(system=cluster.system)
+    ctl = new_ctl
+    ctl.run(f"context set plaintext -b {plaintext.bootstrap}")
+
+    # Task 0_1 has a partition in only one of the two input topics.
+    create_topic(plaintext, "narrow", 1)
+    create_topic(plaintext, "wide", 2)
+    write(plaintext, "narrow", list("abcde"))
+    commit(plaintext, "app", "narrow", 2)
+
+    with running_word_count(plaintext.bootstrap, "app", "narrow", "wide"):
+        assert row(ctl.json("group list"), name="app", members=1, lag=3)
+        described = ctl.json("group describe app")
+        tasks = ["0_0", "0_1", "1_0", "1_1"]
+        assert row(described["members"], active_tasks=tasks, standby_tasks=[], partitions=5)
+        assert row(described["offsets"], topic="narrow", lag=3, member="thread")
+        assert "has members" in ctl.error_of("group reset app --to end --yes")
+
+    assert row(ctl.confirm("group reset app --to end"), old_offset=2, new_offset=5)

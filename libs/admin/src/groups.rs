@@ -1,4 +1,4 @@
-//! Treats consumer groups and share groups alike, although they have different APIs.
+//! Treats consumer, streams and share groups alike, although they have different APIs.
 //!
 //! A share group's start offset, which is its first unfinished record, takes the place of a
 //! consumer group's committed offset.
@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 /// Selects the APIs for a group's offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupKind {
+    /// A group that commits offsets, which includes a streams group.
     Consumer,
     Share,
 }
@@ -53,7 +54,7 @@ impl GroupKind {
     }
 }
 
-/// Describes the group of either kind that has this name, if there is one.
+/// Describes the group of any type that has this name, if there is one.
 pub async fn find(kafka: &Client, name: &str) -> Result<Option<DescribedGroup>, Error> {
     // Brokers report an unknown group with an error or with the state `Dead`.
     match kafka.describe_group(name).await {
@@ -62,8 +63,17 @@ pub async fn find(kafka: &Client, name: &str) -> Result<Option<DescribedGroup>, 
         _ => {}
     }
 
-    match kafka.describe_share_group(name).await {
-        Ok(described) => Ok(Some(described.group)),
+    if let Some(described) = if_found(kafka.describe_share_group(name).await)? {
+        return Ok(Some(described.group));
+    }
+    let described = if_found(kafka.describe_streams_group(name).await)?;
+    Ok(described.map(|described| described.group))
+}
+
+/// Returns `None` if the group is not of the requested type, or if the broker lacks that type.
+fn if_found<T>(described: Result<T, Error>) -> Result<Option<T>, Error> {
+    match described {
+        Ok(group) => Ok(Some(group)),
         Err(Error::Unsupported { .. }) => Ok(None),
         Err(error) => match error.code() {
             Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion) => Ok(None),

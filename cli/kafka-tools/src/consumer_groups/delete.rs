@@ -17,7 +17,7 @@ pub async fn groups(
     print_results("consumer", client.delete_groups(&groups).await, out)
 }
 
-/// Prints which groups were deleted. `kind` is "consumer" or "share".
+/// Prints which groups were deleted. `kind` is the type of group.
 pub fn print_results(
     kind: &str,
     results: Vec<(String, Result<(), Error>)>,
@@ -68,15 +68,28 @@ pub async fn offsets(
     args: &ConsumerGroupsArgs,
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
-    let [group] = &args.group[..] else {
-        return Err(Failure::usage("--delete-offsets takes only one --group").into());
-    };
+    topic_offsets(client, only_group(&args.group)?, &args.topic, out).await
+}
 
+pub fn only_group(groups: &[String]) -> Result<&str, Failure> {
+    match groups {
+        [group] => Ok(group),
+        _ => Err(Failure::usage("--delete-offsets takes only one --group")),
+    }
+}
+
+/// Deletes a group's offsets and prints the results. `arguments` are the values of `--topic`.
+pub async fn topic_offsets(
+    client: &Client,
+    group: &str,
+    arguments: &[String],
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
     // A --topic without partition numbers selects all partitions of the topic.
     let mut results = PartitionResults::new();
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
-    for topic in &args.topic {
+    for topic in arguments {
         if topic.contains(':') {
             partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
         } else {

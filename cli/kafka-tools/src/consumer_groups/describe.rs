@@ -399,6 +399,7 @@ mod tests {
             host: "/127.0.0.1".to_owned(),
             topics: Vec::new(),
             assignment: assigned.collect(),
+            streams: None,
         }
     }
 

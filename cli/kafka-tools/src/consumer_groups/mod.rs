@@ -70,7 +70,7 @@ pub enum GroupCommandError {
 }
 
 impl GroupCommandError {
-    /// Prints a failed operation, and returns any other error. `kind` is "consumer" or "share".
+    /// Prints a failed operation, and returns any other error. `kind` is the type of group.
     pub fn report(self, kind: &str, out: &mut Output) -> Result<(), Failure> {
         match self {
             GroupCommandError::Usage(message) => Err(Failure::usage(message)),

@@ -21,9 +21,33 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
     // Every group is planned before the first commit, so that an invalid request changes nothing.
-    let mut plan = plan_groups(client, args, messages(args.export, out, &mut stderr())).await?;
+    let plan = plan_groups(client, args, messages(args.export, out, &mut stderr())).await?;
+    let mode = ResetMode {
+        execute: args.execute,
+        export: args.export,
+        is_only_group: args.group.len() == 1,
+    };
+    apply(client, plan, mode, out).await
+}
+
+/// The options that select whether a plan is committed, and how it is printed.
+#[derive(Clone, Copy)]
+pub struct ResetMode {
+    pub execute: bool,
+    pub export: bool,
+    /// Whether the rows of `--export` omit the group.
+    pub is_only_group: bool,
+}
+
+/// Commits the plan unless this is a dry run, and prints it up to the first group that fails.
+pub async fn apply(
+    client: &Client,
+    mut plan: ResetPlan,
+    mode: ResetMode,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
     let mut failed = None;
-    if args.execute {
+    if mode.execute {
         for (group, offsets) in plan.iter().filter(|(_, offsets)| !offsets.is_empty()) {
             if let Err(error) = commit(client, group, offsets).await {
                 failed = Some((group.clone(), error));
@@ -31,12 +55,13 @@ pub async fn run(
             }
         }
     }
+
     let Some((failed_group, error)) = failed else {
-        return Ok(print_plan(args, &plan, out)?);
+        return Ok(print_plan(mode, &plan, out)?);
     };
     plan.retain(|group, _| *group < failed_group);
     if !plan.is_empty() {
-        print_plan(args, &plan, out)?;
+        print_plan(mode, &plan, out)?;
     }
     failure::report(format!(
         "the reset stopped at group {failed_group}, some of whose offsets may have changed. Only \
@@ -45,14 +70,9 @@ pub async fn run(
     Err(error)
 }
 
-fn print_plan(
-    args: &ConsumerGroupsArgs,
-    plan: &ResetPlan,
-    out: &mut Output,
-) -> std::io::Result<()> {
-    if args.export {
-        let only_group = args.group.len() == 1;
-        writeln!(out, "{}", plan::to_csv(plan, only_group))
+fn print_plan(mode: ResetMode, plan: &ResetPlan, out: &mut Output) -> std::io::Result<()> {
+    if mode.export {
+        writeln!(out, "{}", plan::to_csv(plan, mode.is_only_group))
     } else {
         write!(out, "{}", table(plan))
     }
@@ -111,7 +131,7 @@ async fn check_inactive(
     })
 }
 
-/// The requested reset of one consumer group or share group.
+/// The requested reset of one group.
 pub struct GroupReset<'a> {
     pub kind: GroupKind,
     pub group: &'a str,

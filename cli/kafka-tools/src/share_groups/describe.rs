@@ -2,41 +2,11 @@
 
 use super::options::ShareGroupsArgs;
 use super::selected_groups;
-use crate::consumer_groups::{GroupCommandError, MISSING};
+use crate::consumer_groups::GroupCommandError;
+use crate::group_tables::{Column, cell, table};
 use crate::{Output, failure};
 use millrace_client::admin::{Coordinator, DescribedShareGroup, ShareOffset, ShareOffsets};
 use millrace_client::{Client, TopicPartition};
-
-/// A column's title and minimum width.
-#[derive(Clone, Copy)]
-pub struct Column(pub &'static str, pub usize);
-
-/// Lays out a table as Kafka's tool does. Columns of epochs appear only if `is_verbose`.
-pub fn table<const N: usize>(
-    columns: [Column; N],
-    mut rows: Vec<[String; N]>,
-    is_verbose: bool,
-) -> String {
-    rows.insert(0, columns.map(|Column(title, _)| title.to_owned()));
-
-    let mut lines = vec![String::new(); rows.len()];
-    for (index, Column(title, min_width)) in columns.into_iter().enumerate() {
-        if title.ends_with("-EPOCH") && !is_verbose {
-            continue;
-        }
-        let width = rows
-            .iter()
-            .map(|row| row[index].chars().count())
-            .fold(min_width, usize::max);
-        for (line, row) in lines.iter_mut().zip(&rows) {
-            line.push_str(&format!("{:width$} ", row[index]));
-        }
-    }
-    lines
-        .iter()
-        .flat_map(|line| [line.trim_end(), "\n"])
-        .collect()
-}
 
 pub async fn run(
     client: &Client,
@@ -62,10 +32,6 @@ pub async fn run(
         write!(out, "\n{text}")?;
     }
     Ok(())
-}
-
-fn cell(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| MISSING.to_owned(), |value| value.to_string())
 }
 
 fn offset_table(group: &str, offsets: ShareOffsets, is_verbose: bool) -> String {

@@ -9,10 +9,9 @@ use crate::consumer_groups::{
     DRY_RUN_WARNING, GroupCommandError, admin_client, delete, messages, plan, print_error, reset,
 };
 use crate::failure::{Failure, mark_failed};
+use crate::group_tables::{Column, SHARE_GROUPS, table};
 use crate::{Output, args};
-use describe::{Column, table};
 use millrace_admin::groups::GroupKind;
-use millrace_client::admin::{GroupFilter, GroupState, ListedGroup, SHARE_GROUP_TYPE};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
 use options::ShareGroupsArgs;
@@ -27,7 +26,9 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let client = admin_client(&args.connection, args.timeout)?;
 
     let result = if args.list {
-        list(&client, &args, out).await
+        SHARE_GROUPS
+            .print_list(&client, args.state.clone(), out)
+            .await
     } else if args.delete {
         delete_groups(&client, &args, out).await
     } else if args.delete_offsets {
@@ -40,62 +41,14 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     result.or_else(|error| error.report("share", messages(args.export, out, &mut stderr())))
 }
 
-async fn share_groups(client: &Client, states: Vec<GroupState>) -> Result<Vec<ListedGroup>, Error> {
-    let types = vec![SHARE_GROUP_TYPE.to_owned()];
-    client.list_groups(&GroupFilter { states, types }).await
-}
-
-async fn all_groups(client: &Client) -> Result<BTreeSet<String>, Error> {
-    let groups = share_groups(client, Vec::new()).await?;
-    Ok(groups.into_iter().map(|group| group.name).collect())
-}
-
 async fn selected_groups(
     client: &Client,
     args: &ShareGroupsArgs,
 ) -> Result<BTreeSet<String>, Error> {
     if args.all_groups {
-        return all_groups(client).await;
+        return SHARE_GROUPS.names(client).await;
     }
     Ok(args.group.iter().cloned().collect())
-}
-
-async fn list(
-    client: &Client,
-    args: &ShareGroupsArgs,
-    out: &mut Output,
-) -> Result<(), GroupCommandError> {
-    let Some(filter) = &args.state else {
-        for name in all_groups(client).await? {
-            writeln!(out, "{name}")?;
-        }
-        return Ok(());
-    };
-
-    let states = filter
-        .as_deref()
-        .unwrap_or_default()
-        .split_terminator(',')
-        .map(parse_state)
-        .collect::<Result<_, _>>()?;
-    let rows = share_groups(client, states)
-        .await?
-        .into_iter()
-        .map(|group| {
-            let state = group.state.unwrap_or(GroupState::Unknown);
-            [group.name, state.to_string()]
-        });
-    let columns = [Column("GROUP", 15), Column("STATE", 0)];
-    Ok(write!(out, "{}", table(columns, rows.collect(), false))?)
-}
-
-fn parse_state(name: &str) -> Result<GroupState, Failure> {
-    match GroupState::parse(name.trim()) {
-        state @ (GroupState::Stable | GroupState::Empty | GroupState::Dead) => Ok(state),
-        _ => Err(Failure::usage(format!(
-            "invalid value '{name}' for --state: expected Stable, Empty or Dead"
-        ))),
-    }
 }
 
 async fn delete_groups(
@@ -104,7 +57,7 @@ async fn delete_groups(
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
     // DeleteGroups would also delete a group of another type.
-    let existing = all_groups(client).await?;
+    let existing = SHARE_GROUPS.names(client).await?;
 
     let mut results = Vec::new();
     for group in selected_groups(client, args).await? {

@@ -68,9 +68,9 @@ pub struct FormatArgs {
     /// Ignored: Millrace does not store a release in its directories.
     #[arg(long = "release-version", value_name = "release", short = 'r')]
     _release_version: Option<String>,
-    /// The level at which a new cluster starts, for millrace.version, group.version, share.version
-    /// or transaction.version. The default is the highest. Give every node the same levels. Can be
-    /// repeated.
+    /// The level at which a new cluster starts, for millrace.version, group.version, share.version,
+    /// streams.version or transaction.version. The default is the highest. Give every node the same
+    /// levels. Can be repeated.
     #[arg(long, short = 'f', value_name = "name=level")]
     feature: Vec<String>,
 }

@@ -145,10 +145,11 @@ fn format_validates_and_stores_feature_levels() {
     }
     node.check(
         &format!(
-            "-t {ID} --feature millrace.version=1 -f transaction.version=1 -f streams.version=1"
+            "-t {ID} --feature millrace.version=1 -f transaction.version=1 \
+             -f eligible.leader.replicas.version=1"
         ),
         expect![[r#"
-            Ignoring streams.version, which has no effect in Millrace.
+            Ignoring eligible.leader.replicas.version, which has no effect in Millrace.
             Formatting metadata directory DIR/a.
             Formatting data directory DIR/b.
         "#]],

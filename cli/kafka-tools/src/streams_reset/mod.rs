@@ -8,6 +8,8 @@ mod internal_topics;
 mod options;
 mod plan;
 
+pub use internal_topics::is_internal;
+
 use crate::consumer_groups::GroupCommandError;
 use crate::consumer_groups::offsets::{Offsets, commit};
 use crate::failure::{Failure, describe_error};
@@ -112,14 +114,17 @@ async fn apply(
     delete_topics(client, &plan.internal_topics).await
 }
 
-async fn delete_topics(client: &Client, names: &[String]) -> Result<(), GroupCommandError> {
+/// Deletes those of the topics that still exist.
+pub async fn delete_topics(client: &Client, names: &[String]) -> Result<(), GroupCommandError> {
     if names.is_empty() {
         return Ok(());
     }
     let topics: Vec<TopicRef> = names.iter().cloned().map(TopicRef::Name).collect();
     let mut errors = Vec::new();
     for (name, result) in names.iter().zip(client.delete_topics(&topics).await?) {
-        if let Err(error) = result {
+        if let Err(error) = result
+            && error.code() != Some(ErrorCode::UnknownTopicOrPartition)
+        {
             errors.push(format!("cannot delete {name}: {}", describe_error(&error)));
         }
     }

@@ -7,8 +7,8 @@ use crate::consumer_groups::GroupCommandError;
 use crate::consumer_groups::offsets::{
     Offsets, absolute_offsets, clamp_to_log, fetch_offsets, read_plan,
 };
-use millrace_client::admin::{MemberRef, OffsetSpec};
-use millrace_client::wire::ErrorCode;
+use millrace_admin::groups;
+use millrace_client::admin::{MemberRef, OffsetSpec, STREAMS_GROUP_TYPE};
 use millrace_client::{Client, TopicPartition};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -65,11 +65,18 @@ impl Planner<'_> {
     }
 
     async fn members_to_remove(&self) -> Result<Vec<MemberRef>, GroupCommandError> {
-        let members = match self.client.describe_group(self.application).await {
-            Ok(group) => group.members,
-            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
-            Err(error) => return Err(error.into()),
+        let Some(group) = groups::find(self.client, self.application).await? else {
+            return Ok(Vec::new());
         };
+
+        let members = group.members;
+        if !members.is_empty() && group.protocol_type == STREAMS_GROUP_TYPE {
+            return Err(GroupCommandError::Failed(format!(
+                "streams group {} still has members, which --force cannot remove. Stop every \
+                 instance of the application, and then wait until the group is empty",
+                self.application
+            )));
+        }
         if !members.is_empty() && !self.args.force {
             let ids: Vec<&str> = members.iter().map(|member| member.id.as_str()).collect();
             return Err(GroupCommandError::Failed(format!(
@@ -79,6 +86,7 @@ impl Planner<'_> {
                 ids.join(", ")
             )));
         }
+
         let references = members.into_iter().map(|member| match member.instance_id {
             Some(instance) => MemberRef::Instance(instance),
             None => MemberRef::Id(member.id),

@@ -11,7 +11,7 @@ use millrace_admin::groups::{self, GroupKind};
 use millrace_admin::lag::{GroupProgress, LogRanges, PartitionLag, TotalLag};
 use millrace_admin::offsets::{self, Position};
 use millrace_client::Client;
-use millrace_client::admin::{DescribedGroup, GroupState};
+use millrace_client::admin::{DescribedGroup, GroupMember, GroupState};
 use millrace_client::consumer::Isolation;
 use millrace_client::health::Health;
 use std::collections::BTreeMap;
@@ -125,7 +125,7 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
     groups.dedup_by(|left, right| left.name == right.name);
     let fetched: Vec<_> = stream::iter(&groups)
         .map(async |group| {
-            // Streams groups are listed, but cannot be described in this way.
+            // The group may have been deleted since it was listed.
             let Some(described) = find(kafka, &group.name).await? else {
                 return Ok(None);
             };
@@ -171,15 +171,7 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
     let mut gaps = Gaps::default();
 
     let offsets = lags.iter().map(|entry| offset_row(kind, entry));
-    let members = progress.members.iter().map(|member| {
-        fields! {
-            id: member.id,
-            instance_id: member.instance_id,
-            client_id: member.client_id,
-            host: member.host,
-            partitions: member.assignment.len(),
-        }
-    });
+    let members = progress.members.iter().map(member_row);
     let mut result = fields! {
         name: name,
         state: group.state.name(),
@@ -198,6 +190,21 @@ async fn describe(name: &str, session: &Session) -> Result<()> {
 
     session.print(&result)?;
     gaps.finish()
+}
+
+fn member_row(member: &GroupMember) -> Value {
+    let mut row = fields! {
+        id: member.id,
+        instance_id: member.instance_id,
+        client_id: member.client_id,
+        host: member.host,
+        partitions: member.assignment.len(),
+    };
+    if let Some(streams) = &member.streams {
+        row["active_tasks"] = to_value(&streams.tasks.active.names());
+        row["standby_tasks"] = to_value(&streams.tasks.standby.names());
+    }
+    row
 }
 
 fn offset_row(kind: GroupKind, entry: &PartitionLag) -> Value {

@@ -33,7 +33,7 @@ import org.apache.kafka.streams.state.QueryableStoreTypes;
 /**
  * Checks a Kafka Streams word count with at-least-once processing.
  *
- * <p>Usage: {@code WordCount BOOTSTRAP}. The state stores are in the working directory.
+ * <p>Usage: {@code WordCount PROTOCOL BOOTSTRAP}. The state stores are in the working directory.
  */
 final class WordCount {
     private static final int TIMEOUT_S = 120;
@@ -42,6 +42,7 @@ final class WordCount {
     private static final String APPLICATION = "streams-" + RUN_ID;
     private static final String LINES_TOPIC = APPLICATION + "-lines";
     private static final String COUNTS_TOPIC = APPLICATION + "-counts";
+    private static String protocol;
     private static String bootstrap;
     private static Path folder;
     private static Admin admin;
@@ -50,9 +51,11 @@ final class WordCount {
     private WordCount() {}
 
     public static void main(String[] args) throws Exception {
-        bootstrap = args[0];
+        protocol = args[0];
+        bootstrap = args[1];
         folder = Path.of(APPLICATION).toAbsolutePath();
-        System.out.println("# Kafka Streams " + AppInfoParser.getVersion());
+        String variant = protocol.equals("classic") ? "" : ", group.protocol=" + protocol;
+        System.out.println("# Kafka Streams " + AppInfoParser.getVersion() + variant);
         admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
         admin.createTopics(List.of(
                         new NewTopic(LINES_TOPIC, PARTITIONS, (short) 1),
@@ -119,6 +122,9 @@ final class WordCount {
                         waitUntil(
                                 "the two state stores together contain all counts",
                                 () -> expected.equals(storedCounts(List.of(one, two))));
+                        waitUntil(
+                                "both instances route each query to the store that has the word",
+                                () -> routesQueries(Map.of("three", one, "four", two)));
                         two.close(CloseOptions.groupMembershipOperation(
                                         CloseOptions.GroupMembershipOperation.LEAVE_GROUP)
                                 .withTimeout(Duration.ofSeconds(TIMEOUT_S)));
@@ -162,6 +168,8 @@ final class WordCount {
                 StreamsConfig.STATE_DIR_CONFIG,
                 folder.resolve("streams-" + instance).toString());
         settings.put(StreamsConfig.CLIENT_ID_CONFIG, instance);
+        settings.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
+        settings.put(StreamsConfig.APPLICATION_SERVER_CONFIG, instance + ":80");
         settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         settings.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 200);
@@ -220,6 +228,21 @@ final class WordCount {
             }
         }
         return all;
+    }
+
+    /** Looks up the host of each word on each instance, and queries that host's store. */
+    private static boolean routesQueries(Map<String, KafkaStreams> byHost) {
+        for (KafkaStreams streams : byHost.values()) {
+            for (String word : expected.keySet()) {
+                var route =
+                        streams.queryMetadataForKey("counts-store", word, new StringSerializer());
+                var owner = route == null ? null : byHost.get(route.activeHost().host());
+                if (owner == null || !storedCounts(List.of(owner)).containsKey(word)) {
+                    return false;
+                }
+            }
+        }
+        return true;
     }
 
     /** Waits until the latest count of every word in the output topic is the expected one. */

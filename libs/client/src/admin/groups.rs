@@ -3,6 +3,7 @@
 //! Requests about one group go to its coordinator, which is looked up again if it has moved or is
 //! still loading.
 
+use super::streams_groups::StreamsMember;
 use crate::client::{Client, TopicSelection};
 use crate::connection::Connection;
 use crate::coordinator::CoordinatorType;
@@ -111,6 +112,9 @@ pub struct GroupMember {
     /// the group rebalances.
     pub topics: Vec<String>,
     pub assignment: Vec<TopicPartition>,
+    /// Set in a streams group, whose members have no subscription. Their `assignment` has the
+    /// partitions of their active tasks.
+    pub streams: Option<StreamsMember>,
 }
 
 /// A group's state, protocol and members, as its coordinator reports them.
@@ -265,6 +269,7 @@ impl Client {
                         host: member.client_host.to_string(),
                         topics: Vec::new(),
                         assignment: Vec::new(),
+                        streams: None,
                     };
                     if are_consumers && !member.member_metadata.is_empty() {
                         group_member.topics = Subscription::decode(member.member_metadata)?.topics;
@@ -457,6 +462,7 @@ async fn describe_new_group(
             host: member.client_host.to_string(),
             topics: topics.map(|name| name.to_string()).collect(),
             assignment: assignment.collect(),
+            streams: None,
         }
     });
 

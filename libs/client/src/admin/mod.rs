@@ -10,6 +10,7 @@ mod balancer;
 mod batch;
 mod cluster;
 mod configs;
+mod delegation_tokens;
 pub(crate) mod group_offsets;
 pub(crate) mod groups;
 mod mirrors;
@@ -20,6 +21,7 @@ mod quotas;
 mod replicas;
 mod scram;
 mod share_groups;
+mod streams_groups;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -35,6 +37,7 @@ pub use cluster::{ClusterDescription, DescribedBroker, LogDir, LogDirReplica};
 pub use configs::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ResourceType,
 };
+pub use delegation_tokens::{DelegationToken, KafkaPrincipal};
 pub use group_offsets::CommittedOffset;
 pub use groups::{
     Coordinator, DescribedGroup, GroupFilter, GroupMember, GroupState, ListedGroup, MemberRef,
@@ -47,6 +50,9 @@ pub use quotas::{QuotaChange, QuotaEntity, QuotaMatch};
 pub use replicas::{ElectionType, Reassignment};
 pub use scram::{ScramChange, ScramIterations};
 pub use share_groups::{DescribedShareGroup, SHARE_GROUP_TYPE, ShareOffset, ShareOffsets};
+pub use streams_groups::{
+    DescribedStreamsGroup, STREAMS_GROUP_TYPE, StreamsMember, TaskAssignment, TaskSet,
+};
 pub use topics::{NewPartitions, NewTopic, TopicRef};
 pub use transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
 

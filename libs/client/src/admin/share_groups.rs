@@ -218,6 +218,7 @@ fn group_member(member: &Member) -> GroupMember {
             .map(|name| name.to_string())
             .collect(),
         assignment: assignment.collect(),
+        streams: None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Serves the console's pages for consumer groups and share groups: members, lag over time, and
+//! Serves the console's pages for consumer, streams and share groups: members, lag over time, and
 //! resetting offsets.
 //!
 //! A reset computes a target offset for each partition, and commits the targets on behalf of the
@@ -17,7 +17,9 @@ use futures_util::{StreamExt as _, stream};
 use millrace_admin::groups::{self, GroupKind};
 use millrace_admin::lag::{GroupProgress, LogRanges, TotalLag};
 use millrace_admin::offsets::{self, Offsets, Position};
-use millrace_client::admin::{CommittedOffset, DescribedGroup, GroupState, ListedGroup};
+use millrace_client::admin::{
+    CommittedOffset, DescribedGroup, GroupMember, GroupState, ListedGroup,
+};
 use millrace_client::consumer::Isolation;
 use millrace_client::{Client, TopicPartition};
 use schemars::JsonSchema;
@@ -89,6 +91,24 @@ struct MemberDetails {
     client_id: String,
     host: String,
     assignment: Vec<PartitionRef>,
+    /// Only the members of a streams group have tasks.
+    active_tasks: Vec<String>,
+    standby_tasks: Vec<String>,
+}
+
+impl From<GroupMember> for MemberDetails {
+    fn from(member: GroupMember) -> Self {
+        let tasks = member.streams.as_ref().map(|streams| &streams.tasks);
+        MemberDetails {
+            assignment: member.assignment.iter().map(PartitionRef::from).collect(),
+            active_tasks: tasks.map(|tasks| tasks.active.names()).unwrap_or_default(),
+            standby_tasks: tasks.map(|tasks| tasks.standby.names()).unwrap_or_default(),
+            id: member.id,
+            instance_id: member.instance_id,
+            client_id: member.client_id,
+            host: member.host,
+        }
+    }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -221,13 +241,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>
         redeliveries: entry.redeliveries(),
         member_id: entry.member.map(|member| member.id.clone()),
     }));
-    let members = progress.members.into_iter().map(|member| MemberDetails {
-        assignment: member.assignment.iter().map(PartitionRef::from).collect(),
-        id: member.id,
-        instance_id: member.instance_id,
-        client_id: member.client_id,
-        host: member.host,
-    });
+    let members = progress.members.into_iter().map(MemberDetails::from);
     Ok(Json(GroupDetails {
         members: members.collect(),
         total,

@@ -4,3 +4,8 @@ import type { GroupDetails } from "../../api/generated";
 export function isShareGroup(group: GroupDetails) {
   return group.protocol_type === "share";
 }
+
+/** The members of a streams group are assigned tasks, which determine their partitions. */
+export function isStreamsGroup(group: GroupDetails) {
+  return group.protocol_type === "streams";
+}

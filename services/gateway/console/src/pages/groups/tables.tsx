@@ -4,7 +4,7 @@ import { TopicLink } from "../../components/links";
 import { Empty } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
 import { UNKNOWN } from "../../lib/format";
-import { isShareGroup } from "./kind";
+import { isShareGroup, isStreamsGroup } from "./kind";
 
 export function OffsetTable({ group }: { group: GroupDetails }) {
   const clients = new Map(group.members.map((member) => [member.id, member.client_id]));
@@ -39,10 +39,15 @@ export function OffsetTable({ group }: { group: GroupDetails }) {
   );
 }
 
+const TASK_COLUMNS: Column<MemberDetails>[] = [
+  { title: "Active tasks", value: (member) => member.active_tasks.join(", ") || UNKNOWN },
+  { title: "Standby tasks", value: (member) => member.standby_tasks.join(", ") || UNKNOWN },
+];
+
 export function MemberTable({ group }: { group: GroupDetails }) {
   return (
     <Card>
-      <Table
+      <Table<MemberDetails>
         label="members"
         rows={group.members}
         rowKey={(member) => member.id}
@@ -52,6 +57,7 @@ export function MemberTable({ group }: { group: GroupDetails }) {
           { title: "Member id", kind: "mono", value: (member) => member.id },
           { title: "Instance id", value: (member) => member.instance_id },
           { title: "Host", kind: "nowrap", value: (member) => member.host.replace(/^\//, "") },
+          ...(isStreamsGroup(group) ? TASK_COLUMNS : []),
           { title: "Partitions", render: (member) => <Assignment member={member} /> },
         ]}
       />

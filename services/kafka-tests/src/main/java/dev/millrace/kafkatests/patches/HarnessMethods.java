@@ -17,11 +17,11 @@ import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 public final class HarnessMethods {
   static final List<String> TARGETS =
       List.of(
-          "kafka.server.KafkaConfig", "kafka.utils.TestUtils$",
+          "kafka.server.KafkaConfig",
+          "kafka.utils.TestUtils$",
           "org.apache.kafka.common.test.ClusterInstance",
-              "org.apache.kafka.common.test.KafkaClusterTestKit",
-          "org.apache.kafka.common.test.junit.ClusterTestExtensions",
-              "org.apache.kafka.streams.integration.utils.EmbeddedKafkaCluster");
+          "org.apache.kafka.common.test.KafkaClusterTestKit",
+          "org.apache.kafka.common.test.junit.ClusterTestExtensions");
 
   private static final Duration DELETION_TIMEOUT = Duration.ofSeconds(15);
   private static final long SETTINGS_DELAY_MS = 100;
@@ -66,17 +66,6 @@ public final class HarnessMethods {
   public static void verifyTopicDeletion(String topic) throws InterruptedException {
     waitTopicDeletion(topic);
   }
-
-  // The Streams tests change settings of streams groups even for a classic group, on which they
-  // have no effect. Millrace rejects those settings.
-
-  public static void setGroupSessionTimeout() {}
-
-  public static void setGroupHeartbeatTimeout() {}
-
-  public static void setGroupStandbyReplicas() {}
-
-  public static void setGroupStreamsInitialRebalanceDelay() {}
 
   private static Stream<BrokerClient> brokers() {
     return Scope.current().newestCluster().servingBrokers().stream().map(Node::client);

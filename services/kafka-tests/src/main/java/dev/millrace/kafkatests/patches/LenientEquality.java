@@ -11,8 +11,9 @@ import java.util.regex.Pattern;
  */
 public final class LenientEquality {
   private static final Pattern SENTENCE = Pattern.compile("\\S+( +\\S+){3,} *");
-  private static final Pattern RESPONSE = Pattern.compile("(ResponseData|Group)\\(");
-  private static final Pattern ERROR_MESSAGE = Pattern.compile("errorMessage='.*?'(?=, \\w+=|\\))");
+  private static final Pattern RESPONSE = Pattern.compile("(ResponseData|Group|Status)\\(");
+  private static final Pattern ERROR_MESSAGE =
+      Pattern.compile("(errorMessage|statusDetail)='.*?'(?=, \\w+=|\\))");
 
   private static final Set<String> TOLERATED = new ConcurrentSkipListSet<>();
   private static volatile boolean isEnabled;
@@ -70,6 +71,6 @@ public final class LenientEquality {
   }
 
   private static String withoutMessages(Object response) {
-    return ERROR_MESSAGE.matcher(response.toString()).replaceAll("errorMessage");
+    return ERROR_MESSAGE.matcher(response.toString()).replaceAll("$1");
   }
 }
