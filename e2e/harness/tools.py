@@ -46,6 +46,8 @@ def java_properties(config):
         }
     elif mechanism:
         login = {"username": config["sasl.username"], "password": config["sasl.password"]}
+        if config.get("tokenauth"):
+            login["tokenauth"] = "true"
         properties["sasl.jaas.config"] = jaas_config(mechanism, login)
     return properties
 

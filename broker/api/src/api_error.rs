@@ -232,6 +232,8 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         metadata::MetadataRejection::TopicCollides { .. } => ErrorCode::InvalidTopicException,
         metadata::MetadataRejection::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
         metadata::MetadataRejection::TopicDeletionDisabled => ErrorCode::TopicDeletionDisabled,
+        metadata::MetadataRejection::UnknownToken => ErrorCode::DelegationTokenNotFound,
+        metadata::MetadataRejection::TokenExpired => ErrorCode::DelegationTokenExpired,
         metadata::MetadataRejection::NoReassignment => ErrorCode::NoReassignmentInProgress,
         metadata::MetadataRejection::NotCreated(_)
         | metadata::MetadataRejection::PartitionChanged => ErrorCode::EligibleLeadersNotAvailable,

@@ -20,6 +20,7 @@ impl RequestContext {
             address: self.caller.address.to_string(),
             listener: self.caller.listener.to_string(),
             api: self.api.name().to_owned(),
+            token_id: self.caller.audit.token_id(),
         }
     }
 

@@ -137,8 +137,9 @@ impl RequestContext {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
             ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
             ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
-            ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
-                ErrorCode::ClusterAuthorizationFailed
+            ResourceType::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            ResourceType::DelegationToken | ResourceType::User => {
+                ErrorCode::DelegationTokenAuthorizationFailed
             }
         }
     }

@@ -44,6 +44,7 @@ error_codes! {
     ConsumerGroupDescribeResponse: groups.error_code;
     ConsumerGroupHeartbeatResponse: error_code;
     CreateAclsResponse: results.error_code;
+    CreateDelegationTokenResponse: error_code;
     CreatePartitionsResponse: results.error_code;
     CreateTopicsResponse: topics.error_code;
     DeleteAclsResponse: filter_results.error_code;
@@ -56,6 +57,7 @@ error_codes! {
     DescribeClientQuotasResponse: error_code;
     DescribeClusterResponse: error_code;
     DescribeConfigsResponse: results.error_code;
+    DescribeDelegationTokenResponse: error_code;
     DescribeGroupsResponse: groups.error_code;
     DescribeLogDirsResponse: error_code, results.error_code;
     DescribeMirrorsResponse: partitions.error_code;
@@ -67,6 +69,7 @@ error_codes! {
     DescribeUserScramCredentialsResponse: error_code, results.error_code;
     ElectLeadersResponse: error_code, replica_election_results.partition_result.error_code;
     EndTxnResponse: error_code;
+    ExpireDelegationTokenResponse: error_code;
     FetchResponse: error_code, responses.partitions.error_code;
     FindCoordinatorResponse: error_code, coordinators.error_code;
     GetTelemetrySubscriptionsResponse: error_code;
@@ -90,6 +93,7 @@ error_codes! {
     PushTelemetryResponse: error_code;
     ReleasePrincipalResponse: error_code;
     RemoveRaftVoterResponse: error_code;
+    RenewDelegationTokenResponse: error_code;
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;
     ShareAcknowledgeResponse: error_code, responses.partitions.error_code;

@@ -7,6 +7,7 @@ use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::remote::{RemoteChange, RemoteTopic};
 use super::scram::ScramChanged;
+use super::tokens::TokenCommand;
 use super::{Adoption, BrokerId, BrokerState, Requester, placement};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
@@ -121,6 +122,7 @@ pub enum MetadataCommand {
     /// Creates the cluster's first users. It has no effect if the cluster has ever had one, so
     /// restarting or reformatting a broker never restores a deleted user.
     BootstrapScram(ScramChanged),
+    ChangeTokens(TokenCommand),
     /// Creates a topic whose records come from the bucket.
     RestoreTopic(NewTopic, Box<RemoteTopic>),
     ChangeRemote(RemoteChange),
@@ -251,4 +253,8 @@ pub enum MetadataRejection {
     LimitExceeded(String),
     #[error("topics cannot be deleted: delete.topic.enable is false on the active controller")]
     TopicDeletionDisabled,
+    #[error("the delegation token does not exist")]
+    UnknownToken,
+    #[error("the delegation token has expired")]
+    TokenExpired,
 }

@@ -9,10 +9,12 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Settings that have an effect on Kafka's controllers, but that only Millrace's brokers read.
-const READ_BY_BROKERS: [&str; 4] = [
+const READ_BY_BROKERS: [&str; 6] = [
     "authorizer.class.name",
     "controller.quota.window.num",
     "controller.quota.window.size.seconds",
+    "delegation.token.expiry.time.ms",
+    "delegation.token.max.lifetime.ms",
     "min.insync.replicas",
 ];
 

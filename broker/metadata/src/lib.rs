@@ -1,5 +1,5 @@
-//! The cluster metadata: brokers, topics, configs, producer ID blocks, quotas, ACLs and SCRAM
-//! credentials, replicated by a dedicated raft group (the metadata quorum).
+//! The cluster metadata: brokers, topics, configs, producer ID blocks, quotas, ACLs, SCRAM
+//! credentials and delegation tokens, replicated by a dedicated raft group (the metadata quorum).
 //!
 //! The active controller validates each [`MetadataCommand`] against its state, including
 //! uncommitted proposals, and turns it into a [`change::MetadataChange`]. Every replica applies
@@ -29,6 +29,7 @@ pub mod remote;
 mod requester;
 mod rewind;
 mod scram;
+mod tokens;
 mod topics;
 mod unclean_election;
 mod usage;
@@ -53,6 +54,7 @@ pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
 pub use requester::{CommitObserver, CommittedChange, Requester};
 pub use rewind::{Rewind, RewindMode, first_producer_id_after, first_term_after};
 pub use scram::{ScramChanged, ScramCredentials, ScramRecord};
+pub use tokens::{DelegationToken, DelegationTokens, TokenCommand, TokensChanged};
 pub use topics::Topics;
 pub use unclean_election::UncleanElection;
 pub use usage::ImageUsage;

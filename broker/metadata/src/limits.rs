@@ -288,6 +288,7 @@ fn bytes_before_and_after(image: &MetadataImage, change: &ChangeKind) -> (usize,
         }
         ChangeKind::AclsChanged(record) => record.bytes_before_and_after(),
         ChangeKind::ScramChanged(record) => image.scram.bytes_before_and_after(record),
+        ChangeKind::TokensChanged(record) => image.tokens.bytes_before_and_after(record),
         _ => (0, 0),
     }
 }

@@ -1,9 +1,9 @@
 //! Tracks how much of the metadata each tenant holds.
 //!
-//! An *object* is the partitions of a topic, the configs of a resource or the quotas of an entity.
-//! Its *owner* is the last tenant that made it larger, and is charged for all of it. A tenant can
-//! therefore never add to another tenant's usage. An object that only administrators have changed
-//! has no owner. Ownership grants no rights.
+//! An *object* is the partitions of a topic, the configs of a resource, the quotas of an entity or
+//! a delegation token. Its *owner* is the last tenant that made it larger, and is charged for all
+//! of it. A tenant can therefore never add to another tenant's usage. An object that only
+//! administrators have changed has no owner. Ownership grants no rights.
 //!
 //! Snapshots store only the owners. The totals are derived, and use persistent maps like the rest
 //! of the image, so a clone does not copy them.
@@ -23,6 +23,7 @@ enum OwnedObject {
     Partitions(Uuid),
     Configs(ConfigResource),
     Quotas(QuotaEntity),
+    Token(String),
 }
 
 /// The objects of one tenant in a snapshot. The nested records only identify them.
@@ -34,6 +35,8 @@ pub struct OwnerRecord {
     configs: Vec<ConfigsChanged>,
     #[prost(message, repeated, tag = "3")]
     quotas: Vec<EntityQuotas>,
+    #[prost(string, repeated, tag = "4")]
+    tokens: Vec<String>,
 }
 
 /// The estimated memory of some objects, and their number of replicas on each broker.
@@ -125,6 +128,7 @@ impl Owners {
                     ..Default::default()
                 }),
                 OwnedObject::Quotas(entity) => record.quotas.push(entity.record()),
+                OwnedObject::Token(id) => record.tokens.push(id.clone()),
             }
         }
         records
@@ -160,6 +164,9 @@ impl OwnedObject {
             ChangeKind::ConfigsChanged(record) => [OwnedObject::configs(record)?].into(),
             ChangeKind::QuotasChanged(record) => {
                 return record.entities.iter().map(OwnedObject::quotas).collect();
+            }
+            ChangeKind::TokensChanged(record) => {
+                record.ids().cloned().map(OwnedObject::Token).collect()
             }
             ChangeKind::BrokerUnregistered(record) => {
                 [OwnedObject::Configs(ConfigResource::Broker(record.id))].into()
@@ -212,7 +219,11 @@ impl MetadataImage {
             let topics = record.topics.iter().map(|id| OwnedObject::partitions(id));
             let configs = record.configs.iter().map(OwnedObject::configs);
             let quotas = record.quotas.iter().map(OwnedObject::quotas);
-            for object in topics.chain(configs).chain(quotas) {
+            let tokens = record
+                .tokens
+                .iter()
+                .map(|id| Ok(OwnedObject::Token(id.clone())));
+            for object in topics.chain(configs).chain(quotas).chain(tokens) {
                 let object = object?;
                 let usage = self.usage_of(&object, None);
                 self.owners.charge(object, owner, &usage);
@@ -241,6 +252,7 @@ impl MetadataImage {
                 let values = self.quotas.get(entity);
                 values.map(|values| usage::quota_bytes(entity, values))
             }
+            OwnedObject::Token(id) => self.tokens.get(id).map(usage::token_bytes),
         };
         let bytes = bytes.unwrap_or(0);
         OwnedUsage { bytes, replicas }

@@ -21,6 +21,9 @@ pub struct Requester {
     /// The name of the request's Kafka API.
     #[prost(string, tag = "5")]
     pub api: String,
+    /// The delegation token with which the client logged in as the principal.
+    #[prost(string, optional, tag = "6")]
+    pub token_id: Option<String>,
 }
 
 /// A committed change that a replica is about to apply.

@@ -20,6 +20,8 @@ mod moves;
 mod remote;
 #[path = "tests/rewinds.rs"]
 mod rewinds;
+#[path = "tests/tokens.rs"]
+mod tokens;
 #[path = "tests/unclean.rs"]
 mod unclean;
 
@@ -152,6 +154,16 @@ fn by(principal: &str, command: MetadataCommand) -> MetadataCommand {
         is_administrator: principal == "admin",
         ..Requester::default()
     })
+}
+
+/// Returns the command that creates a delegation token, which expires at time 100.
+fn create_token(id: &str) -> MetadataCommand {
+    MetadataCommand::ChangeTokens(TokenCommand::Create(DelegationToken {
+        id: id.to_owned(),
+        expiry_ms: 100,
+        max_expiry_ms: 1_000,
+        ..DelegationToken::default()
+    }))
 }
 
 fn create(name: &str, partitions: u32) -> MetadataCommand {

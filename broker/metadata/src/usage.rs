@@ -8,6 +8,7 @@ use super::acls::AclRecord;
 use super::image::{ConfigResource, Partition, Topic};
 use super::quotas::{QuotaEntity, QuotaName, QuotaValues};
 use super::scram::ScramRecord;
+use super::tokens::DelegationToken;
 use std::collections::BTreeMap;
 
 /// The fixed cost of a topic, config resource or quota entity: its map nodes and index entries.
@@ -15,7 +16,7 @@ const OBJECT_BYTES: usize = 1024;
 pub(super) const PARTITION_BYTES: usize = 256;
 /// The fixed cost of a config value, of an item in a list, or of a quota value.
 const VALUE_BYTES: usize = 64;
-/// The fixed cost of an ACL or of a SCRAM credential.
+/// The fixed cost of an ACL, a SCRAM credential or a delegation token.
 const ACCESS_RECORD_BYTES: usize = 640;
 /// The largest compiled regular expression in a client metrics subscription.
 const PATTERN_BYTES: usize = 1 << 20;
@@ -131,4 +132,9 @@ pub(super) fn acl_bytes(acl: &AclRecord) -> usize {
 
 pub(super) fn scram_bytes(credential: &ScramRecord) -> usize {
     ACCESS_RECORD_BYTES + 2 * (credential.user.len() + credential.salt.len())
+}
+
+pub(super) fn token_bytes(token: &DelegationToken) -> usize {
+    let user_bytes: usize = token.users().map(|user| VALUE_BYTES + 2 * user.len()).sum();
+    ACCESS_RECORD_BYTES + user_bytes
 }

@@ -13,6 +13,7 @@ use millrace_common::log_limiter::LogLimiter;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{CommittedChange, Requester};
 use millrace_wire::{ApiKey, ErrorCode};
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,6 +34,7 @@ macro_rules! change_line {
             target: AUDIT_TARGET,
             event = $event,
             principal = $requester.principal,
+            token_id = $requester.token_id.as_deref(),
             address = $requester.address,
             listener = $requester.listener,
             api = $requester.api,
@@ -49,6 +51,7 @@ macro_rules! change_line {
 pub struct AuditLog {
     listener: Arc<ListenerSecurity>,
     address: SocketAddr,
+    token_id: Mutex<Option<String>>,
     denials: LogLimiter,
     failed_changes: LogLimiter,
 }
@@ -58,6 +61,7 @@ impl AuditLog {
         AuditLog {
             listener,
             address,
+            token_id: Mutex::default(),
             denials: LogLimiter::default(),
             failed_changes: LogLimiter::default(),
         }
@@ -65,6 +69,15 @@ impl AuditLog {
 
     pub(crate) fn listener(&self) -> &Arc<ListenerSecurity> {
         &self.listener
+    }
+
+    /// Returns the delegation token that the connection's lines name next to the principal.
+    pub fn token_id(&self) -> Option<String> {
+        self.token_id.lock().clone()
+    }
+
+    pub(crate) fn set_token_id(&self, id: Option<&str>) {
+        *self.token_id.lock() = id.map(|id| cut(id).to_owned());
     }
 
     /// `mechanism` is a SASL mechanism, or `SSL` for a certificate.
@@ -77,6 +90,7 @@ impl AuditLog {
             target: AUDIT_TARGET,
             event = "login",
             principal = principal.as_str(),
+            token_id = self.token_id(),
             address = %self.address,
             listener = &*self.listener.name,
             mechanism,
@@ -97,6 +111,7 @@ impl AuditLog {
             target: AUDIT_TARGET,
             event = "login_failed",
             principal = claimed.map(|it| cut(it.as_str())),
+            token_id = self.token_id(),
             address = %self.address,
             listener = &*self.listener.name,
             mechanism,
@@ -124,6 +139,7 @@ impl AuditLog {
             target: AUDIT_TARGET,
             event = "denied",
             principal = principal.as_str(),
+            token_id = self.token_id(),
             address = %self.address,
             listener = &*self.listener.name,
             api = api.name(),

@@ -7,7 +7,8 @@ use crate::CLUSTER_NAME;
 use millrace_metadata::acls::{Acl, ResourceType};
 use millrace_metadata::change::ChangeKind;
 use millrace_metadata::{
-    BrokerState, ConfigResource, MetadataCommand, MetadataImage, QuotaEntity, ScramChanged,
+    BrokerState, ConfigResource, DelegationToken, MetadataCommand, MetadataImage, QuotaEntity,
+    ScramChanged, TokenCommand,
 };
 use millrace_sasl::scram::ScramMechanism;
 use millrace_wire::uuid::Uuid;
@@ -102,6 +103,11 @@ impl ChangeList<'_> {
             }
             DeleteAcls(filters) => self.cluster(format!("delete the ACLs that match {filters:?}")),
             ChangeScram(changed) => self.credentials(changed),
+            ChangeTokens(TokenCommand::Create(token)) => self.token_creation(token),
+            ChangeTokens(TokenCommand::SetExpiry { id, expiry_ms, .. }) => {
+                self.token_expiry(id, *expiry_ms);
+            }
+            ChangeTokens(TokenCommand::Revoke(id)) => self.token(id, "revoke"),
             UpdateFeatures { updates, .. } => {
                 for update in updates {
                     self.feature(&update.feature, update.level.into());
@@ -163,6 +169,18 @@ impl ChangeList<'_> {
                 }
             }
             ScramChanged(changed) => self.credentials(changed),
+            TokensChanged(changed) => {
+                for token in &changed.upserted {
+                    if self.image.tokens.get(&token.id).is_some() {
+                        self.token_expiry(&token.id, token.expiry_ms);
+                    } else {
+                        self.token_creation(token);
+                    }
+                }
+                for id in &changed.removed {
+                    self.token(id, "revoke");
+                }
+            }
             FeaturesChanged(changed) => {
                 for (feature, level) in &changed.levels {
                     self.feature(feature, *level);
@@ -226,6 +244,26 @@ impl ChangeList<'_> {
 
     fn feature(&mut self, name: &str, level: i32) {
         self.cluster(format!("set feature {name} to level {level}"));
+    }
+
+    fn token_creation(&mut self, token: &DelegationToken) {
+        let description = format!(
+            "create a token of User:{} with expiry_ms={} renewers={:?}",
+            token.owner, token.expiry_ms, token.renewers
+        );
+        self.push(ResourceType::DelegationToken, &token.id, description);
+    }
+
+    fn token_expiry(&mut self, id: &str, expiry_ms: i64) {
+        self.token(id, &format!("set expiry_ms={expiry_ms} for"));
+    }
+
+    fn token(&mut self, id: &str, action: &str) {
+        let description = match self.image.tokens.get(id) {
+            Some(token) => format!("{action} a token of User:{}", token.owner),
+            None => format!("{action} an unknown token"),
+        };
+        self.push(ResourceType::DelegationToken, id, description);
     }
 
     fn credentials(&mut self, changed: &ScramChanged) {

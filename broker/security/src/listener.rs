@@ -1,11 +1,13 @@
 //! The certificates, SASL settings and token validator of one client listener.
 
-use crate::{AuditLog, Principal};
+use crate::{AuditLog, Principal, scram};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::metrics::{ListenerCounters, Metrics};
 use millrace_config::name_limits;
 use millrace_config::{BrokerConfig, ListenerSettings};
+use millrace_sasl::kerberos::{GssError, KerberosAcceptor};
 use millrace_sasl::oauth::TokenValidator;
+use millrace_sasl::scram::token::TokenKey;
 use millrace_tls::{Certificates, TlsLoadError};
 use rustls::pki_types::CertificateDer;
 use std::fmt;
@@ -26,6 +28,8 @@ pub enum SecurityLoadError {
     },
     #[error("cannot validate OAuth tokens on listener {listener}: {reason}")]
     OAuth { listener: String, reason: String },
+    #[error("cannot enable GSSAPI on listener {listener}: {error}")]
+    Kerberos { listener: String, error: GssError },
 }
 
 pub struct ListenerSecurity {
@@ -34,6 +38,9 @@ pub struct ListenerSecurity {
     pub certificates: Option<Arc<Certificates>>,
     pub counters: Arc<ListenerCounters>,
     pub(crate) token_validator: Option<Arc<TokenValidator>>,
+    pub(crate) kerberos: Option<KerberosAcceptor>,
+    /// Present if delegation tokens are enabled.
+    pub(crate) token_key: Option<TokenKey>,
     /// `connection.failed.authentication.delay.ms`
     pub(crate) failure_delay: Duration,
     pub(crate) failed_logins: LogLimiter,
@@ -75,6 +82,17 @@ impl ListenerSecurity {
                 listener: listener(),
                 reason,
             })?;
+        let kerberos = settings
+            .sasl
+            .as_ref()
+            .and_then(|sasl| sasl.kerberos.clone())
+            .map(KerberosAcceptor::new)
+            .transpose()
+            .map_err(|error| SecurityLoadError::Kerberos {
+                listener: listener(),
+                error,
+            })?;
+
         let name = Arc::from(name);
         Ok(ListenerSecurity {
             counters: metrics.connections.listener(&name),
@@ -82,6 +100,8 @@ impl ListenerSecurity {
             settings,
             certificates: certificates.map(Arc::new),
             token_validator,
+            kerberos,
+            token_key: scram::token_key(config),
             failure_delay: Duration::from_millis(config.connection_failed_authentication_delay_ms),
             failed_logins: LogLimiter::new(FAILED_LOGIN_LINES_PER_SECOND),
         })
@@ -124,5 +144,29 @@ impl ListenerSecurity {
             }
         }
         principal
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_config::ConfigSources;
+
+    #[test]
+    fn gssapi_is_refused_without_the_kerberos_library() {
+        let settings = [
+            "node.id=1",
+            "listeners=SASL_PLAINTEXT://localhost:0",
+            "sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required principal=k;",
+        ];
+        let sources = ConfigSources {
+            overrides: settings.map(str::to_owned).into(),
+            ..ConfigSources::default()
+        };
+        let config = BrokerConfig::load(&sources).expect("valid settings").config;
+
+        let error = ListenerSecurity::load(&config, "SASL_PLAINTEXT", &Metrics::new(0))
+            .expect_err("no library is installed");
+        assert!(error.to_string().contains("built without Kerberos"));
     }
 }

@@ -9,8 +9,10 @@ use millrace_config::SaslSettings;
 use millrace_config::name_limits;
 use millrace_metadata::MetadataHandle;
 use millrace_sasl::Mechanism;
+use millrace_sasl::kerberos::KerberosAcceptor;
 use millrace_sasl::oauth::TokenValidator;
 use millrace_sasl::plain::PlainUsers;
+use millrace_sasl::scram::token::TokenCredential;
 use millrace_sasl::scram::{ScramCredential, ScramMechanism};
 use millrace_sasl::server::{CredentialSource, SaslServer, SaslStep};
 use millrace_wire::messages::{SaslAuthenticateResponse, SaslHandshakeResponse, StrBytes};
@@ -34,6 +36,8 @@ pub struct SaslSession {
     audit: Arc<AuditLog>,
     state: ExchangeState,
     login: Option<Login>,
+    /// The delegation token that the client named in its latest exchange.
+    token_id: Option<String>,
     last_reauthentication: Option<Instant>,
 }
 
@@ -78,12 +82,22 @@ impl CredentialSource for Credentials {
             .map(scram::from_record)
     }
 
+    fn delegation_token(&self, id: &str) -> Option<TokenCredential> {
+        let key = self.listener.token_key.as_ref()?;
+        let image = self.metadata.image();
+        Some(scram::from_token(image.tokens.get(id)?, key))
+    }
+
     fn decoy_secret(&self) -> &[u8] {
         &self.decoy_secret
     }
 
     fn token_validator(&self) -> Option<&TokenValidator> {
         self.listener.token_validator.as_deref()
+    }
+
+    fn kerberos(&self) -> Option<&KerberosAcceptor> {
+        self.listener.kerberos.as_ref()
     }
 }
 
@@ -100,6 +114,7 @@ impl SaslSession {
             audit: audit.clone(),
             state: ExchangeState::Idle,
             login: None,
+            token_id: None,
             last_reauthentication: None,
         })
     }
@@ -107,6 +122,16 @@ impl SaslSession {
     /// Returns the principal, once the first exchange has succeeded.
     pub fn principal(&self) -> Option<&Principal> {
         self.login.as_ref().map(|login| &login.principal)
+    }
+
+    pub fn uses_delegation_token(&self) -> bool {
+        self.token_id.is_some()
+    }
+
+    pub fn has_kerberos_login(&self) -> bool {
+        self.login
+            .as_ref()
+            .is_some_and(|login| login.mechanism == Mechanism::Gssapi)
     }
 
     pub fn has_failed(&self) -> bool {
@@ -144,7 +169,19 @@ impl SaslSession {
                         .to_owned(),
                 )
             }
-            (ExchangeState::Idle, Some(_), _) => Ok(()),
+            (ExchangeState::Idle, Some(_), _) => self.check_delegation_token(),
+        }
+    }
+
+    /// Checks that the session's token, if any, has not been revoked or cut short since the login.
+    fn check_delegation_token(&self) -> Result<(), String> {
+        let Some(id) = &self.token_id else {
+            return Ok(());
+        };
+        let image = self.credentials.metadata.image();
+        match image.tokens.get(id) {
+            Some(token) if scram::token_expiry(token) > SystemTime::now() => Ok(()),
+            _ => Err(format!("delegation token {id} is no longer valid")),
         }
     }
 
@@ -184,10 +221,7 @@ impl SaslSession {
                 ErrorCode::None
             }
             None => {
-                let reason = match name {
-                    "GSSAPI" => "Kerberos (GSSAPI) is not supported".to_owned(),
-                    _ => format!("the mechanism {name:?} is not in sasl.enabled.mechanisms"),
-                };
+                let reason = format!("the mechanism {name:?} is not in sasl.enabled.mechanisms");
                 self.fail(None, None, &reason).await;
                 ErrorCode::UnsupportedSaslMechanism
             }
@@ -207,7 +241,7 @@ impl SaslSession {
         let mechanism = *mechanism;
 
         let max_bytes = match mechanism {
-            Mechanism::OAuthBearer => max_bytes,
+            Mechanism::OAuthBearer | Mechanism::Gssapi => max_bytes,
             _ => MAX_PASSWORD_MESSAGE_BYTES,
         };
         if message.len() > max_bytes {
@@ -216,7 +250,11 @@ impl SaslSession {
         }
 
         let is_reported = server.pending_failure().is_some();
-        match server.step(message, &self.credentials).await {
+        let step = server.step(message, &self.credentials).await;
+        self.token_id = server.token_id().map(str::to_owned);
+        self.audit.set_token_id(server.token_id());
+
+        match step {
             Ok(SaslStep::Challenge(challenge)) => {
                 // This challenge rejects a token. Many clients disconnect instead of responding.
                 if let Some(failure) = server.pending_failure().cloned() {

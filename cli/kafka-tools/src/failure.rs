@@ -186,6 +186,9 @@ pub fn exception_for_code(code: ErrorCode) -> String {
         ErrorCode::GroupAuthorizationFailed => "GroupAuthorization",
         ErrorCode::ClusterAuthorizationFailed => "ClusterAuthorization",
         ErrorCode::TransactionalIdAuthorizationFailed => "TransactionalIdAuthorization",
+        ErrorCode::DelegationTokenAuthorizationFailed => "DelegationTokenAuthorization",
+        ErrorCode::DelegationTokenAuthDisabled => "DelegationTokenDisabled",
+        ErrorCode::DelegationTokenRequestNotAllowed => "UnsupportedByAuthentication",
         other => {
             let words = other.name().split('_');
             let camel = words.map(|word| {

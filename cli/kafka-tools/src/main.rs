@@ -130,6 +130,7 @@ fn main() -> ExitCode {
         return millrace_process::exit_code("millrace-tools", Err(error));
     }
     PanicPolicy::Unwind.install();
+    millrace_gssapi::install();
 
     // The program's name selects the tool, or else the first argument does.
     let args: Vec<String> = std::env::args_os()

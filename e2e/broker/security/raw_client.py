@@ -136,7 +136,9 @@ class Connection:
         elif mechanism == "PLAIN":
             self.sasl_step(f"\0{config['sasl.username']}\0{config['sasl.password']}")
         else:
-            self._scram(f"sha{mechanism[-3:]}", config["sasl.username"], config["sasl.password"])
+            digest = f"sha{mechanism[-3:]}"
+            extensions = ",tokenauth=true" if config.get("tokenauth") else ""
+            self._scram(digest, config["sasl.username"], config["sasl.password"], extensions)
 
     def sasl_handshake(self, mechanism):
         if code := self.request("SaslHandshake", 1, {"Mechanism": mechanism})["ErrorCode"]:
@@ -150,9 +152,9 @@ class Connection:
         self.session_lifetime_ms = response["SessionLifetimeMs"]
         return response["AuthBytes"].decode()
 
-    def _scram(self, digest, user, password):
+    def _scram(self, digest, user, password, extensions):
         """Runs the exchange of RFC 5802."""
-        first = f"n={user},r={secrets.token_hex(12)}"
+        first = f"n={user},r={secrets.token_hex(12)}{extensions}"
         challenge = self.sasl_step(f"n,,{first}")
         fields = dict(field.split("=", 1) for field in challenge.split(","))
         salt = base64.b64decode(fields["s"])

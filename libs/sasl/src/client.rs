@@ -3,6 +3,7 @@
 //! Each constructor returns the exchange and its first message. Pass every response of the server
 //! to [`SaslClient::step`] until it returns `None`.
 
+use crate::kerberos::{self, GssContext, GssError, KerberosLogin};
 use crate::oauth::{self, Extensions};
 use crate::plain;
 use crate::scram::client::{ScramProof, ScramRequest};
@@ -24,6 +25,8 @@ pub enum SaslClientError {
     WrongServerSignature,
     #[error("the server rejected the login: {0}")]
     Rejected(String),
+    #[error(transparent)]
+    Kerberos(#[from] GssError),
 }
 
 pub struct SaslClient(ClientState);
@@ -34,6 +37,8 @@ enum ClientState {
     ScramProved(ScramProof),
     TokenSent,
     TokenRejected(String),
+    TicketSent(Box<dyn GssContext>),
+    LayerSelected,
     Finished,
 }
 
@@ -49,9 +54,30 @@ impl SaslClient {
         (SaslClient(ClientState::ScramRequested(request)), message)
     }
 
+    /// Starts a SCRAM login with a delegation token, whose `secret` is in base64.
+    pub fn delegation_token(
+        mechanism: ScramMechanism,
+        id: &str,
+        secret: &str,
+    ) -> (SaslClient, Vec<u8>) {
+        let nonce = scram::random_nonce();
+        let request = ScramRequest::new(mechanism, id, secret, &nonce).for_delegation_token();
+        let message = request.message();
+        (SaslClient(ClientState::ScramRequested(request)), message)
+    }
+
     pub fn oauth(token: &str, extensions: &Extensions) -> (SaslClient, Vec<u8>) {
         let message = oauth::exchange::client_message(token, extensions);
         (SaslClient(ClientState::TokenSent), message)
+    }
+
+    /// May wait for the KDC, to obtain a ticket for the broker at `host`.
+    pub async fn kerberos(
+        login: &KerberosLogin,
+        host: &str,
+    ) -> Result<(SaslClient, Vec<u8>), GssError> {
+        let (context, message) = kerberos::client::start(login, host).await?;
+        Ok((SaslClient(ClientState::TicketSent(context)), message))
     }
 
     /// Returns the next message to send, or `None` if the login has succeeded.
@@ -69,7 +95,18 @@ impl SaslClient {
                 Ok(Some(oauth::exchange::ERROR_ACKNOWLEDGEMENT.to_vec()))
             }
             ClientState::TokenRejected(error) => Err(SaslClientError::Rejected(error)),
-            ClientState::PlainSent | ClientState::Finished => {
+            ClientState::TicketSent(context) if context.is_established() => {
+                let message = kerberos::client::select_layer(context, response)?;
+                self.0 = ClientState::LayerSelected;
+                Ok(Some(message))
+            }
+            ClientState::TicketSent(mut context) => {
+                let message = context.step(response)?;
+                self.0 = ClientState::TicketSent(context);
+                Ok(Some(message))
+            }
+            ClientState::LayerSelected if response.is_empty() => Ok(None),
+            ClientState::PlainSent | ClientState::LayerSelected | ClientState::Finished => {
                 Err(SaslClientError::UnexpectedMessage)
             }
         }

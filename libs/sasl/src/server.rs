@@ -1,7 +1,9 @@
 //! The server's side of a SASL exchange.
 
+use crate::kerberos::server::{KerberosAcceptor, KerberosExchange};
 use crate::oauth::{self, TokenValidator};
 use crate::plain::{self, PlainUsers};
+use crate::scram::token::TokenCredential;
 use crate::scram::{self, ScramCredential, ScramMechanism};
 use crate::{Mechanism, random};
 use std::sync::LazyLock;
@@ -19,7 +21,16 @@ pub trait CredentialSource: Send + Sync {
 
     fn scram_credential(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential>;
 
+    /// Returns the delegation token with this ID, even if it has expired.
+    fn delegation_token(&self, _id: &str) -> Option<TokenCredential> {
+        None
+    }
+
     fn token_validator(&self) -> Option<&TokenValidator>;
+
+    fn kerberos(&self) -> Option<&KerberosAcceptor> {
+        None
+    }
 
     /// The secret from which the SCRAM salts of unknown users are derived. A real user has the same
     /// salt on every broker and after every restart, so a cluster should return a shared, durable
@@ -76,6 +87,7 @@ impl SaslFailure {
 pub struct SaslServer {
     mechanism: Mechanism,
     state: ServerState,
+    token_id: Option<String>,
 }
 
 enum ServerState {
@@ -83,6 +95,7 @@ enum ServerState {
     ScramChallenged(Box<scram::server::ScramChallenge>),
     /// RFC 7628 sends the error as a challenge, and fails after the client has acknowledged it.
     TokenRejected(SaslFailure),
+    TicketAccepted(KerberosExchange),
     Finished,
 }
 
@@ -91,7 +104,14 @@ impl SaslServer {
         SaslServer {
             mechanism,
             state: ServerState::Start,
+            token_id: None,
         }
+    }
+
+    /// The ID of the delegation token that the client has named. It is only a claim until the
+    /// exchange has completed.
+    pub fn token_id(&self) -> Option<&str> {
+        self.token_id.as_deref()
     }
 
     /// The failure that the next step will return, if the last challenge reported an invalid token.
@@ -114,6 +134,13 @@ impl SaslServer {
             ServerState::Start => self.first_step(message, credentials).await,
             ServerState::ScramChallenged(challenge) => challenge.verify(message, credentials),
             ServerState::TokenRejected(failure) => Err(failure),
+            ServerState::TicketAccepted(mut exchange) => {
+                let step = exchange.step(message)?;
+                if matches!(step, SaslStep::Challenge(_)) {
+                    self.state = ServerState::TicketAccepted(exchange);
+                }
+                Ok(step)
+            }
             ServerState::Finished => {
                 let reason = "a message followed the end of the exchange";
                 Err(SaslFailure::opaque(self.mechanism, None, reason))
@@ -127,11 +154,17 @@ impl SaslServer {
         credentials: &dyn CredentialSource,
     ) -> Result<SaslStep, SaslFailure> {
         if let Some(mechanism) = self.mechanism.scram() {
+            self.token_id = scram::token::claimed_id(message);
             let nonce = scram::random_nonce();
             let challenge =
                 scram::server::ScramChallenge::new(mechanism, message, &nonce, credentials)?;
             let step = SaslStep::Challenge(challenge.message());
             self.state = ServerState::ScramChallenged(Box::new(challenge));
+            return Ok(step);
+        }
+        if self.mechanism == Mechanism::Gssapi {
+            let (exchange, step) = KerberosExchange::start(message, credentials.kerberos()).await?;
+            self.state = ServerState::TicketAccepted(exchange);
             return Ok(step);
         }
         if self.mechanism == Mechanism::Plain {

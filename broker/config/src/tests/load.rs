@@ -39,7 +39,7 @@ fn the_command_line_wins_over_the_environment_over_the_file() {
 #[test]
 fn all_errors_are_reported_together() {
     check(
-        "num.partitions=abc\n\nnum.partition=1\ndelegation.token.secret.key=hush\nport=9092\ndelete.topic.enable=yes\ngroup.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
+        "num.partitions=abc\n\nnum.partition=1\ndelegation.token.master.key=hush\nport=9092\ndelete.topic.enable=yes\ngroup.min.session.timeout.ms=9000000\nlog.retention.hours=0\nlistener.name.internal.ssl.key.password=x",
         &[
             ("MILLRACE_MAX_CONECTIONS", "1"),
             ("MILLRACE_MAX_CONNECTIONS", "-1"),
@@ -48,7 +48,7 @@ fn all_errors_are_reported_together() {
         expect![[r#"
             server.properties:1: num.partitions=abc: expected a number of type INT; use an integer in [1,...], such as 1
             server.properties:3: num.partition: unknown setting; did you mean num.partitions?
-            server.properties:4: delegation.token.secret.key=[hidden]: delegation tokens are not supported; remove this setting
+            server.properties:4: delegation.token.master.key=[hidden]: use delegation.token.secret.key instead
             server.properties:5: port=9092: use listeners=PLAINTEXT://host:port, and advertised.listeners for the address that clients connect to
             server.properties:6: delete.topic.enable=yes: expected a boolean; use true or false, such as true
             environment variable MILLRACE_MAX_CONECTIONS: unknown setting; did you mean MILLRACE_MAX_CONNECTIONS?

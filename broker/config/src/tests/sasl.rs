@@ -4,6 +4,7 @@ use super::tls::rejected;
 use super::{broker, try_load};
 use expect_test::expect;
 use millrace_sasl::Mechanism;
+use millrace_sasl::kerberos::GssName;
 use std::time::Duration;
 
 const LISTENER: &str = "listeners=SASL_PLAINTEXT://:9092";
@@ -56,24 +57,73 @@ fn per_listener_settings_can_come_from_the_environment() {
 }
 
 #[test]
-fn kerberos_and_delegation_tokens_are_rejected_by_name() {
+fn default_mechanism_needs_a_principal() {
     rejected(
         &[LISTENER],
         expect![[r#"
-        listener.name.sasl_plaintext.sasl.enabled.mechanisms: missing; list PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER; the default, Kerberos (GSSAPI), is not supported
-    "#]],
-    );
-    rejected(
-        &[
-            LISTENER,
-            "sasl.enabled.mechanisms=GSSAPI",
-            "sasl.kerberos.service.name=kafka",
-        ],
-        expect![[r#"
-            --override: sasl.kerberos.service.name=kafka: Kerberos (GSSAPI) is not supported; remove this setting
-            --override: sasl.enabled.mechanisms=GSSAPI: Kerberos (GSSAPI) is not supported; use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER
+            listener.name.sasl_plaintext.gssapi.sasl.jaas.config: missing; GSSAPI, the default of sasl.enabled.mechanisms, needs the broker's principal, as in com.sun.security.auth.module.Krb5LoginModule required keyTab="/etc/kafka.keytab" principal="kafka/host@REALM";
         "#]],
     );
+}
+
+fn load_jaas_file(text: &str) -> Result<crate::SaslSettings, String> {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(&file, text).expect("it is writable");
+    let option = format!(
+        "-Djava.security.auth.login.config={}",
+        file.path().display()
+    );
+
+    let settings = [
+        "node.id=1",
+        LISTENER,
+        "sasl.enabled.mechanisms=PLAIN,GSSAPI",
+    ];
+    let loaded = try_load("", &[("KAFKA_OPTS", option.as_str())], &settings)
+        .map_err(|errors| errors.to_string())?;
+    let listener = &loaded.config.listener_settings["SASL_PLAINTEXT"];
+    Ok(listener.sasl.clone().expect("SASL is enabled"))
+}
+
+#[test]
+fn each_mechanism_takes_its_own_modules_from_the_listeners_section() {
+    let text = r#"
+        sasl_plaintext.KafkaServer {
+            org.apache.kafka.common.security.scram.ScramLoginModule required user_eve="e";
+            org.apache.kafka.common.security.plain.PlainLoginModule required user_ann="a";
+            com.sun.security.auth.module.Krb5LoginModule required keyTab="/k" principal="k/h@R";
+            org.apache.kafka.common.security.plain.PlainLoginModule required user_bob="b";
+        };
+        KafkaServer {
+            org.apache.kafka.common.security.plain.PlainLoginModule required user_tim="t";
+        };"#;
+    let sasl = load_jaas_file(text).expect("valid settings");
+    assert_eq!(
+        format!("{:?}", sasl.plain_users),
+        r#"PlainUsers(["ann", "bob"])"#
+    );
+
+    let kerberos = sasl.kerberos.expect("GSSAPI is enabled");
+    assert_eq!(kerberos.server, GssName::Principal("k/h@R".to_owned()));
+    assert_eq!(kerberos.keytab.as_deref(), Some("/k"));
+}
+
+#[test]
+fn jaas_file_that_needs_java_is_rejected_without_its_secrets() {
+    for (text, expected) in [
+        ("KafkaServer { a.Ldap required key=hunter2; };", "only Krb5"),
+        (
+            "KafkaServer { M required a='${hunter2}'; };",
+            "Java property",
+        ),
+        ("KafkaServer { M required key=hunter2;", "malformed"),
+    ] {
+        let error = load_jaas_file(text).expect_err(text);
+        assert!(
+            error.contains(expected) && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
 }
 
 #[test]

@@ -158,6 +158,7 @@ fn change_for(
         }
         BootstrapScram(_) if !image.scram.decoy_secret().is_empty() => None,
         ChangeScram(changed) | BootstrapScram(changed) => Some(ChangeKind::ScramChanged(changed)),
+        ChangeTokens(command) => image.tokens.decide(command)?.map(ChangeKind::TokensChanged),
     };
     Ok((change, MetadataOutput::Done))
 }

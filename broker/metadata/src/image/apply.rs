@@ -6,6 +6,7 @@ use crate::acls::AclsChanged;
 use crate::change::{
     ChangeKind, ConfigsChanged, ObservedProgress, PartitionReassigned, ReplicasCreated,
 };
+use crate::tokens::TokensChanged;
 use crate::{BrokerId, EntityQuotas, MetadataFault, ScramChanged, features, quotas, usage};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -103,6 +104,7 @@ impl MetadataImage {
             ChangeKind::AclsChanged(record) => self.change_acls(record)?,
             ChangeKind::RemoteChanged(record) => self.change_remote(index, record)?,
             ChangeKind::ScramChanged(record) => self.change_scram(record),
+            ChangeKind::TokensChanged(record) => self.change_tokens(record),
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
                 if let Some(removed) = self.brokers.remove(&record.id) {
@@ -268,5 +270,11 @@ impl MetadataImage {
         let (before, after) = self.scram.bytes_before_and_after(change);
         self.usage.resize(before, after);
         self.scram.apply(change);
+    }
+
+    pub(super) fn change_tokens(&mut self, change: &TokensChanged) {
+        let (before, after) = self.tokens.bytes_before_and_after(change);
+        self.usage.resize(before, after);
+        self.tokens.apply(change);
     }
 }

@@ -19,6 +19,7 @@ pub use topic::{INTERNAL_TOPICS, Topic, is_internal};
 use crate::acls::Acls;
 use crate::change::{BrokerStateRecord, ObservedProgress};
 use crate::remote::RemoteStorageState;
+use crate::tokens::DelegationTokens;
 use crate::{
     BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
 };
@@ -72,6 +73,7 @@ pub struct MetadataImage {
     pub quotas: Quotas,
     pub acls: Acls,
     pub scram: ScramCredentials,
+    pub tokens: DelegationTokens,
     /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
     pub usage: ImageUsage,
     pub owners: Owners,
@@ -102,6 +104,7 @@ impl Default for MetadataImage {
             quotas: Quotas::default(),
             acls: Acls::default(),
             scram: ScramCredentials::default(),
+            tokens: DelegationTokens::default(),
             usage: ImageUsage::default(),
             owners: Owners::default(),
             fenced_replicas: BTreeSet::new(),

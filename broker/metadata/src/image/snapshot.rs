@@ -4,7 +4,7 @@
 use super::{Broker, MetadataImage, Topic};
 use crate::acls::AclsChanged;
 use crate::change::{ConfigsChanged, MetadataSnapshot};
-use crate::{MetadataFault, ScramChanged, quotas};
+use crate::{MetadataFault, ScramChanged, TokensChanged, quotas};
 use std::sync::Arc;
 
 impl MetadataImage {
@@ -32,6 +32,7 @@ impl MetadataImage {
             quotas: quotas::records(&self.quotas),
             acls: self.acls.records(),
             scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
+            tokens: self.tokens.iter().cloned().collect(),
             owners: self.owners.records(),
             features: self
                 .features
@@ -89,6 +90,10 @@ impl MetadataImage {
         if let Some(record) = &snapshot.scram {
             image.change_scram(record);
         }
+        image.change_tokens(&TokensChanged {
+            upserted: snapshot.tokens.clone(),
+            removed: Vec::new(),
+        });
         image.fenced_replicas.extend(&snapshot.fenced_replicas);
         image
             .excluded_from_voting

@@ -9,7 +9,8 @@ fn group_config(group: &str, value: Option<&str>) -> MetadataCommand {
 
 #[test]
 fn tenant_leaves_room_for_other_tenants_and_all_tenants_for_administrators() {
-    let growths: [fn(&str) -> MetadataCommand; 4] = [
+    let growths: [fn(&str) -> MetadataCommand; 5] = [
+        create_token,
         |name| create(name, 1),
         |name| quota(name, Some(1.0)),
         |name| group_config(name, Some("v")),

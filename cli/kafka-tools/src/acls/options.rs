@@ -39,7 +39,7 @@ pub struct AclsArgs {
     /// Select this transactional ID, or '*' for all of them.
     #[arg(long, value_name = "id")]
     pub transactional_id: Vec<String>,
-    /// Select this delegation token. Only Apache Kafka has delegation tokens.
+    /// Select the delegation token with this ID.
     #[arg(long, value_name = "id")]
     pub delegation_token: Vec<String>,
     /// Select this user as the owner of delegation tokens.

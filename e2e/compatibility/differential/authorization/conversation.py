@@ -53,10 +53,10 @@ class Conversation:
     def plain(self, user="alice", version=2):
         return self.handshake().authenticate(plain_token(user), version)
 
-    def scram(self, mechanism, user, password, raw=False, nonce=None):
+    def scram(self, mechanism, user, password, raw=False, nonce=None, extensions=""):
         """Runs the exchange of RFC 5802. `nonce` replaces the server's in the final message."""
         send, digest = self.raw if raw else self.authenticate, SCRAM_HASHES[mechanism]
-        first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r=clientnonce"
+        first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r=clientnonce{extensions}"
         self.handshake(mechanism, 0 if raw else 1)
         send(f"n,,{first}".encode())
         if isinstance(self.last, str) or self.last.get("ErrorCode"):

@@ -6,6 +6,7 @@ from harness.security import SCRAM_MECHANISMS, jaas_config, listener_settings
 from .matrix import PRINCIPALS
 
 SESSION_LIFETIME_S = 3
+TOKEN_KEY = "token-key"
 USERS = ("admin", "alice", "bob", *(f"user{index}" for index in range(len(PRINCIPALS))))
 
 
@@ -33,6 +34,7 @@ class SaslCluster(Cluster):
             **listener_settings("EXPIRING", sasl_settings("SCRAM-SHA-256")),
             "listener.name.expiring.sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256",
             "listener.name.expiring.connections.max.reauth.ms": SESSION_LIFETIME_S * 1000,
+            "delegation.token.secret.key": TOKEN_KEY,
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             # Kafka's broker connects to its controller listener without authentication.
             "super.users": "User:admin;User:ANONYMOUS",

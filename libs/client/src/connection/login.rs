@@ -142,7 +142,25 @@ async fn first_message(
             user,
             password,
         } => SaslClient::scram(*mechanism, user, &password.0),
+        SaslLogin::DelegationToken {
+            mechanism,
+            id,
+            secret,
+        } => SaslClient::delegation_token(*mechanism, id, &secret.0),
         SaslLogin::Token(token) => SaslClient::oauth(&token.borrow().0, &Default::default()),
+        SaslLogin::Kerberos(login) => {
+            let address = connection.address();
+            match SaslClient::kerberos(login, &address.host).await {
+                Ok(started) => started,
+                Err(error) if error.is_retriable => {
+                    return Err(Error::Connect {
+                        address: address.to_string(),
+                        reason: error.message,
+                    });
+                }
+                Err(error) => return Err(authentication_error(&error.message)),
+            }
+        }
         SaslLogin::OAuthBearer { tokens, extensions } => match tokens.token().await {
             Ok(token) => SaslClient::oauth(&token.0, extensions),
             Err(error) if error.is_retriable => {

@@ -24,6 +24,7 @@ pub use tls_settings::parse as parse_tls_settings;
 use crate::Error;
 use crate::properties::Properties;
 use millrace_sasl::Mechanism;
+use millrace_sasl::kerberos::KerberosLogin;
 use millrace_sasl::oauth::{Extensions, TokenSource};
 use std::fmt;
 use std::sync::Arc;
@@ -117,12 +118,19 @@ pub enum SaslLogin {
         user: String,
         password: Password,
     },
+    /// SCRAM with a delegation token, whose secret is in base64.
+    DelegationToken {
+        mechanism: ScramMechanism,
+        id: String,
+        secret: Password,
+    },
     OAuthBearer {
         tokens: Arc<TokenSource>,
         extensions: Extensions,
     },
     /// OAUTHBEARER with a token that the program obtains itself. Each login uses the latest one.
     Token(tokio::sync::watch::Receiver<Password>),
+    Kerberos(KerberosLogin),
 }
 
 impl SaslLogin {
@@ -144,8 +152,11 @@ impl SaslLogin {
     pub fn mechanism(&self) -> Mechanism {
         match self {
             SaslLogin::Plain { .. } => Mechanism::Plain,
-            SaslLogin::Scram { mechanism, .. } => Mechanism::from(*mechanism),
+            SaslLogin::Scram { mechanism, .. } | SaslLogin::DelegationToken { mechanism, .. } => {
+                Mechanism::from(*mechanism)
+            }
             SaslLogin::OAuthBearer { .. } | SaslLogin::Token(_) => Mechanism::OAuthBearer,
+            SaslLogin::Kerberos(_) => Mechanism::Gssapi,
         }
     }
 }

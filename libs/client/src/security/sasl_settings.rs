@@ -7,13 +7,14 @@
 use super::{SaslLogin, check_class, setting, tls_settings};
 use crate::Error;
 use crate::properties::Properties;
+use millrace_sasl::kerberos::{self, KerberosLogin};
 use millrace_sasl::oauth::{ClientCredentials, Extensions, TokenSource, TokenSourceSettings};
 use millrace_sasl::{Mechanism, jaas};
 use millrace_tls::Password;
 use std::sync::Arc;
 use std::time::Duration;
 
-const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
+const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// The default of both `sasl.login.connect.timeout.ms` and `sasl.login.read.timeout.ms`.
@@ -34,15 +35,11 @@ pub(super) fn parse(properties: &Properties) -> Result<SaslLogin, Error> {
     let handlers = ["OAuthBearerLoginCallbackHandler"];
     check_class(properties, "sasl.login.callback.handler.class", &handlers)?;
     let options = jaas_options(properties)?;
+    if mechanism == Mechanism::Gssapi {
+        return kerberos_login(properties, &options);
+    }
     if mechanism == Mechanism::OAuthBearer {
         return oauth(properties, &options);
-    }
-    if setting(&options, "tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        return Err(Error::Invalid(
-            "sasl.jaas.config has tokenauth=true, but delegation tokens are not supported; use a \
-             SCRAM user"
-                .to_owned(),
-        ));
     }
     let (Some(user), Some(password)) = (options.get("username"), options.get("password")) else {
         return Err(Error::Invalid(format!(
@@ -50,26 +47,57 @@ pub(super) fn parse(properties: &Properties) -> Result<SaslLogin, Error> {
              password; separate JAAS files are not read"
         )));
     };
+    let is_token =
+        setting(&options, "tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     Ok(match mechanism.scram() {
+        Some(mechanism) if is_token => SaslLogin::DelegationToken {
+            mechanism,
+            id: user.to_owned(),
+            secret: Password(password.to_owned()),
+        },
         Some(mechanism) => SaslLogin::scram(mechanism, user, password),
         None => SaslLogin::plain(user, password),
     })
 }
 
 fn mechanism(properties: &Properties) -> Result<Mechanism, Error> {
-    let name = setting(properties, "sasl.mechanism");
-    name.and_then(Mechanism::from_name).ok_or_else(|| {
-        Error::Invalid(match name {
-            None => format!(
-                "sasl.mechanism is not set, and its default, GSSAPI (Kerberos), is not supported; \
-                 use {MECHANISMS}"
-            ),
-            Some("GSSAPI") => {
-                format!("sasl.mechanism=GSSAPI: Kerberos is not supported; use {MECHANISMS}")
-            }
-            Some(name) => format!("sasl.mechanism={name}: expected {MECHANISMS}"),
-        })
-    })
+    let name = setting(properties, "sasl.mechanism").unwrap_or(Mechanism::Gssapi.name());
+    Mechanism::from_name(name)
+        .ok_or_else(|| Error::Invalid(format!("sasl.mechanism={name}: expected {MECHANISMS}")))
+}
+
+fn kerberos_login(properties: &Properties, options: &Properties) -> Result<SaslLogin, Error> {
+    let service =
+        setting(options, "serviceName").or(setting(properties, "sasl.kerberos.service.name"));
+    let (Some(service), Some(_)) = (service, setting(properties, "sasl.jaas.config")) else {
+        return Err(Error::Invalid(
+            "GSSAPI (Kerberos), the default of sasl.mechanism, needs sasl.kerberos.service.name \
+             and sasl.jaas.config; separate JAAS files are not read"
+                .to_owned(),
+        ));
+    };
+
+    // To ignore one of these files could mean to log in as another user.
+    for (option, variable) in [
+        ("keyTab", "KRB5_CLIENT_KTNAME"),
+        ("ticketCache", "KRB5CCNAME"),
+    ] {
+        let current = std::env::var(variable).unwrap_or_default();
+        if let Some(path) = setting(options, option)
+            && path.trim_start_matches("FILE:") != current.trim_start_matches("FILE:")
+        {
+            return Err(Error::Invalid(format!(
+                "sasl.jaas.config has the option {option}, but MIT Kerberos takes that path only \
+                 from the environment; also set {variable}={path}"
+            )));
+        }
+    }
+
+    kerberos::library().map_err(|error| Error::Invalid(error.message))?;
+    Ok(SaslLogin::Kerberos(KerberosLogin {
+        service: service.to_owned(),
+        principal: setting(options, "principal").map(str::to_owned),
+    }))
 }
 
 /// Returns the options of the login module. Its class does not matter, because the mechanism

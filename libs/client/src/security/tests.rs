@@ -25,8 +25,12 @@ fn unsupported_settings_are_rejected_by_name_without_secrets() {
         (String::new(), "GSSAPI"),
         ("sasl.mechanism=GSSAPI".to_owned(), "Kerberos"),
         (
-            format!("{scram} password=hunter2 tokenauth=true;"),
-            "delegation tokens",
+            "sasl.jaas.config=M required serviceName=kafka;".to_owned(),
+            "built without Kerberos",
+        ),
+        (
+            "sasl.jaas.config=M required serviceName=kafka keyTab='/k';".to_owned(),
+            "KRB5_CLIENT_KTNAME=/k",
         ),
         (format!("{scram} password hunter2;"), "option number 2"),
         (format!("{scram};"), "username and password"),

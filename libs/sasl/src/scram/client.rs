@@ -30,6 +30,12 @@ impl ScramRequest {
         }
     }
 
+    /// Declares that the user name is the ID of a delegation token.
+    pub fn for_delegation_token(mut self) -> Self {
+        self.bare.push_str(",tokenauth=true");
+        self
+    }
+
     pub fn message(&self) -> Vec<u8> {
         format!("{}{}", gs2::DEFAULT_HEADER, self.bare).into_bytes()
     }

@@ -13,6 +13,7 @@ mod messages;
 pub(crate) mod server;
 #[cfg(test)]
 mod tests;
+pub mod token;
 
 use crate::{Mechanism, random};
 use ring::{digest, hmac, pbkdf2};

@@ -1,6 +1,7 @@
 //! The server's side of SCRAM.
 
 use super::messages::{ClientFinal, ClientFirst, encode};
+use super::token::TokenCredential;
 use super::{MIN_ITERATIONS, ScramCredential, ScramMechanism, base36, salted_password, xor};
 use crate::gs2;
 use crate::plain::PasswordCheck;
@@ -11,7 +12,9 @@ use tokio::sync::Semaphore;
 /// The state between the client's two messages.
 pub(crate) struct ScramChallenge {
     mechanism: ScramMechanism,
+    /// The name of a user, or the ID of a delegation token.
     user: String,
+    is_delegation_token: bool,
     header: String,
     client_first_bare: String,
     client_nonce: String,
@@ -32,21 +35,25 @@ impl ScramChallenge {
             return Err(SaslFailure::opaque(mechanism.into(), None, reason));
         };
         let user = Some(first.user.as_str());
-        if first.is_delegation_token {
-            let client_message = "Authentication failed: delegation tokens are not supported";
-            return Err(SaslFailure::new(user, "delegation token", client_message));
-        }
         if (first.header.authorization_id).is_some_and(|id| id != first.user) {
             let reason = "the authorization id is not the user";
             return Err(SaslFailure::new(user, reason, AUTHORIZATION_ID_MISMATCH));
         }
-        let (credential, _) = credential_or_decoy(mechanism, &first.user, credentials);
+
+        let (salt, iterations) = if first.is_delegation_token {
+            TokenCredential::find(mechanism, &first.user, credentials)?;
+            // A token's ID is random, so it serves as the salt.
+            (encode(first.user.as_bytes()), MIN_ITERATIONS)
+        } else {
+            let (credential, _) = credential_or_decoy(mechanism, &first.user, credentials);
+            (encode(&credential.salt), credential.iterations)
+        };
+
         let nonce = format!("{}{server_nonce}", first.nonce);
-        let salt = encode(&credential.salt);
-        let iterations = credential.iterations;
         Ok(ScramChallenge {
             mechanism,
             user: first.user,
+            is_delegation_token: first.is_delegation_token,
             header: first.header.text.to_owned(),
             client_first_bare: first.bare.to_owned(),
             client_nonce: first.nonce.to_owned(),
@@ -67,13 +74,13 @@ impl ScramChallenge {
         credentials: &dyn CredentialSource,
     ) -> Result<SaslStep, SaslFailure> {
         let mechanism = self.mechanism;
-        let fail = |reason| {
-            Err(SaslFailure::opaque(
-                mechanism.into(),
-                Some(&self.user),
-                reason,
-            ))
-        };
+        let token = self
+            .is_delegation_token
+            .then(|| TokenCredential::find(mechanism, &self.user, credentials))
+            .transpose()?;
+        let user = token.as_ref().map_or(&self.user, |token| &token.owner);
+        let fail = |reason| Err(SaslFailure::opaque(mechanism.into(), Some(user), reason));
+
         let Some(last) = ClientFinal::parse(message) else {
             return fail("malformed final message");
         };
@@ -94,7 +101,10 @@ impl ScramChallenge {
             return fail("the proof has the wrong length");
         }
 
-        let (credential, exists) = credential_or_decoy(mechanism, &self.user, credentials);
+        let (credential, exists) = match &token {
+            Some(token) => (token.to_scram(mechanism, self.user.as_bytes()), true),
+            None => credential_or_decoy(mechanism, &self.user, credentials),
+        };
         let transcript = [
             &self.client_first_bare,
             &self.server_first,
@@ -111,8 +121,8 @@ impl ScramChallenge {
         let signature = mechanism.hmac(&credential.server_key, transcript.as_bytes());
         Ok(SaslStep::Complete {
             response: format!("v={}", encode(&signature)).into_bytes(),
-            user: self.user,
-            expires_at: None,
+            user: user.clone(),
+            expires_at: token.as_ref().map(|token| token.expires_at),
         })
     }
 }

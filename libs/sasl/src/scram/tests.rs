@@ -181,7 +181,8 @@ fn first_message_is_checked() {
         error("n,a=root,n=bob,r=x").as_deref(),
         Some(AUTHORIZATION_ID_MISMATCH)
     );
-    assert!(error("n,,n=id,r=x,tokenauth=true").is_some_and(|text| text.contains("delegation")));
+    let unknown_token = error("n,,n=id,r=x,tokenauth=true");
+    assert!(unknown_token.is_some_and(|text| text.contains("invalid credentials")));
     for message in [
         "",
         "p=tls-unique,,n=a,r=x",

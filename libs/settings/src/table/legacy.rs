@@ -1,6 +1,6 @@
 //! Legacy settings that Kafka 4 has removed, but that tutorials and old files still contain.
 
-use super::reasons::{LIVENESS, METRICS, NO_CLASSES, TOKENS, ZOOKEEPER};
+use super::reasons::{LIVENESS, METRICS, NO_CLASSES, ZOOKEEPER};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected};
 use crate::setting::Validator::Any;
@@ -10,6 +10,7 @@ const LISTENERS: &str = "use listeners=PLAINTEXT://host:port, and advertised.lis
      address that clients connect to";
 const TIMESTAMPS: &str =
     "use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms";
+const TOKEN_KEY: &str = "use delegation.token.secret.key instead";
 
 settings! {
     "zookeeper.connect", String, none, Any, High, Internal, Ignored(ZOOKEEPER),
@@ -63,7 +64,7 @@ settings! {
         "The port that was advertised to clients.";
     "password.encoder.secret", Password, none, Any, Medium, Internal, Ignored(ZOOKEEPER),
         "The key that encrypted passwords stored in ZooKeeper.";
-    "delegation.token.master.key", Password, none, Any, Medium, Internal, Rejected(TOKENS),
+    "delegation.token.master.key", Password, none, Any, Medium, Internal, Rejected(TOKEN_KEY),
         "A legacy alias for delegation.token.secret.key.";
     "quota.producer.default", Long, none, Any, High, Internal, Ignored("set a default quota with \
          kafka-configs.sh instead"),

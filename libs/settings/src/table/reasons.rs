@@ -8,7 +8,6 @@ pub(super) const COORDINATOR_LOG: &str =
     "coordinator logs are read and written like any other partition";
 pub(super) const JAVA_TLS: &str =
     "this configures Java's TLS implementation, which Millrace does not use";
-pub(super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported; remove this setting";
 pub(super) const KERNEL_BUFFERS: &str = "the kernel sizes socket buffers automatically";
 pub(super) const LIVENESS: &str = "raft groups detect failed brokers on their own";
 pub(super) const METADATA: &str =
@@ -38,7 +37,6 @@ pub(super) const SHARE_STATE: &str =
 pub(super) const STREAMS_GROUPS: &str = "streams groups are not supported yet";
 pub(super) const SYNCED: &str = "every record is synced to disk before it is acknowledged";
 pub(super) const THREADS: &str = "thread counts are derived from the number of cores";
-pub(super) const TOKENS: &str = "delegation tokens are not supported; remove this setting";
 pub(super) const UNSTABLE: &str = "only stable versions are offered";
 pub(super) const ZOOKEEPER: &str =
     "ZooKeeper is not needed, because brokers store the metadata themselves";

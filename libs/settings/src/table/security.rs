@@ -1,6 +1,6 @@
 //! Settings for authentication, authorization and TLS.
 
-use super::reasons::{ANY_NAME, BROKER_LOGIN, JAVA_TLS, KERBEROS, NO_CLASSES};
+use super::reasons::{ANY_NAME, BROKER_LOGIN, JAVA_TLS, NO_CLASSES};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Between, OneOf, OneOfAnyCase};
@@ -92,21 +92,20 @@ settings! {
         "A Java class that supplies the broker's credentials when it acts as a SASL client.";
     "sasl.enabled.mechanisms", List, "GSSAPI", Any, Medium, PerBroker, Supported,
         "The SASL mechanisms that clients may authenticate with: PLAIN, SCRAM-SHA-256, \
-         SCRAM-SHA-512 and OAUTHBEARER.";
+         SCRAM-SHA-512, OAUTHBEARER and GSSAPI (Kerberos).";
     "sasl.jaas.config", Password, none, Any, Medium, PerBroker, Supported,
         "A JAAS login module and its options. For PLAIN, each user_NAME option defines a user.";
-    "sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The command that obtains a Kerberos ticket.";
-    "sasl.kerberos.min.time.before.relogin", Long, "60000", Any, Medium, PerBroker, Ignored("Kerberos \
-         is not supported, so there are no tickets to refresh"),
+    "sasl.kerberos.min.time.before.relogin", Long, "60000", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The minimum time between two refreshes of a Kerberos ticket.";
-    "sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Any, Medium, PerBroker, Supported,
         "The rules that map a Kerberos principal to a user name.";
-    "sasl.kerberos.service.name", String, none, Any, Medium, PerBroker, Rejected(KERBEROS),
-        "The broker's service name in Kerberos.";
-    "sasl.kerberos.ticket.renew.jitter", Double, "0.05", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.service.name", String, none, Any, Medium, PerBroker, Supported,
+        "The service whose tickets the broker accepts if its Kerberos principal is a wildcard.";
+    "sasl.kerberos.ticket.renew.jitter", Double, "0.05", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The random variation added to a Kerberos ticket's renewal time.";
-    "sasl.kerberos.ticket.renew.window.factor", Double, "0.8", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.ticket.renew.window.factor", Double, "0.8", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The fraction of a Kerberos ticket's lifetime after which it is renewed.";
     "sasl.login.callback.handler.class", Class, none, Any, Medium, ReadOnly, Ignored(BROKER_LOGIN),
         "A Java class that supplies login credentials.";

@@ -55,6 +55,11 @@ const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
         "configure TLS and authentication in spec.listeners instead",
     ),
     (
+        &["delegation.token.secret.key"],
+        "spec.config is not secret; set the variable MILLRACE_DELEGATION_TOKEN_SECRET_KEY from a \
+         Secret in spec.template.podOverrides instead",
+    ),
+    (
         &["millrace.peer.allow.plaintext"],
         "use spec.interBroker.tls instead",
     ),
@@ -231,6 +236,12 @@ pub fn spec() -> Value {
              writes",
         )
         .at(".config"),
+        Rule::invalid(
+            "has(self.kerberos) || !has(self.listeners) || !self.listeners.exists(l, \
+             has(l.authentication) && l.authentication.type == 'kerberos')",
+            "a kerberos listener needs a keytab; set spec.kerberos.secretName",
+        )
+        .at(".listeners"),
     ];
 
     let rules = rules.into_iter().chain(gateway::spec());

@@ -3,6 +3,7 @@
 mod acls;
 mod allowances;
 mod coordinator_allowances;
+mod delegation_tokens;
 mod metadata_allowances;
 mod sasl;
 mod share_delivery;

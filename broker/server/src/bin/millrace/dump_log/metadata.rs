@@ -93,6 +93,10 @@ pub fn to_json(change: &MetadataChange) -> Value {
             "ScramChanged",
             json!({ "upserted": users(&record.upserted), "deleted": users(&record.deleted) }),
         ),
+        ChangeKind::TokensChanged(record) => (
+            "TokensChanged",
+            json!({ "upserted": record.upserted, "removed": record.removed }),
+        ),
         ChangeKind::FeaturesChanged(record) => {
             ("FeaturesChanged", json!({ "levels": record.levels }))
         }

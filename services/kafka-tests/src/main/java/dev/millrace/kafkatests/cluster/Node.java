@@ -4,6 +4,7 @@ import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.Socket;
+import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -50,7 +51,7 @@ public final class Node {
     id = role == Role.BROKER ? config.nodeId() : Cluster.controllerId(config.nodeId());
     settingsFile = cluster.directory().resolve("node-" + id + ".properties");
     logFile = cluster.directory().resolve("node-" + id + ".log");
-    client = new BrokerClient(port(BrokerClient.LISTENER), hasAuthorizer());
+    client = new BrokerClient(port(BrokerClient.LISTENER), needsLogin());
   }
 
   public Cluster cluster() {
@@ -80,6 +81,18 @@ public final class Node {
 
   public boolean hasAuthorizer() {
     return !config.getString("authorizer.class.name").isEmpty();
+  }
+
+  /** Returns whether the adapter's client must log in, which listing tokens also requires. */
+  boolean needsLogin() {
+    return hasAuthorizer() || config.getPassword("delegation.token.secret.key") != null;
+  }
+
+  public String metrics() throws IOException {
+    var url = URI.create("http://" + Ports.HOST + ":" + port("metrics") + "/metrics").toURL();
+    try (var body = url.openStream()) {
+      return Utils.utf8(body.readAllBytes());
+    }
   }
 
   /** Returns a client for this node's view. A running broker answers for any other node. */
@@ -114,6 +127,7 @@ public final class Node {
     settings.write(settingsFile);
     if (cluster.claimFormatting(id)) {
       format(settings.logDirectories(), bootstrap);
+      InitialUsers.write(Path.of(settings.logDirectories().get(0)), bootstrap);
     }
 
     for (LoginRelay.Route route : settings.routes()) {

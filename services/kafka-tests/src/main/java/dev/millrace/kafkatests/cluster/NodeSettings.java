@@ -136,7 +136,7 @@ final class NodeSettings {
   private void addAdapterListener() {
     String name = BrokerClient.LISTENER;
     advertise(name);
-    if (node.hasAuthorizer()) {
+    if (node.needsLogin()) {
       listenWithLogin(name, node.port(name), BrokerClient.USER);
     } else {
       listen(name, node.port(name), SecurityProtocol.PLAINTEXT);
@@ -180,7 +180,7 @@ final class NodeSettings {
     setPlainUsers(listener, Map.of("user_" + user, Connection.PASSWORD));
   }
 
-  /** Millrace reads no JAAS file, so the file's PLAIN users become a setting. */
+  /** The JAAS configuration belongs to the test's JVM, so its PLAIN users become a setting. */
   private void copyJaasUsers(String listener) {
     Stream.of(listener.toLowerCase(Locale.ROOT) + ".KafkaServer", "KafkaServer")
         .map(Configuration.getConfiguration()::getAppConfigurationEntry)

@@ -8,6 +8,7 @@ import dev.millrace.kafkatests.cluster.Node;
 import dev.millrace.kafkatests.cluster.Wait;
 import dev.millrace.kafkatests.fakes.Fake;
 import dev.millrace.kafkatests.fakes.FakeAuthorizer;
+import dev.millrace.kafkatests.fakes.FakeCredentials;
 import dev.millrace.kafkatests.fakes.FakeMetadataCache;
 import dev.millrace.kafkatests.fakes.FakeReplica;
 import java.time.Duration;
@@ -22,10 +23,12 @@ import net.bytebuddy.implementation.bind.annotation.Argument;
 import net.bytebuddy.implementation.bind.annotation.This;
 import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.token.delegation.internals.DelegationTokenCache;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.coordinator.group.GroupCoordinator;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.KRaftMetadataCache;
+import org.apache.kafka.security.CredentialProvider;
 import org.apache.kafka.server.BrokerLifecycleManager;
 import org.apache.kafka.server.authorizer.Authorizer;
 import org.mockito.invocation.InvocationOnMock;
@@ -91,6 +94,14 @@ public final class BrokerMethods {
 
   public static Option<Plugin<Authorizer>> authorizerPlugin(@This BrokerServer server) {
     return new FakeAuthorizer(nodeOf(server)).build();
+  }
+
+  public static CredentialProvider credentialProvider(@This BrokerServer server) {
+    return new FakeCredentials(nodeOf(server)).provider();
+  }
+
+  public static DelegationTokenCache tokenCache(@This BrokerServer server) {
+    return new FakeCredentials(nodeOf(server)).tokenCache();
   }
 
   /** Tests use the coordinator's topic settings to create the offsets topic themselves. */

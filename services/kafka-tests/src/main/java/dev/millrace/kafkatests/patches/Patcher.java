@@ -59,6 +59,7 @@ public final class Patcher {
     patcher.patch("kafka.server.BrokerServer", BrokerMethods.class);
     patcher.patch("kafka.server.ControllerServer", ControllerMethods.class);
     patcher.patch("org.junit.jupiter.api.AssertionUtils", LenientEquality.class);
+    patcher.patch("kafka.api.EndToEndAuthorizationTest", LoginTestMethods.class);
     patcher.patch("org.apache.kafka.clients.consumer.ShareConsumerTest", ShareTestMethods.class);
     for (String name : HarnessMethods.TARGETS) {
       patcher.patch(name, HarnessMethods.class);
