@@ -131,7 +131,7 @@ WORKDIR /src
 # Install the compilers in a layer that survives changes to the source code.
 COPY rust-toolchain.toml ./
 COPY tools/deps.sh tools/toolchain.sh tools/
-RUN tools/deps.sh
+RUN tools/deps.sh && tools/deps.sh kerberos
 COPY . .
 COPY --from=console /src/services/gateway/console/dist services/gateway/console/dist
 # The cargo profile: dist, release or dev.

@@ -17,6 +17,10 @@ TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 
 flag = $(if $(filter-out 0,$($1)),$2)
 
+# Images and packages link MIT Kerberos. A cross-build lacks that library for its target.
+KERBEROS ?= $(if $(CARGO_BUILD_TARGET),0,1)
+DIST_FEATURES := $(call flag,KERBEROS,--features millrace-gssapi/kerberos)
+
 # PROGRAMS=directory selects existing programs and skips their build.
 programs_in = PROGRAMS="$(abspath $(or $(PROGRAMS),$(TARGET)/$1))"
 LOCAL_PROGRAMS := $(call programs_in,$(or $(call flag,RELEASE,release),debug))
@@ -83,8 +87,8 @@ console: ## Build only the web console (needs Node.js)
 	$(if $(PROGRAMS),,tools/console.sh build)
 
 .PHONY: build-dist
-build-dist: deps console ## Build everything with link-time optimization into target/dist
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile dist --bins)
+build-dist: dist-deps console ## Build everything with link-time optimization and Kerberos into target/dist
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) $(DIST_FEATURES) --profile dist --bins)
 
 .PHONY: docs
 docs: ## Build the documentation site into target/docs
@@ -102,8 +106,8 @@ image: build-dist ## Build the images millrace/broker and millrace/operator (IMA
 PROFILE ?= dist
 
 .PHONY: image-root
-image-root: deps
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile $(PROFILE) --bins)
+image-root: dist-deps
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) $(DIST_FEATURES) --profile $(PROFILE) --bins)
 	$(call programs_in,$(patsubst dev,debug,$(PROFILE))) tools/image-root.sh
 
 .PHONY: packages
@@ -118,6 +122,10 @@ kind: image ## Start a local Kubernetes cluster with three brokers (needs Docker
 .PHONY: deps
 deps: ## Install the compilers and libraries that a build needs
 	@tools/deps.sh
+
+.PHONY: dist-deps
+dist-deps: deps
+	@$(if $(PROGRAMS),,$(call flag,KERBEROS,tools/deps.sh kerberos))
 
 .PHONY: java-deps
 java-deps:
@@ -143,7 +151,7 @@ fmt: deps java-deps ## Format Rust, Java, Python and shell code
 	tools/lint-scripts.sh --fix
 
 .PHONY: check
-check: deps java-deps ## Check formatting, lints, links and dependency licenses
+check: dist-deps java-deps ## Check formatting, lints, links and dependency licenses
 	cargo fmt --all -- --check
 	$(MAVEN) --quiet spotless:check
 	tools/lint-scripts.sh
@@ -152,7 +160,7 @@ check: deps java-deps ## Check formatting, lints, links and dependency licenses
 	tools/console.sh check
 	tools/release.sh check
 	tools/deny.sh
-	$(WITH_ROCKSDB) cargo clippy $(WORKSPACE) --all-targets -- -D warnings
+	$(WITH_ROCKSDB) cargo clippy $(WORKSPACE) $(DIST_FEATURES) --all-targets -- -D warnings
 
 .PHONY: test
 test: test-console test-rust programs ## Run the unit tests and the quick end-to-end tests

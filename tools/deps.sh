@@ -214,6 +214,16 @@ chromium)
 kcat)
     command -v kcat >/dev/null || ensure_packages kcat kcat
     ;;
+kerberos)
+    pkg-config --exists mit-krb5-gssapi 2>/dev/null ||
+        ensure_packages "MIT Kerberos with its headers, and pkg-config" libkrb5-dev pkg-config
+    ;;
+kdc)
+    PATH=$PATH:/usr/sbin
+    { command -v kadmin.local && compgen -G '/usr/lib/*/sasl2/libgssapiv2.so*'; } >/dev/null ||
+        ensure_packages "MIT's KDC and tools, and the GSSAPI module of Cyrus SASL" \
+            krb5-kdc krb5-admin-server krb5-user libsasl2-modules-gssapi-mit
+    ;;
 librdkafka)
     [[ -e /usr/include/librdkafka/rdkafka.h ]] ||
         ensure_packages "librdkafka with its headers" librdkafka-dev
@@ -238,5 +248,5 @@ shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, librdkafka, wrk, zstd, dpkg, nspawn, shells or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, zstd, dpkg, nspawn, shells or shell-lints" ;;
 esac

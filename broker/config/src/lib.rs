@@ -20,6 +20,7 @@ mod describe;
 mod dynamic;
 mod group;
 pub mod image;
+mod jaas_file;
 mod layers;
 mod listeners;
 pub mod name_limits;

@@ -154,10 +154,6 @@ impl<'b> ListenerReader<'_, 'b> {
         })
     }
 
-    pub fn is_set(&self, setting: &'static str) -> bool {
-        self.own(setting).is_some() || self.reader.static_value(setting).is_some()
-    }
-
     fn value(&self, setting: &'static str) -> Option<Value> {
         let own = self.own(setting).map(|(_, given)| given.value.clone());
         own.or_else(|| self.reader.value(setting))

@@ -3,6 +3,7 @@
 use super::per_listener::ListenerReader;
 use millrace_sasl::Mechanism;
 use millrace_sasl::jaas::{self, LoginModule};
+use millrace_sasl::kerberos::{GssName, KerberosSettings, PrincipalRules};
 use millrace_sasl::oauth::ValidatorSettings;
 use millrace_sasl::plain::PlainUsers;
 use millrace_tls::{ClientTlsSettings, Password, StoreSource, TrustStoreSettings};
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const JAAS: &str = "sasl.jaas.config";
+const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +21,7 @@ pub struct SaslSettings {
     pub mechanisms: BTreeMap<Mechanism, Option<Duration>>,
     pub plain_users: PlainUsers,
     pub oauth: Option<ValidatorSettings>,
+    pub kerberos: Option<KerberosSettings>,
     /// `sasl.server.max.receive.size`
     pub max_request_bytes: usize,
 }
@@ -34,12 +37,13 @@ pub(super) fn derive(reader: &mut ListenerReader<'_, '_>) -> SaslSettings {
         settings
             .mechanisms
             .insert(mechanism, Some(lifetime).filter(|it| !it.is_zero()));
-        let Ok(module) = login_module(reader) else {
+        let Ok(module) = login_module(reader, mechanism) else {
             continue;
         };
         match mechanism {
             Mechanism::Plain => settings.plain_users = plain_users(reader, module),
             Mechanism::OAuthBearer => settings.oauth = oauth(reader, module),
+            Mechanism::Gssapi => settings.kerberos = kerberos(reader, module),
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => {}
         }
     }
@@ -48,21 +52,15 @@ pub(super) fn derive(reader: &mut ListenerReader<'_, '_>) -> SaslSettings {
 }
 
 fn mechanisms(reader: &mut ListenerReader<'_, '_>) -> Vec<Mechanism> {
-    const CHOICES: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER";
+    const CHOICES: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI";
     let names = reader.items(MECHANISMS);
-    if names.is_empty() || !reader.is_set(MECHANISMS) {
-        let message = format!("list {CHOICES}; the default, Kerberos (GSSAPI), is not supported");
-        reader.report_missing(MECHANISMS, &message);
-        return Vec::new();
+    if names.is_empty() {
+        reader.report_missing(MECHANISMS, &format!("list {CHOICES}"));
     }
     let mut mechanisms = Vec::new();
     for name in names {
         match Mechanism::from_name(&name) {
             Some(mechanism) => mechanisms.push(mechanism),
-            None if name == "GSSAPI" => reader.report_invalid(
-                MECHANISMS,
-                format!("Kerberos (GSSAPI) is not supported; use {CHOICES}"),
-            ),
             None => reader.report_invalid(
                 MECHANISMS,
                 format!("unknown mechanism {name}; use {CHOICES}"),
@@ -72,19 +70,80 @@ fn mechanisms(reader: &mut ListenerReader<'_, '_>) -> Vec<Mechanism> {
     mechanisms
 }
 
-/// Parses the JAAS configuration, if there is one. Login modules other than Kafka's are rejected,
-/// because they may check credentials in ways that this broker would not.
-fn login_module(reader: &mut ListenerReader<'_, '_>) -> Result<Option<LoginModule>, ()> {
-    let Some(text) = reader.text(JAAS) else {
-        return Ok(None);
+fn module_class(mechanism: Mechanism) -> &'static str {
+    match mechanism {
+        Mechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
+        Mechanism::ScramSha256 | Mechanism::ScramSha512 => {
+            "org.apache.kafka.common.security.scram.ScramLoginModule"
+        }
+        Mechanism::OAuthBearer => {
+            "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
+        }
+        Mechanism::Gssapi => "com.sun.security.auth.module.Krb5LoginModule",
+    }
+}
+
+/// Returns the mechanism's login module, if the JAAS configuration has one. Unknown modules are
+/// rejected, because they may check credentials in ways that this broker would not.
+fn login_module(
+    reader: &mut ListenerReader<'_, '_>,
+    mechanism: Mechanism,
+) -> Result<Option<LoginModule>, ()> {
+    let text = reader.text(JAAS).unwrap_or_default();
+    let modules = jaas::parse_section(&text)
+        .map_err(|error| reader.report_invalid(JAAS, error.to_string()))?;
+
+    let classes = Mechanism::ALL.map(module_class);
+    if !modules
+        .iter()
+        .all(|module| classes.contains(&module.class.as_str()))
+    {
+        let message = "only Krb5LoginModule and Kafka's PlainLoginModule, ScramLoginModule and \
+             OAuthBearerLoginModule are supported";
+        reader.report_invalid(JAAS, message.to_owned());
+        return Err(());
+    }
+
+    // As in Kafka, an option comes from the first module of the class that has it.
+    Ok(modules
+        .into_iter()
+        .filter(|module| module.class == module_class(mechanism))
+        .reduce(|earlier, mut later| {
+            later.options.extend(earlier.options);
+            later
+        }))
+}
+
+fn kerberos(
+    reader: &mut ListenerReader<'_, '_>,
+    module: Option<LoginModule>,
+) -> Option<KerberosSettings> {
+    let mut options = module.map(|module| module.options).unwrap_or_default();
+    let Some(principal) = options.remove("principal") else {
+        let message = "GSSAPI, the default of sasl.enabled.mechanisms, needs the broker's \
+             principal, as in com.sun.security.auth.module.Krb5LoginModule required \
+             keyTab=\"/etc/kafka.keytab\" principal=\"kafka/host@REALM\";";
+        reader.report_missing(JAAS, message);
+        return None;
     };
-    let message = match jaas::parse(&text) {
-        Ok(module) if module.class.starts_with("org.apache.kafka.common.security.") => return Ok(Some(module)),
-        Ok(_) => "only Kafka's PlainLoginModule, ScramLoginModule and OAuthBearerLoginModule are supported".to_owned(),
-        Err(error) => error.to_string(),
+
+    let server = if principal == "*" {
+        let service = options
+            .remove("serviceName")
+            .or_else(|| reader.text("sasl.kerberos.service.name"));
+        GssName::Service(service.unwrap_or_else(|| "kafka".to_owned()))
+    } else {
+        GssName::Principal(principal)
     };
-    reader.report_invalid(JAAS, message);
-    Err(())
+
+    let rules = PrincipalRules::parse(reader.items(KERBEROS_RULES))
+        .map_err(|message| reader.report_invalid(KERBEROS_RULES, message))
+        .ok()?;
+    Some(KerberosSettings {
+        server,
+        keytab: options.remove("keyTab"),
+        rules,
+    })
 }
 
 fn plain_users(reader: &mut ListenerReader<'_, '_>, module: Option<LoginModule>) -> PlainUsers {

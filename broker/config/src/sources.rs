@@ -48,7 +48,7 @@ const NOT_SETTINGS: &[&str] = &[
 pub struct ConfigSources {
     /// The `name=value` arguments of `--override`. If a name is repeated, the last one wins.
     pub overrides: Vec<String>,
-    /// All environment variables. Outside the image, only those that start with `MILLRACE_` apply.
+    /// All environment variables. Outside the image, only `MILLRACE_*` and `KAFKA_OPTS` apply.
     pub environment: Vec<(String, String)>,
     pub file: Option<SettingsFile>,
 }
@@ -102,6 +102,7 @@ pub(super) struct ParsedSources {
 impl ParsedSources {
     pub fn from(sources: &ConfigSources) -> ParsedSources {
         let mut parsed = ParsedSources::default();
+        parsed.add_jaas_file(sources, Path::new("/"));
         if let Some(file) = &sources.file {
             parsed.add_file(file, &sources.environment);
         }

@@ -132,6 +132,7 @@ fn run() -> anyhow::Result<()> {
 }
 
 fn main() -> ExitCode {
+    millrace_gssapi::install();
     completion::complete_if_requested();
     let Err(error) = run() else {
         return ExitCode::SUCCESS;

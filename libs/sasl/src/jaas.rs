@@ -46,13 +46,30 @@ pub enum JaasError {
 
 pub fn parse(text: &str) -> Result<LoginModule, JaasError> {
     let mut lexer = Lexer(text.chars().peekable());
-    let Some(Token::Text(class)) = lexer.token()? else {
-        return Err(JaasError::MissingClass);
+    let module = next_module(&mut lexer)?.ok_or(JaasError::MissingClass)?;
+    match lexer.token()? {
+        None => Ok(module),
+        Some(_) => Err(JaasError::TrailingText),
+    }
+}
+
+/// Parses a section of a JAAS file, which can have a login module for each mechanism.
+pub fn parse_section(text: &str) -> Result<Vec<LoginModule>, JaasError> {
+    let mut lexer = Lexer(text.chars().peekable());
+    std::iter::from_fn(|| next_module(&mut lexer).transpose()).collect()
+}
+
+fn next_module(lexer: &mut Lexer<'_>) -> Result<Option<LoginModule>, JaasError> {
+    let class = match lexer.token()? {
+        None => return Ok(None),
+        Some(Token::Text(class)) => class,
+        Some(_) => return Err(JaasError::MissingClass),
     };
     match lexer.token()? {
         Some(Token::Text(flag)) if FLAGS.iter().any(|each| flag.eq_ignore_ascii_case(each)) => {}
         _ => return Err(JaasError::InvalidFlag),
     }
+
     let mut options = BTreeMap::new();
     for number in 1.. {
         let name = match lexer.token()? {
@@ -67,10 +84,7 @@ pub fn parse(text: &str) -> Result<LoginModule, JaasError> {
         };
         options.insert(name, value);
     }
-    match lexer.token()? {
-        None => Ok(LoginModule { class, options }),
-        Some(_) => Err(JaasError::TrailingText),
-    }
+    Ok(Some(LoginModule { class, options }))
 }
 
 enum Token {

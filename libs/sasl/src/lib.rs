@@ -1,4 +1,4 @@
-//! The SASL mechanisms that Kafka clients use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.
+//! The SASL mechanisms that Kafka clients use: PLAIN, SCRAM, OAUTHBEARER and GSSAPI (Kerberos).
 //!
 //! [`server::SaslServer`] and [`client::SaslClient`] each run one side of one exchange. They work
 //! on the bytes inside SaslAuthenticate requests and responses, and know nothing else of Kafka's
@@ -12,6 +12,7 @@
 
 pub mod client;
 pub mod jaas;
+pub mod kerberos;
 pub mod oauth;
 pub mod plain;
 pub mod scram;

@@ -9,14 +9,16 @@ pub enum Mechanism {
     ScramSha256,
     ScramSha512,
     OAuthBearer,
+    Gssapi,
 }
 
 impl Mechanism {
-    pub const ALL: [Mechanism; 4] = [
+    pub const ALL: [Mechanism; 5] = [
         Mechanism::Plain,
         Mechanism::ScramSha256,
         Mechanism::ScramSha512,
         Mechanism::OAuthBearer,
+        Mechanism::Gssapi,
     ];
 
     /// The name in settings and in SaslHandshake.
@@ -26,6 +28,7 @@ impl Mechanism {
             Mechanism::ScramSha256 => "SCRAM-SHA-256",
             Mechanism::ScramSha512 => "SCRAM-SHA-512",
             Mechanism::OAuthBearer => "OAUTHBEARER",
+            Mechanism::Gssapi => "GSSAPI",
         }
     }
 
@@ -38,7 +41,7 @@ impl Mechanism {
         match self {
             Mechanism::ScramSha256 => Some(ScramMechanism::Sha256),
             Mechanism::ScramSha512 => Some(ScramMechanism::Sha512),
-            Mechanism::Plain | Mechanism::OAuthBearer => None,
+            Mechanism::Plain | Mechanism::OAuthBearer | Mechanism::Gssapi => None,
         }
     }
 }

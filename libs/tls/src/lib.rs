@@ -40,7 +40,7 @@ pub use certificates::Certificates;
 pub use config::client_config;
 pub use error::TlsLoadError;
 pub use explain::{explain, explain_certificate, explain_client};
-pub use mapping::PrincipalMappingRules;
+pub use mapping::{PrincipalMappingRules, Substitution};
 pub use protocols::TlsProtocols;
 pub use settings::{
     ClientAuth, ClientTlsSettings, KeyStoreSettings, Password, StoreSource, TlsSettings,

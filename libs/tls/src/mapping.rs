@@ -18,10 +18,16 @@ pub struct PrincipalMappingRules {
 
 #[derive(Clone, Debug)]
 struct Rule {
+    substitution: Substitution,
+    convert_case: fn(&str) -> String,
+}
+
+/// A pattern and its replacement in Java's syntax. Kerberos's principal rules also use them.
+#[derive(Clone, Debug)]
+pub struct Substitution {
     whole: Regex,
     pattern: Regex,
     replacement: Vec<ReplacementPart>,
-    convert_case: fn(&str) -> String,
 }
 
 #[derive(Clone, Debug)]
@@ -74,18 +80,54 @@ impl PrincipalMappingRules {
 }
 
 impl Rule {
-    /// Like Java's `replaceAll`, this searches the subject again, which can find shorter matches
-    /// than the whole subject, and an empty match directly after another match.
     fn apply(&self, subject: &str) -> Option<String> {
-        if !self.whole.is_match(subject) {
+        if !self.substitution.matches_whole(subject) {
             return None;
         }
+        let name = self.substitution.replace(subject, usize::MAX);
+        Some((self.convert_case)(&name))
+    }
+}
+
+impl Substitution {
+    pub fn new(pattern: &str, replacement: &str) -> Result<Substitution, String> {
+        let source = translate_pattern(pattern)?;
+        // In Java, `.` matches neither `\n` nor `\r`.
+        let compile = |source: &str| {
+            let regex = RegexBuilder::new(source).crlf(true).build();
+            regex.map_err(|error| {
+                let error = error.to_string();
+                let reason = error.lines().last().unwrap_or_default();
+                format!(
+                    "pattern {pattern}: {}",
+                    reason.trim_start_matches("error: ")
+                )
+            })
+        };
+
+        let pattern = compile(&source)?;
+        Ok(Substitution {
+            whole: compile(&format!(r"\A(?:{source})\z"))?,
+            replacement: parse_replacement(replacement, &pattern)?,
+            pattern,
+        })
+    }
+
+    pub fn matches_whole(&self, subject: &str) -> bool {
+        self.whole.is_match(subject)
+    }
+
+    /// Replaces up to `limit` matches. Like Java's `replaceAll`, this can find shorter matches than
+    /// the whole subject, and an empty match directly after another match.
+    pub fn replace(&self, subject: &str, mut limit: usize) -> String {
         let mut name = String::new();
         let mut copied = 0;
         let mut from = 0;
-        while from <= subject.len()
+        while limit > 0
+            && from <= subject.len()
             && let Some(captures) = self.pattern.captures_at(subject, from)
         {
+            limit -= 1;
             let found = captures.get_match();
             name.push_str(&subject[copied..found.start()]);
             self.expand(&captures, &mut name);
@@ -95,7 +137,7 @@ impl Rule {
             }
         }
         name.push_str(&subject[copied..]);
-        Some((self.convert_case)(&name))
+        name
     }
 
     fn expand(&self, captures: &Captures<'_>, name: &mut String) {
@@ -126,24 +168,8 @@ fn next_rule(text: &str) -> Result<(Option<Rule>, &str), String> {
         "U" => str::to_uppercase,
         _ => return Err(SYNTAX.to_owned()),
     };
-    let source = translate_pattern(pattern)?;
-    // In Java, `.` matches neither `\n` nor `\r`.
-    let compile = |source: &str| {
-        let regex = RegexBuilder::new(source).crlf(true).build();
-        regex.map_err(|error| {
-            let error = error.to_string();
-            let reason = error.lines().last().unwrap_or_default();
-            format!(
-                "pattern {pattern}: {}",
-                reason.trim_start_matches("error: ")
-            )
-        })
-    };
-    let pattern = compile(&source)?;
     let rule = Rule {
-        whole: compile(&format!(r"\A(?:{source})\z"))?,
-        replacement: parse_replacement(replacement, &pattern)?,
-        pattern,
+        substitution: Substitution::new(pattern, replacement)?,
         convert_case,
     };
     Ok((Some(rule), rest))

@@ -7,7 +7,9 @@ use super::listener::{Listener, ListenerStatus};
 use super::object_metadata::ObjectMetadata;
 use super::rollout::Rollout;
 use super::rules;
-use super::security::{AuthorityStatus, Authorization, CertificateAuthority, InterBroker};
+use super::security::{
+    AuthorityStatus, Authorization, CertificateAuthority, InterBroker, Kerberos,
+};
 use super::setting::{Settings, settings_schema};
 use super::template::Template;
 use super::tiered_storage::TieredStorage;
@@ -108,6 +110,9 @@ pub struct KafkaClusterSpec {
     /// If set, clients may do only what ACLs allow. If unset, every client may do everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization: Option<Authorization>,
+    /// The keytab for listeners with `kerberos` authentication.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kerberos: Option<Kerberos>,
     /// The CA that signs the certificates of TLS listeners. By default, the operator generates and
     /// rotates it.
     #[serde(default)]

@@ -68,8 +68,9 @@ pub enum ListenerType {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::listener::authentication()))]
 pub struct ListenerAuthentication {
-    /// `tls` for client certificates, `oauth` for signed tokens, or `scram-sha-512`,
-    /// `scram-sha-256` or `plain` for passwords. `tls` and `plain` need an encrypted listener.
+    /// `tls` for client certificates, `oauth` for signed tokens, `kerberos` for tickets, or
+    /// `scram-sha-512`, `scram-sha-256` or `plain` for passwords. `tls`, `kerberos` and `plain`
+    /// need an encrypted listener.
     #[serde(rename = "type")]
     pub kind: AuthenticationType,
     /// For `oauth`: the URL of the provider's signing keys.
@@ -95,7 +96,7 @@ pub struct ListenerAuthentication {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 5))]
     pub tls_trusted_certificates: Vec<TrustedCertificates>,
-    /// For passwords and `oauth`: the longest time before a client must authenticate again.
+    /// For all types but `tls`: the longest time before a client must authenticate again.
     /// By default, a session lasts until its token expires or its connection is closed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
@@ -114,6 +115,7 @@ pub enum AuthenticationType {
     ScramSha256,
     Plain,
     OAuth,
+    Kerberos,
 }
 
 /// PEM certificates in a Secret in the cluster's namespace.
@@ -325,6 +327,7 @@ impl AuthenticationType {
             AuthenticationType::ScramSha256 => Some("SCRAM-SHA-256"),
             AuthenticationType::Plain => Some("PLAIN"),
             AuthenticationType::OAuth => Some("OAUTHBEARER"),
+            AuthenticationType::Kerberos => Some("GSSAPI"),
         }
     }
 
@@ -333,7 +336,7 @@ impl AuthenticationType {
         match self {
             Self::ScramSha512 | Self::Plain => Some(ScramMechanism::Sha512),
             Self::ScramSha256 => Some(ScramMechanism::Sha256),
-            Self::Tls | Self::OAuth => None,
+            Self::Tls | Self::OAuth | Self::Kerberos => None,
         }
     }
 

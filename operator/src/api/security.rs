@@ -86,6 +86,16 @@ pub struct IssuerRef {
     pub group: Option<String>,
 }
 
+/// The brokers' Kerberos credentials.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Kerberos {
+    /// Name of a Secret with the keys `krb5.conf` and `keytab`. The keytab needs the principal
+    /// `kafka/<host>` for each host name that clients connect to.
+    #[schemars(schema_with = "super::secret_name")]
+    pub secret_name: String,
+}
+
 /// Traffic between the brokers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct InterBroker {

@@ -84,8 +84,8 @@ pub struct KafkaUserSpec {
 #[schemars(extend("x-kubernetes-validations" = rules::user::authentication()))]
 pub struct UserAuthentication {
     /// `scram-sha-512`, the default, `scram-sha-256` and `plain` create a password, and `tls` a
-    /// certificate for `CN=<name>`. With `tls-external` and `oauth`, another system issues the
-    /// credentials.
+    /// certificate for `CN=<name>`. With `tls-external`, `oauth` and `kerberos`, another system
+    /// issues the credentials.
     #[serde(default, rename = "type")]
     pub kind: UserAuthenticationType,
     /// Your own password, in place of a generated one.
@@ -112,6 +112,7 @@ pub enum UserAuthenticationType {
     TlsExternal,
     #[serde(rename = "oauth")]
     OAuth,
+    Kerberos,
 }
 
 /// The source of a password.
@@ -334,6 +335,7 @@ impl UserAuthenticationType {
             Self::Plain => AuthenticationType::Plain,
             Self::Tls | Self::TlsExternal => AuthenticationType::Tls,
             Self::OAuth => AuthenticationType::OAuth,
+            Self::Kerberos => AuthenticationType::Kerberos,
         }
     }
 }

@@ -146,7 +146,7 @@ impl SecretInputs<'_> {
                 let parts = [value(USER_PRIVATE_KEY_KEY)?, value(USER_CERTIFICATE_KEY)?];
                 Some((REGISTRY_KEYSTORE, parts.concat()))
             }
-            Some(AuthenticationType::OAuth) | None => None,
+            Some(AuthenticationType::OAuth | AuthenticationType::Kerberos) | None => None,
         })
     }
 

@@ -105,7 +105,7 @@ fn registry(listener: &AddressedListener<'_>) -> Settings {
             ("ssl.keystore.type", "PEM".to_owned()),
             ("ssl.keystore.location", path(secret::REGISTRY_KEYSTORE)),
         ]),
-        Some(AuthenticationType::OAuth) | None => {}
+        Some(AuthenticationType::OAuth | AuthenticationType::Kerberos) | None => {}
     }
     prefixed("kafkastore.", settings)
 }

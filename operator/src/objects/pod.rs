@@ -136,6 +136,11 @@ fn client_listeners<'a>(
         .filter(|_| pool.spec.is_broker())
 }
 
+fn kerberos_secret(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Option<String> {
+    let kerberos = plan.cluster.spec.kerberos.as_ref()?;
+    pool.spec.is_broker().then(|| kerberos.secret_name.clone())
+}
+
 fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<Value> {
     let name = plan.name();
     let secret = |volume: &str, secret: String| json!({ "name": volume, "secret": { "secretName": secret, "defaultMode": 0o440 } });
@@ -153,6 +158,9 @@ fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<Value> {
         secret("peers", names::peers_secret(&name)),
         secret("broker-certs", names::certificates_secret(&name)),
     ];
+    if let Some(secret_name) = kerberos_secret(plan, pool) {
+        volumes.push(secret("kerberos", secret_name));
+    }
     if client_listeners(plan, pool).any(Listener::has_assigned_addresses) {
         // Not an `emptyDir`, which `kubectl drain` and autoscalers treat as data.
         volumes.push(json!({ "name": ADDRESSES_VOLUME, "downwardAPI": {} }));
@@ -288,6 +296,12 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
         json!({ "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true }),
         json!({ "name": "broker-certs", "mountPath": security::CERTIFICATES_DIR, "readOnly": true }),
     ];
+
+    if kerberos_secret(plan, pool).is_some() {
+        let directory = security::KERBEROS_DIR;
+        env.push(json!({ "name": "KRB5_CONFIG", "value": format!("{directory}/krb5.conf") }));
+        mounts.push(json!({ "name": "kerberos", "mountPath": directory, "readOnly": true }));
+    }
 
     let assigned = client_listeners(plan, pool).filter(|it| it.has_assigned_addresses());
     for name in assigned.map(|listener| &listener.name) {

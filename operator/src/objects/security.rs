@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 
 /// The directory in which the Secret with the brokers' certificates is mounted.
 pub const CERTIFICATES_DIR: &str = "/etc/millrace/certs";
+/// The directory in which the Secret with the keytab and `krb5.conf` is mounted.
+pub const KERBEROS_DIR: &str = "/etc/millrace/kerberos";
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const KERBEROS_LOGIN_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const OAUTH_LOGIN_MODULE: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 /// Checks passwords against the SCRAM credentials, so that a new user needs no restart.
@@ -175,6 +178,12 @@ fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
 
     if method.kind == AuthenticationType::Plain {
         settings.push(("plain.sasl.jaas.config", Some(PLAIN_LOGIN.to_owned())));
+    }
+    if method.kind == AuthenticationType::Kerberos {
+        // Clients reach a broker under its own name and under the bootstrap name.
+        let options = format!("keyTab=\"{KERBEROS_DIR}/keytab\" principal=\"*\"");
+        let login = format!("{KERBEROS_LOGIN_MODULE} required {options};");
+        settings.push(("gssapi.sasl.jaas.config", Some(login)));
     }
     if method.kind == AuthenticationType::OAuth {
         let trusted = path(&names::oauth_truststore(listener));

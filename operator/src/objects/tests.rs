@@ -102,6 +102,31 @@ fn secured_and_external_listeners_are_reflected_in_the_manifests() {
 }
 
 #[test]
+fn kerberos_listener_uses_the_mounted_keytab() {
+    let method = json!({ "type": "kerberos" });
+    let cluster = cluster(json!({
+        "kerberos": { "secretName": "events-keytab" },
+        "listeners": [{ "name": "apps", "port": 9094, "tls": true, "authentication": method }],
+    }));
+    let stateful_set = plan(&cluster)
+        .manifests()
+        .into_iter()
+        .find(|manifest| matches!(manifest.kind, Kind::StatefulSet))
+        .expect("a StatefulSet");
+
+    let text = round_trip::<StatefulSet>(&stateful_set.body).to_string();
+    for expected in [
+        "listener.name.apps.sasl.enabled.mechanisms=GSSAPI",
+        "/etc/millrace/kerberos/keytab",
+        "/etc/millrace/kerberos/krb5.conf",
+        r#""mountPath":"/etc/millrace/kerberos""#,
+        r#""secretName":"events-keytab""#,
+    ] {
+        assert!(text.contains(expected), "{expected} is missing in {text}");
+    }
+}
+
+#[test]
 fn only_startup_configuration_changes_the_revision() {
     let revision = |spec: Value| plan(&cluster(spec)).revisions()[&0].clone();
     let base = revision(json!({ "replicas": 3 }));

@@ -434,9 +434,12 @@ impl UserReconciler {
                 require_trusted(&authority, cluster)?;
                 Ok(CredentialSource::Certificate(Box::new(authority)))
             }
-            (UserAuthenticationType::TlsExternal | UserAuthenticationType::OAuth, _) => {
-                Ok(CredentialSource::External)
-            }
+            (
+                UserAuthenticationType::TlsExternal
+                | UserAuthenticationType::OAuth
+                | UserAuthenticationType::Kerberos,
+                _,
+            ) => Ok(CredentialSource::External),
             (_, None) => Ok(CredentialSource::GeneratedPassword),
             (_, Some(source)) => {
                 let password = self

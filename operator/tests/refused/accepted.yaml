@@ -157,3 +157,5 @@
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {tieredStorage: {url: "az://archive", endpoint: "http://azurite:10000/account", restoreFrom: {clusterId: MkU3OEVBNTcwNTJENDM2Qg.0123abcd, takeOver: true}}}}
 ---
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: public, port: 9094, type: tlsroute, tls: true, configuration: {parentRefs: [{name: edge}], advertisedHostTemplate: "kafka-{nodeId}.test", bootstrap: {advertisedHost: kafka.test}}}], objectMetadata: [{kinds: [TLSRoute], labels: {app.kubernetes.io/part-of: shop}}]}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {kerberos: {secretName: keytab}, listeners: [{name: clients, port: 9094, tls: true, authentication: {type: kerberos}}]}}

@@ -261,7 +261,7 @@
 # says: jwksEndpointUri, validIssuerUri, audiences, userNameClaim and tlsTrustedCertificates need type: oauth
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: scram-sha-512, userNameClaim: email}}]}}
 ---
-# says: maxSecondsWithoutReauthentication: Forbidden: needs type: scram-sha-512, scram-sha-256, plain or oauth
+# says: maxSecondsWithoutReauthentication: Forbidden: needs type: scram-sha-512, scram-sha-256, plain, oauth or kerberos
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, authentication: {type: tls, maxSecondsWithoutReauthentication: 3600}}]}}
 ---
 # says: networkPolicyPeers has no effect without a NetworkPolicy
@@ -311,6 +311,15 @@
 ---
 # says: listener must be the name of an entry in spec.listeners
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {listener: other}, listeners: [{name: scram, port: 9094, authentication: {type: scram-sha-512}}]}}
+---
+# says: a kerberos listener needs a keytab
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, authentication: {type: kerberos}}]}}
+---
+# says: kerberos needs an encrypted listener
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {kerberos: {secretName: keytab}, listeners: [{name: clients, port: 9094, authentication: {type: kerberos}}]}}
+---
+# says: or Kerberos tickets to the brokers
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {kerberos: {secretName: keytab}, gateway: {schemaRegistry: false}, listeners: [{name: clients, port: 9094, tls: true, authentication: {type: kerberos}}]}}
 ---
 # says: oidc needs a listener with authentication type oauth
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {oidc: {clientId: console}}}}

@@ -173,8 +173,9 @@ impl<'a> Handshake<'a> {
                 self.respond(session, &header, request).await?
             } else {
                 // This framing has no errors, so a failure only closes the connection.
+                // The last message of GSSAPI gets no response either.
                 let message = session.authenticate(&request).await.auth_bytes;
-                if session.has_failed() {
+                if session.has_failed() || session.has_kerberos_login() {
                     Bytes::new()
                 } else {
                     [&(message.len() as u32).to_be_bytes()[..], &message]

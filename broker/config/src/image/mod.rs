@@ -3,14 +3,13 @@
 //!
 //! From lowest to highest precedence, the sources are the image's settings file, a mounted
 //! `server.properties`, `KAFKA_*` variables, `MILLRACE_*` variables and `--override`.
-//! `variables.rs` translates the variables, `jaas_file.rs` reads a JAAS file, and `defaults.rs`
-//! adapts the image's settings to those of the user.
+//! `variables.rs` translates the variables, and `defaults.rs` adapts the image's settings to those
+//! of the user.
 //!
 //! **Invariant:** the conventions apply only to a broker that starts with the image's own settings
 //! file. A broker outside the image, or one that the operator configures, never applies them.
 
 mod defaults;
-mod jaas_file;
 mod variables;
 
 use crate::providers::Providers;
@@ -65,8 +64,8 @@ pub fn load(sources: &ConfigSources, root: &Path) -> Result<StartupConfig, Confi
 
     let mut parsed = ParsedSources::default();
     parsed.add_file(file, &sources.environment);
-    let mut assignments = jaas_file::assignments(sources, root, &mut parsed.errors);
-    assignments.extend(mounted_assignments(root, &mut parsed.errors));
+    parsed.add_jaas_file(sources, root);
+    let mut assignments = mounted_assignments(root, &mut parsed.errors);
     assignments.extend(variables::assignments(
         &sources.environment,
         root,
@@ -113,7 +112,7 @@ pub fn load(sources: &ConfigSources, root: &Path) -> Result<StartupConfig, Confi
 }
 
 /// Returns the value of an environment variable, unless it is empty.
-fn variable<'a>(sources: &'a ConfigSources, name: &str) -> Option<&'a str> {
+pub(crate) fn variable<'a>(sources: &'a ConfigSources, name: &str) -> Option<&'a str> {
     let (_, value) = sources
         .environment
         .iter()
@@ -192,7 +191,7 @@ fn unencrypted_replication_warning(config: &BrokerConfig) -> Option<ConfigWarnin
     })
 }
 
-fn variable_problem(variable: &str, message: String) -> ConfigProblem {
+pub(crate) fn variable_problem(variable: &str, message: String) -> ConfigProblem {
     ConfigProblem {
         origin: None,
         setting: format!("environment variable {variable}"),
@@ -200,7 +199,7 @@ fn variable_problem(variable: &str, message: String) -> ConfigProblem {
     }
 }
 
-fn read_text(path: &Path) -> Result<String, String> {
+pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let bytes = std::fs::File::open(path)
         .and_then(crate::properties::read_bounded)
         .map_err(|error| format!("cannot read {}: {error}", path.display()))?;

@@ -102,6 +102,7 @@ pub(super) fn report_unused(sources: &ConfigSources) -> Result<Vec<ConfigWarning
     }
     Ok(variables
         .iter()
+        .filter(|(variable, _)| variable != "KAFKA_OPTS")
         .map(|(variable, _)| warning(variable, reason))
         .collect())
 }
@@ -184,7 +185,9 @@ fn secret_value(setting: &str, file: &str, root: &Path) -> Result<String, String
 
 fn reason_to_ignore(variable: &str) -> Option<&'static str> {
     match variable {
-        "KAFKA_OPTS" => Some("there is no JVM; only java.security.auth.login.config applies"),
+        "KAFKA_OPTS" => {
+            Some("there is no JVM; only the paths of the JAAS file and krb5.conf apply")
+        }
         "KAFKA_HEAP_OPTS" => Some("there is no JVM; millrace.memory.bytes limits the memory"),
         "KAFKA_SECURITY_PROTOCOL" => {
             Some("this is a client setting; brokers use listener.security.protocol.map")

@@ -59,10 +59,10 @@ pub fn spec() -> [Rule; 4] {
             format!(
                 "!{} || {}",
                 exists(is_chosen.to_owned()),
-                exists(format!("{is_chosen} && {method} != 'tls'"))
+                exists(format!("{is_chosen} && !({method} in ['tls', 'kerberos'])"))
             ),
-            "the gateway cannot present its callers' client certificates to the brokers; add or \
-             choose a listener with authentication type scram-sha-512 or oauth",
+            "the gateway cannot present its callers' client certificates or Kerberos tickets to \
+             the brokers; add or choose a listener with authentication type scram-sha-512 or oauth",
         ),
         rule(
             format!(
@@ -74,7 +74,7 @@ pub fn spec() -> [Rule; 4] {
         rule(
             format!(
                 "(has(self.gateway.schemaRegistry) && !self.gateway.schemaRegistry) || {}",
-                exists(format!("{method} != 'oauth'"))
+                exists(format!("!({method} in ['oauth', 'kerberos'])"))
             ),
             "the schema registry cannot log in to an oauth listener; add a listener with \
              authentication type scram-sha-512 or tls, or set schemaRegistry to false",

@@ -75,6 +75,15 @@ pub fn listener() -> Value {
             "plain sends the password itself, and needs an encrypted listener; set tls: true",
         )
         .at(".authentication"),
+        // The brokers share their keys, but not their replay caches.
+        Rule::invalid(
+            format!(
+                "!has(self.authentication) || self.authentication.type != 'kerberos' || {uses_tls}"
+            ),
+            "kerberos needs an encrypted listener, or a login could be replayed to another \
+             broker; set tls: true",
+        )
+        .at(".authentication"),
         requires(
             uses_tls,
             &[sets("brokerCertChainAndKey")],
@@ -158,7 +167,7 @@ pub fn authentication() -> Value {
         ),
         Rule::forbidden(
             "self.type != 'tls' || !has(self.maxSecondsWithoutReauthentication)",
-            "needs type: scram-sha-512, scram-sha-256, plain or oauth",
+            "needs type: scram-sha-512, scram-sha-256, plain, oauth or kerberos",
         )
         .at(".maxSecondsWithoutReauthentication"),
     ])

@@ -5,6 +5,7 @@ mod backup;
 mod control;
 mod dump_log;
 mod features;
+mod kerberos;
 mod recover;
 mod restore;
 mod serve;
@@ -52,6 +53,7 @@ enum Command {
 }
 
 fn main() {
+    millrace_gssapi::install();
     let code = millrace_process::exit_code("millrace", run(Arguments::parse().command));
     let _ = std::io::stdout().flush();
     // After a failed or interrupted start, threads still use the database.

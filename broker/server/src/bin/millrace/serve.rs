@@ -1,5 +1,6 @@
 //! `millrace server`: runs a broker in the foreground until SIGTERM or Ctrl-C.
 
+use crate::kerberos;
 use millrace_config::image::{self, StartupConfig};
 use millrace_config::{BrokerConfig, ConfigSources, SettingsFile};
 use millrace_process::Shutdown;
@@ -39,23 +40,30 @@ pub struct Options {
 
 /// Loads the settings from `file`, the environment and `overrides`.
 pub fn load(file: &Path, overrides: &[String]) -> Result<BrokerConfig, String> {
-    Ok(load_for_startup(file, overrides)?.loaded.config)
+    let startup = load_for_startup(&read_sources(file, overrides)?)?;
+    log_warnings(&startup);
+    Ok(startup.loaded.config)
 }
 
-fn load_for_startup(file: &Path, overrides: &[String]) -> Result<StartupConfig, String> {
+fn read_sources(file: &Path, overrides: &[String]) -> Result<ConfigSources, String> {
     let file = SettingsFile::read(file).map_err(|error| error.to_string())?;
-    let sources = ConfigSources {
+    Ok(ConfigSources {
         overrides: overrides.to_vec(),
         environment: std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect(),
         file: Some(file),
-    };
-    let startup = image::load(&sources, Path::new("/")).map_err(|errors| errors.to_string())?;
+    })
+}
+
+fn load_for_startup(sources: &ConfigSources) -> Result<StartupConfig, String> {
+    image::load(sources, Path::new("/")).map_err(|errors| errors.to_string())
+}
+
+fn log_warnings(startup: &StartupConfig) {
     for warning in &startup.loaded.warnings {
         tracing::warn!(setting = warning.name, from = %warning.origin, "{}", warning.reason);
     }
-    Ok(startup)
 }
 
 pub fn run(options: Options, filter: LogFilter) -> Result<(), String> {
@@ -78,7 +86,11 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
             _ = shutdown.requested() => return Ok(()),
         }
     }
-    let startup = load_for_startup(&options.settings, &overrides)?;
+
+    let sources = read_sources(&options.settings, &overrides)?;
+    let startup = load_for_startup(&sources)?;
+    kerberos::ensure_environment(&startup.loaded.config, &sources)?;
+    log_warnings(&startup);
     let config = startup.loaded.config;
 
     if let Some(directory) = config.log_dirs.iter().find(|path| is_in_use(path)) {

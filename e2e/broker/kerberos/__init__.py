@@ -1,0 +1,1 @@
+"""Kerberos logins against MIT's KDC, with programs that have the Cargo feature `kerberos`."""
