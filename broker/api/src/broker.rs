@@ -172,6 +172,17 @@ impl Broker {
         Ok(())
     }
 
+    /// Checks that the broker and the cluster's feature level enable streams groups (KIP-1071).
+    pub(crate) fn check_streams_groups_enabled(&self) -> Result<(), ErrorCode> {
+        let feature = millrace_wire::features::STREAMS_VERSION.name;
+        let protocols = &self.static_config.group_coordinator_rebalance_protocols;
+        let is_listed = protocols.iter().any(|protocol| protocol == "streams");
+        if !is_listed || self.metadata.image().level(feature) == 0 {
+            return Err(ErrorCode::UnsupportedVersion);
+        }
+        Ok(())
+    }
+
     pub(crate) fn remote_reader(&self) -> Result<&Arc<RemoteReader>, ApiError> {
         let reader = self.remote_storage.as_deref().map(RemoteStorage::reader);
         reader.ok_or_else(|| {

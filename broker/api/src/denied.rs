@@ -44,6 +44,7 @@ denied! {
     ReleasePrincipalRequest(_, error) => explain!(m::ReleasePrincipalResponse, error);
     ConsumerGroupHeartbeatRequest(_, error) => fail!(m::ConsumerGroupHeartbeatResponse, error);
     ShareGroupHeartbeatRequest(_, error) => fail!(m::ShareGroupHeartbeatResponse, error);
+    StreamsGroupHeartbeatRequest(_, error) => fail!(m::StreamsGroupHeartbeatResponse, error);
     AlterShareGroupOffsetsRequest(_, error) => explain!(m::AlterShareGroupOffsetsResponse, error);
     DeleteShareGroupOffsetsRequest(_, error) => explain!(m::DeleteShareGroupOffsetsResponse, error);
     DescribeAclsRequest(_, error) => explain!(m::DescribeAclsResponse, error);

@@ -6,11 +6,12 @@ use super::api_error::ApiError;
 use super::denied::Denied;
 use super::{RequestContext, text};
 use millrace_config::name_limits::{
-    GROUP_ID, INSTANCE_ID, MEMBER_ID, NameTooLong, PROTOCOL, RACK, TOPIC,
+    GROUP_ID, INSTANCE_ID, MEMBER_ID, NameTooLong, PROTOCOL, RACK, STREAMS_NAME, TOPIC,
 };
 use millrace_group::consumer::JOIN_EPOCH;
 use millrace_wire::messages::{
     ConsumerGroupHeartbeatRequest, JoinGroupRequest, ShareGroupHeartbeatRequest,
+    StreamsGroupHeartbeatRequest,
 };
 
 /// A request with names that outlive it.
@@ -72,6 +73,35 @@ impl StoredNames for ShareGroupHeartbeatRequest {
             .iter()
             .flatten()
             .try_for_each(|topic| TOPIC.check(topic))
+    }
+
+    fn rejected(&self, version: i16, error: ApiError) -> Self::Response {
+        self.denied(version, error.code)
+            .with_error_message(Some(text(error.message)))
+    }
+}
+
+/// The handler checks the topology's topics and its total size.
+impl StoredNames for StreamsGroupHeartbeatRequest {
+    fn check_names(&self) -> Result<(), NameTooLong> {
+        GROUP_ID.check(&self.group_id)?;
+        MEMBER_ID.check(&self.member_id)?;
+        INSTANCE_ID.check(self.instance_id.as_deref().unwrap_or(""))?;
+        RACK.check(self.rack_id.as_deref().unwrap_or(""))?;
+
+        let tags = self
+            .client_tags
+            .iter()
+            .flatten()
+            .flat_map(|tag| [&tag.key, &tag.value]);
+        self.topology
+            .iter()
+            .flat_map(|topology| &topology.subtopologies)
+            .map(|subtopology| &subtopology.subtopology_id)
+            .chain(&self.process_id)
+            .chain(self.user_endpoint.iter().map(|endpoint| &endpoint.host))
+            .chain(tags)
+            .try_for_each(|name| STREAMS_NAME.check(name))
     }
 
     fn rejected(&self, version: i16, error: ApiError) -> Self::Response {

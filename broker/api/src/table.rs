@@ -226,6 +226,11 @@ apis! {
     AddRaftVoter: AddRaftVoterRequest => add_raft_voter, [request(Alter, Cluster)];
     RemoveRaftVoter: RemoveRaftVoterRequest => remove_raft_voter, [request(Alter, Cluster)];
     UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter, [request(ClusterAction, Cluster)];
+    StreamsGroupHeartbeat: StreamsGroupHeartbeatRequest => streams_group_heartbeat,
+        [request(Read, Group, group_id), handler(Describe, Topic), handler(Create, Cluster),
+         handler(Create, Topic), handler(DescribeConfigs, Topic), names()];
+    StreamsGroupDescribe: StreamsGroupDescribeRequest => streams_group_describe,
+        [handler(Describe, Group), handler(Describe, Topic)];
     DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest => describe_share_group_offsets,
         [handler(Describe, Group), handler(Describe, Topic)];
     AlterShareGroupOffsets: AlterShareGroupOffsetsRequest =>

@@ -510,6 +510,8 @@ throttled! {
     ShareFetchResponse,
     ShareGroupDescribeResponse,
     ShareGroupHeartbeatResponse,
+    StreamsGroupDescribeResponse,
+    StreamsGroupHeartbeatResponse,
     SyncGroupResponse,
     TxnOffsetCommitResponse,
     UnregisterBrokerResponse,

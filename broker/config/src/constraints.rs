@@ -83,6 +83,34 @@ const LESS_OR_EQUAL: &[(&str, &str)] = &[
     ),
     ("group.share.max.size", "group.share.max.share.sessions"),
     (
+        "group.streams.min.heartbeat.interval.ms",
+        "group.streams.heartbeat.interval.ms",
+    ),
+    (
+        "group.streams.heartbeat.interval.ms",
+        "group.streams.max.heartbeat.interval.ms",
+    ),
+    (
+        "group.streams.min.session.timeout.ms",
+        "group.streams.session.timeout.ms",
+    ),
+    (
+        "group.streams.session.timeout.ms",
+        "group.streams.max.session.timeout.ms",
+    ),
+    (
+        "group.streams.min.assignment.interval.ms",
+        "group.streams.assignment.interval.ms",
+    ),
+    (
+        "group.streams.assignment.interval.ms",
+        "group.streams.max.assignment.interval.ms",
+    ),
+    (
+        "group.streams.num.standby.replicas",
+        "group.streams.max.standby.replicas",
+    ),
+    (
         "log.cleaner.min.compaction.lag.ms",
         "log.cleaner.max.compaction.lag.ms",
     ),
@@ -100,6 +128,10 @@ const STRICTLY_LESS: &[(&str, &str)] = &[
     (
         "group.share.heartbeat.interval.ms",
         "group.share.session.timeout.ms",
+    ),
+    (
+        "group.streams.heartbeat.interval.ms",
+        "group.streams.session.timeout.ms",
     ),
 ];
 

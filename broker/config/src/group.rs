@@ -44,7 +44,7 @@ pub enum GroupConfigError {
 
 /// Bounded group settings, each with the broker settings for its minimum and maximum. Listed in the
 /// order in which Kafka checks them.
-const RANGES: [(&str, &str, &str); 9] = [
+const RANGES: [(&str, &str, &str); 12] = [
     (
         "consumer.heartbeat.interval.ms",
         "group.consumer.min.heartbeat.interval.ms",
@@ -90,15 +90,37 @@ const RANGES: [(&str, &str, &str); 9] = [
         "group.share.min.assignment.interval.ms",
         "group.share.max.assignment.interval.ms",
     ),
+    (
+        "streams.heartbeat.interval.ms",
+        "group.streams.min.heartbeat.interval.ms",
+        "group.streams.max.heartbeat.interval.ms",
+    ),
+    (
+        "streams.session.timeout.ms",
+        "group.streams.min.session.timeout.ms",
+        "group.streams.max.session.timeout.ms",
+    ),
+    (
+        "streams.assignment.interval.ms",
+        "group.streams.min.assignment.interval.ms",
+        "group.streams.max.assignment.interval.ms",
+    ),
 ];
 
+/// The only bounded setting whose minimum is fixed.
+const STANDBY_REPLICAS: &str = "streams.num.standby.replicas";
+
 /// The session timeout and the heartbeat interval of each type of group.
-const SESSIONS: [(&str, &str); 2] = [
+const SESSIONS: [(&str, &str); 3] = [
     (
         "consumer.session.timeout.ms",
         "consumer.heartbeat.interval.ms",
     ),
     ("share.session.timeout.ms", "share.heartbeat.interval.ms"),
+    (
+        "streams.session.timeout.ms",
+        "streams.heartbeat.interval.ms",
+    ),
 ];
 
 /// The settings overridden for one group. Each value is individually valid and in canonical form.
@@ -147,14 +169,8 @@ impl GroupSettings {
     /// Returns an override clamped to the broker's current bounds, which may have changed since it
     /// was set.
     pub fn bounded(&self, name: &str, broker: &BrokerConfig) -> Option<i64> {
-        let (_, min, max) = RANGES
-            .into_iter()
-            .find(|(setting_name, ..)| *setting_name == name)?;
         let set = self.number(name)?;
-        Some(
-            set.min(broker_number(broker, max))
-                .max(broker_number(broker, min)),
-        )
+        Some(bounds(name, broker).map_or(set, |(min, max)| set.min(max).max(min)))
     }
 
     pub(super) fn overrides(&self) -> &Overrides {
@@ -208,9 +224,13 @@ impl GroupSettings {
     }
 
     fn check(&self, broker: &BrokerConfig) -> Result<(), GroupConfigError> {
-        for (name, min, max) in RANGES {
-            let (min, max) = (broker_number(broker, min), broker_number(broker, max));
+        for name in RANGES
+            .map(|(name, ..)| name)
+            .into_iter()
+            .chain([STANDBY_REPLICAS])
+        {
             if let Some(set) = self.number(name)
+                && let Some((min, max)) = bounds(name, broker)
                 && !(min..=max).contains(&set)
             {
                 return Err(GroupConfigError::OutOfRange { name, min, max });
@@ -245,6 +265,15 @@ impl GroupSettings {
         }
         Ok(())
     }
+}
+
+/// Returns the minimum and the maximum of a group setting, if the broker bounds it.
+fn bounds(name: &str, broker: &BrokerConfig) -> Option<(i64, i64)> {
+    if name == STANDBY_REPLICAS {
+        return Some((0, broker.group_streams_max_standby_replicas.into()));
+    }
+    let (_, min, max) = RANGES.into_iter().find(|(setting, ..)| *setting == name)?;
+    Some((broker_number(broker, min), broker_number(broker, max)))
 }
 
 fn broker_number(broker: &BrokerConfig, name: &str) -> i64 {

@@ -20,6 +20,7 @@ pub const CLIENT_ID: NameLimit = NameLimit::new("client ID", 1024);
 pub const MEMBER_ID: NameLimit = NameLimit::new("member ID", 2048);
 pub const RACK: NameLimit = NameLimit::new("rack", 255);
 pub const PROTOCOL: NameLimit = NameLimit::new("protocol or assignor name", 255);
+pub const STREAMS_NAME: NameLimit = NameLimit::new("subtopology ID, process ID, host or tag", 255);
 pub const TOPIC: NameLimit = NameLimit::new("topic name", crate::topic_name::MAX_LENGTH);
 pub const SOFTWARE: NameLimit = NameLimit::new("client software name or version", 255);
 /// A user name may be the whole subject of a certificate.

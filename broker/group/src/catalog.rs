@@ -3,7 +3,9 @@
 use super::Name;
 use millrace_metadata::{self as metadata, MetadataImage};
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
+use siphasher::sip::SipHasher13;
 use std::collections::BTreeSet;
+use std::hash::Hasher;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -113,6 +115,29 @@ impl TopicCatalog {
 
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<TopicInfo>> {
         self.by_id.get(id)
+    }
+
+    /// Hashes the metadata that affects the assignment: the ID, name, partitions and racks of every
+    /// named topic.
+    pub(crate) fn metadata_hash<'a>(&self, names: impl Iterator<Item = &'a str>) -> i64 {
+        // The hash must be stable across processes, because it is compared with the value in the
+        // log.
+        let mut hash = SipHasher13::new();
+        for name in names {
+            let Some(topic) = self.topic_by_name(name) else {
+                continue;
+            };
+            hash.write(topic.id.as_bytes());
+            hash.write(name.as_bytes());
+            for racks in &topic.racks {
+                hash.write_u8(0xff);
+                for rack in racks {
+                    hash.write(rack.as_bytes());
+                    hash.write_u8(0xfe);
+                }
+            }
+        }
+        hash.finish().cast_signed()
     }
 
     /// Returns all topics, sorted by name.

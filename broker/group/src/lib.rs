@@ -16,6 +16,7 @@ pub mod catalog;
 pub mod classic;
 pub mod consumer;
 pub mod effects;
+pub mod membership;
 pub mod memory;
 pub mod offsets;
 pub mod pending;
@@ -23,6 +24,7 @@ pub mod placement;
 pub mod settings;
 pub mod share;
 pub mod state_machine;
+pub mod streams;
 #[cfg(test)]
 mod tests;
 mod timers;

@@ -23,6 +23,7 @@ pub struct CoordinatorSettings {
     pub offsets_retention_ms: i64,
     pub consumer: ConsumerSettings,
     pub share: ShareSettings,
+    pub streams: StreamsSettings,
     /// Per-group overrides, by group ID.
     pub overrides: Arc<HashMap<Name, GroupOverrides>>,
 }
@@ -46,7 +47,19 @@ pub struct ShareSettings {
     pub timing: GroupTiming,
 }
 
-/// The timeouts and intervals of a consumer group or share group.
+/// Settings for streams groups (KIP-1071).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StreamsSettings {
+    /// Maximum number of members in a group.
+    pub max_size: usize,
+    pub timing: GroupTiming,
+    /// How long the first assignment of an empty group waits for more members.
+    pub initial_delay_ms: u32,
+    /// The number of standby tasks for each task that has state.
+    pub standby_replicas: u32,
+}
+
+/// The timeouts and intervals of a consumer, share or streams group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupTiming {
     /// How long a member may go without a heartbeat before it is removed.
@@ -98,6 +111,9 @@ impl MigrationPolicy {
 pub struct GroupOverrides {
     pub consumer: TimingOverrides,
     pub share: TimingOverrides,
+    pub streams: TimingOverrides,
+    pub streams_initial_delay_ms: Option<u32>,
+    pub streams_standby_replicas: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -130,6 +146,7 @@ impl CoordinatorSettings {
             offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
             consumer: ConsumerSettings::from_config(config),
             share: ShareSettings::from_config(config),
+            streams: StreamsSettings::from_config(config),
             overrides: Arc::default(),
         }
     }
@@ -171,6 +188,22 @@ impl CoordinatorSettings {
         let overrides = self.overrides.get(group).copied().unwrap_or_default();
         overrides.share.applied_to(self.share.timing)
     }
+
+    /// Returns the settings for a streams group, with its overrides applied.
+    pub fn streams_settings(&self, group: &str) -> StreamsSettings {
+        let overrides = self.overrides.get(group).copied().unwrap_or_default();
+        let defaults = self.streams;
+        StreamsSettings {
+            max_size: defaults.max_size,
+            timing: overrides.streams.applied_to(defaults.timing),
+            initial_delay_ms: overrides
+                .streams_initial_delay_ms
+                .unwrap_or(defaults.initial_delay_ms),
+            standby_replicas: overrides
+                .streams_standby_replicas
+                .unwrap_or(defaults.standby_replicas),
+        }
+    }
 }
 
 impl TimingOverrides {
@@ -202,6 +235,25 @@ impl ShareSettings {
                 heartbeat_interval_ms: non_negative(config.group_share_heartbeat_interval_ms),
                 assignment_interval_ms: non_negative(assignment_interval_ms),
             },
+        }
+    }
+}
+
+impl StreamsSettings {
+    fn from_config(config: &BrokerConfig) -> StreamsSettings {
+        let assignment_interval_ms = config
+            .group_streams_assignment_interval_ms
+            .min(config.group_streams_max_assignment_interval_ms)
+            .max(config.group_streams_min_assignment_interval_ms);
+        StreamsSettings {
+            max_size: non_negative(config.group_streams_max_size) as usize,
+            timing: GroupTiming {
+                session_timeout_ms: non_negative(config.group_streams_session_timeout_ms),
+                heartbeat_interval_ms: non_negative(config.group_streams_heartbeat_interval_ms),
+                assignment_interval_ms: non_negative(assignment_interval_ms),
+            },
+            initial_delay_ms: non_negative(config.group_streams_initial_rebalance_delay_ms),
+            standby_replicas: non_negative(config.group_streams_num_standby_replicas),
         }
     }
 }
@@ -248,6 +300,13 @@ impl GroupOverrides {
                 heartbeat_interval_ms: overrides("share.heartbeat.interval.ms"),
                 assignment_interval_ms: overrides("share.assignment.interval.ms"),
             },
+            streams: TimingOverrides {
+                session_timeout_ms: overrides("streams.session.timeout.ms"),
+                heartbeat_interval_ms: overrides("streams.heartbeat.interval.ms"),
+                assignment_interval_ms: overrides("streams.assignment.interval.ms"),
+            },
+            streams_initial_delay_ms: overrides("streams.initial.rebalance.delay.ms"),
+            streams_standby_replicas: overrides("streams.num.standby.replicas"),
         }
     }
 }

@@ -266,7 +266,7 @@ mod tests {
             "The levels supported by controller 7 are 30."
         );
         assert_eq!(
-            update_outcome("streams.version", 2, up),
+            update_outcome("unknown.version", 2, up),
             "This feature is unknown to controller 7."
         );
         assert_eq!(

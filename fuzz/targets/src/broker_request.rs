@@ -80,7 +80,13 @@ struct ChosenValues<'a> {
 }
 
 impl FieldValues for ChosenValues<'_> {
-    fn array_length(&mut self, _: &Field, is_nullable: bool) -> Option<usize> {
+    fn array_length(&mut self, field: &Field, is_nullable: bool) -> Option<usize> {
+        // A joining member of a streams group has neither tasks nor patterns.
+        let is_rejected = field.name.ends_with("Tasks") || field.name == "SourceTopicRegex";
+        if is_rejected && !self.choices.is_unusual() {
+            return Some(0);
+        }
+
         let is_null = is_nullable && self.choices.is_unusual();
         (!is_null).then(|| self.choices.array_length())
     }

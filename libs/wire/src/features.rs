@@ -55,6 +55,13 @@ pub const SHARE_VERSION: Feature = Feature {
     max: 2,
 };
 
+/// Level 1 enables streams groups (KIP-1071).
+pub const STREAMS_VERSION: Feature = Feature {
+    name: "streams.version",
+    min: 0,
+    max: 1,
+};
+
 /// Level 2 tells clients to use the second transaction protocol (KIP-890). The broker itself picks
 /// the protocol by each request's version.
 pub const TRANSACTION_VERSION: Feature = Feature {
@@ -63,16 +70,17 @@ pub const TRANSACTION_VERSION: Feature = Feature {
     max: 2,
 };
 
-pub const SUPPORTED: [Feature; 5] = [
+pub const SUPPORTED: [Feature; 6] = [
     GROUP_VERSION,
     METADATA_VERSION,
     MILLRACE_VERSION,
     SHARE_VERSION,
+    STREAMS_VERSION,
     TRANSACTION_VERSION,
 ];
 
 /// Kafka's features that this release lacks. Their level is always 0, which means disabled.
-pub const DISABLED: [&str; 2] = ["eligible.leader.replicas.version", "streams.version"];
+pub const DISABLED: [&str; 1] = ["eligible.leader.replicas.version"];
 
 pub fn find(name: &str) -> Option<Feature> {
     SUPPORTED.into_iter().find(|feature| feature.name == name)

@@ -156,6 +156,11 @@ metrics! {
     GROUP_LAG_UNKNOWN: Gauge "millrace_group_lag_unknown_offsets" ["group", "topic"]
         "Committed offsets that millrace_group_lag_records leaves out, because the coordinator has \
          no in-sync replica of the partition and cannot reach a leader.",
+    STREAMS_GROUPS: Gauge "millrace_streams_groups" ["state"]
+        "Streams groups coordinated by this broker, by state. Their lag counts as consumer lag."
+        ; "kafka.server:type=group-coordinator-metrics,name=streams-group-count",
+    STREAMS_GROUP_MEMBERS: Gauge "millrace_streams_group_members" []
+        "Members of the streams groups that this broker coordinates.",
     SHARE_GROUPS: Gauge "millrace_share_groups" ["state"]
         "Share groups coordinated by this broker, by state."
         ; "kafka.server:type=group-coordinator-metrics,name=share-group-count",

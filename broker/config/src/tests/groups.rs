@@ -116,7 +116,7 @@ fn invalid_group_settings_are_rejected() {
             "share.record.lock.duration.ms=14999",
             "share.record.lock.duration.ms=1",
             "share.isolation.level=none",
-            "streams.num.standby.replicas=1",
+            "streams.num.standby.replicas=3",
             "errors.deadletterqueue.topic.name=__x",
             "share.auto.offset.reset=by_duration",
         ],
@@ -135,8 +135,8 @@ fn invalid_group_settings_are_rejected() {
                 Invalid value 1 for share.record.lock.duration.ms: the minimum is 1000
             share.isolation.level=none
                 Invalid value none for share.isolation.level: expected one of read_committed, read_uncommitted
-            streams.num.standby.replicas=1
-                streams.num.standby.replicas is not supported: streams groups are not supported yet
+            streams.num.standby.replicas=3
+                streams.num.standby.replicas is out of range: this broker allows 0 to 2
             errors.deadletterqueue.topic.name=__x
                 Invalid value for errors.deadletterqueue.topic.name: expected a topic name that does not start with two underscores
             share.auto.offset.reset=by_duration

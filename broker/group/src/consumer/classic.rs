@@ -5,13 +5,12 @@
 
 use super::Partitions;
 use super::group::ConsumerGroup;
-use super::member::{ClassicMetadata, Member, MemberMetadata, MemberState};
 use crate::catalog::TopicCatalog;
 use crate::classic::protocols::common_protocols;
 use crate::classic::{JoinParams, LeaveResult, LeavingMember, MemberIdentity, SyncParams};
 use crate::effects::{JoinResult, SyncResult};
+use crate::membership::{ClassicMetadata, Member, MemberMetadata, MemberState};
 use crate::settings::MigrationPolicy;
-use crate::timers::Timer;
 use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
@@ -316,18 +315,6 @@ impl ConsumerGroup {
             ctx.timers.set(timer, ctx.now.monotonic_ms + timeout_ms);
         }
     }
-
-    pub(super) fn rejoin_timer(&self, member: &Name) -> Timer {
-        let group = self.id.clone();
-        let member = member.clone();
-        Timer::Rejoining { group, member }
-    }
-
-    pub(super) fn sync_timer(&self, member: &Name) -> Timer {
-        let group = self.id.clone();
-        let member = member.clone();
-        Timer::Syncing { group, member }
-    }
 }
 
 fn metadata_from_join(join: JoinParams, subscription: Subscription) -> MemberMetadata {
@@ -339,6 +326,7 @@ fn metadata_from_join(join: JoinParams, subscription: Subscription) -> MemberMet
         topics: subscription.topics.into_iter().map(Name::from).collect(),
         pattern: None,
         assignor: None,
+        process: Default::default(),
         classic: Some(ClassicMetadata {
             session_timeout_ms: join.session_timeout_ms,
             protocols: join.protocols,

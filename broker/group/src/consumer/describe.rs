@@ -1,10 +1,10 @@
 //! ConsumerGroupDescribe.
 
 use super::Partitions;
-use super::group::{ConsumerGroup, GroupState};
-use super::member::Member;
+use super::{ConsumerGroup, GroupState};
 use crate::Name;
 use crate::classic::ClientInfo;
+use crate::membership::Member;
 use crate::settings::CoordinatorSettings;
 use std::collections::BTreeSet;
 

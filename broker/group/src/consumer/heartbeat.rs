@@ -1,19 +1,13 @@
 //! ConsumerGroupHeartbeat: a member renews its session, reports its subscription and owned
 //! partitions, and receives its assignment.
 
-use super::admission::Admission;
 use super::group::ConsumerGroup;
-use super::member::{CurrentAssignment, Member, MemberMetadata, MemberState};
 use super::pattern::PatternMatches;
-use super::reconcile::Reconciler;
 use super::{JOIN_EPOCH, Partitions};
 use crate::classic::ClientInfo;
+use crate::membership::{Admission, HeartbeatSender, MemberMetadata, Reconciler};
 use crate::{GroupRejection, Name, StepContext};
 use std::collections::BTreeSet;
-
-/// The heartbeat interval for a member that is waiting for a target assignment or for other members
-/// to revoke partitions. It is short because the coordinator cannot push updates.
-const WAITING_HEARTBEAT_INTERVAL_MS: u32 = 500;
 
 /// A ConsumerGroupHeartbeat request. A field that is `None` is unchanged since the last heartbeat.
 #[derive(Clone, Debug)]
@@ -59,6 +53,7 @@ impl HeartbeatParams {
             pattern: self.pattern(),
             assignor: self.assignor.clone(),
             classic: None,
+            process: Default::default(),
         }
     }
 
@@ -100,6 +95,7 @@ impl HeartbeatParams {
             },
             assignor: self.assignor.clone().or(previous.assignor.clone()),
             classic: None,
+            process: Default::default(),
         })
     }
 }
@@ -110,7 +106,13 @@ impl ConsumerGroup {
         ctx: &mut StepContext<'_>,
         request: &HeartbeatParams,
     ) -> Result<HeartbeatResult, GroupRejection> {
-        let admission = self.admit(ctx, request)?;
+        let sender = HeartbeatSender {
+            member_id: &request.member_id,
+            instance_id: request.instance_id.as_ref(),
+            epoch: request.epoch,
+            owned: request.owned.as_ref(),
+        };
+        let admission = self.admit(ctx, &sender)?;
         self.check_matched_topics(request)?;
 
         let id = &request.member_id;
@@ -174,72 +176,6 @@ impl ConsumerGroup {
         self.update_metadata(ctx, id, metadata)
     }
 
-    /// Replaces and records a member's metadata. Returns true if its topics, pattern, assignor or
-    /// rack changed.
-    pub(super) fn update_metadata(
-        &mut self,
-        ctx: &mut StepContext<'_>,
-        id: &Name,
-        metadata: MemberMetadata,
-    ) -> bool {
-        let Some(member) = self.members.get_mut(id) else {
-            return false;
-        };
-        let subscription_changed = metadata.topics != member.metadata.topics
-            || metadata.pattern != member.metadata.pattern
-            || metadata.assignor != member.metadata.assignor
-            || metadata.rack_id != member.metadata.rack_id;
-        if let Some(instance) = &metadata.instance_id {
-            self.instances.insert(instance.clone(), id.clone());
-        }
-        member.metadata = metadata;
-        let record = member.record(&self.id);
-        ctx.effects.records.push(record);
-        subscription_changed
-    }
-
-    pub(super) fn add_member(
-        &mut self,
-        ctx: &mut StepContext<'_>,
-        id: &Name,
-        metadata: MemberMetadata,
-    ) {
-        if let Some(instance) = &metadata.instance_id {
-            self.instances.insert(instance.clone(), id.clone());
-        }
-        let member = Member {
-            id: id.clone(),
-            metadata,
-            current: CurrentAssignment::default(),
-            has_unconfirmed_change: false,
-        };
-        ctx.effects.records.push(member.record(&self.id));
-        self.members.insert(id.clone(), member);
-    }
-
-    /// Moves a returning static member to its new member ID. It keeps its target assignment and
-    /// receives those partitions when it next reconciles.
-    pub(super) fn replace_static_member(
-        &mut self,
-        ctx: &mut StepContext<'_>,
-        former: &Name,
-        id: &Name,
-    ) {
-        self.cancel_timers(ctx, former);
-        let target = self.target.members.remove(former);
-        let Some(member) = self.remove_member(former) else {
-            return;
-        };
-        self.write_member_tombstones(ctx, former, target.is_some());
-        self.add_member(ctx, id, member.metadata);
-        if let Some(target) = target {
-            ctx.effects.records.push(self.target_record(id, &target));
-            self.target.members.insert(id.clone(), target);
-        }
-        let record = self.current_assignment_record(id, &CurrentAssignment::default());
-        ctx.effects.records.push(record);
-    }
-
     /// Updates the group epoch and the target assignment if needed, and then reconciles the member.
     /// Returns true if the member's assigned partitions changed.
     pub(super) fn reconcile_member(
@@ -275,63 +211,7 @@ impl ConsumerGroup {
             subscription_changed,
             is_free: &is_free,
         };
-        let Some(next) = reconciler.next() else {
-            return false;
-        };
-
-        let assignment_changed = {
-            let old = member
-                .current
-                .assigned
-                .iter()
-                .map(|(topic, partitions)| (topic, partitions.keys()));
-            let new = next
-                .assigned
-                .iter()
-                .map(|(topic, partitions)| (topic, partitions.keys()));
-            !old.map(|(topic, partitions)| (topic, partitions.collect::<Vec<_>>()))
-                .eq(new.map(|(topic, partitions)| (topic, partitions.collect::<Vec<_>>())))
-        };
-        match next.state {
-            MemberState::Unrevoked => self.schedule_revocation_timeout(ctx, member),
-            MemberState::Stable | MemberState::Unreleased => {
-                ctx.timers.cancel(&self.revocation_timer(id))
-            }
-        }
-
-        let record = self.current_assignment_record(id, &next);
-        ctx.effects.records.push(record);
-        self.set_current_assignment(id, next);
-        assignment_changed
-    }
-
-    /// Starts the revocation deadline, which is the member's rebalance timeout.
-    pub(super) fn schedule_revocation_timeout(&self, ctx: &mut StepContext<'_>, member: &Member) {
-        let timeout_ms = u64::try_from(member.metadata.rebalance_timeout_ms).unwrap_or(0);
-        let due_ms = ctx.now.monotonic_ms + timeout_ms;
-        ctx.timers.set(self.revocation_timer(&member.id), due_ms);
-    }
-
-    /// Restarts a member's session timeout.
-    pub(super) fn reset_session_timer(&self, ctx: &mut StepContext<'_>, id: &Name) {
-        let Some(member) = self.members.get(id) else {
-            return;
-        };
-        let session_ms = match &member.metadata.classic {
-            Some(classic) => u64::try_from(classic.session_timeout_ms).unwrap_or(0),
-            None => ctx.settings.timing(&self.id).session_timeout_ms.into(),
-        };
-        let due_ms = ctx.now.monotonic_ms + session_ms;
-        ctx.timers.set(self.session_timer(id), due_ms);
-    }
-
-    /// Returns the heartbeat interval to send to a member.
-    fn interval_ms(&self, ctx: &StepContext<'_>, member: &Member) -> u32 {
-        let interval_ms = ctx.settings.timing(&self.id).heartbeat_interval_ms;
-        match member.current.state {
-            _ if self.epoch > self.target.epoch => interval_ms.min(WAITING_HEARTBEAT_INTERVAL_MS),
-            MemberState::Unreleased => interval_ms.min(WAITING_HEARTBEAT_INTERVAL_MS),
-            MemberState::Stable | MemberState::Unrevoked => interval_ms,
-        }
+        let next = reconciler.next();
+        next.is_some_and(|next| self.advance_member(ctx, id, next))
     }
 }

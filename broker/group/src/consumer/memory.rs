@@ -1,10 +1,10 @@
 //! Estimates the memory of a consumer group.
 
-use super::member::{Member, MemberMetadata};
 use super::{ConsumerGroup, HeartbeatParams, JOIN_EPOCH};
 use crate::Name;
 use crate::catalog::TopicCatalog;
 use crate::classic::JoinParams;
+use crate::membership::{Member, MemberMetadata};
 use crate::memory::{
     ASSIGNED_PARTITION_BYTES, MemberGrowth, NAME_BYTES, member_bytes, names_bytes, protocols_bytes,
 };
@@ -43,7 +43,7 @@ impl ConsumerGroup {
                 .pattern
                 .as_ref()
                 .filter(|pattern| charged_patterns.insert(*pattern));
-            let resolved = pattern.and_then(|pattern| self.patterns.get(pattern));
+            let resolved = pattern.and_then(|pattern| self.protocol.patterns.get(pattern));
             // A later heartbeat computes the assignment, and cannot be rejected for its size.
             if self.target.epoch < self.epoch {
                 let matched = resolved.iter().flat_map(|resolved| &resolved.topics);
@@ -59,12 +59,6 @@ impl ConsumerGroup {
                 + resolved.map_or(0, |resolved| resolved.topics.len() * NAME_BYTES);
             usage.add(&metadata.client.owner, bytes);
         }
-    }
-
-    /// Returns the member that a request updates or, for a static member, replaces.
-    fn present_member(&self, id: &Name, instance_id: Option<&Name>) -> Option<&Member> {
-        let by_instance = || self.members.get(self.instances.get(instance_id?)?);
-        self.members.get(id).or_else(by_instance)
     }
 
     pub(crate) fn join_growth(&self, holder: &Holder, join: &JoinParams) -> MemberGrowth {
@@ -96,7 +90,8 @@ impl ConsumerGroup {
         };
         let member_bytes = self.member_bytes(&request.member_id, &next);
         let matches = request.matches.as_ref();
-        let new_pattern = matches.filter(|matches| !self.patterns.contains_key(&matches.pattern));
+        let new_pattern =
+            matches.filter(|matches| !self.protocol.patterns.contains_key(&matches.pattern));
         let is_added =
             |topic: &&Name| present.is_none_or(|member| !member.metadata.topics.contains(*topic));
         let matched = matches.iter().flat_map(|matches| &matches.topics);

@@ -5,11 +5,11 @@
 
 use super::classic::{encode_assignment, key_by_topic_id};
 use super::group::ConsumerGroup;
-use super::member::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
 use super::{PartitionEpochs, Partitions};
 use crate::StepContext;
 use crate::catalog::TopicCatalog;
 use crate::classic::{self, ClassicGroup, ClassicGroupState};
+use crate::membership::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
 use crate::memory::names_bytes;
 use crate::settings::CoordinatorSettings;
 use bytes::Bytes;
@@ -245,6 +245,7 @@ fn metadata_from_classic(member: &classic::Member, subscription: Subscription) -
         topics: subscription.topics.into_iter().map(Into::into).collect(),
         pattern: None,
         assignor: None,
+        process: Default::default(),
         classic: Some(ClassicMetadata {
             session_timeout_ms: member.session_timeout_ms,
             protocols: member.protocols.clone(),

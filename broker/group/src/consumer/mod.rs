@@ -3,34 +3,28 @@
 //!
 //! Members communicate only through heartbeats ([`heartbeat`]). A change in membership or
 //! subscriptions bumps the group epoch. An [`assignor`] then computes the target assignment for
-//! that epoch ([`target`]). Each member converges independently ([`reconcile`]): it first revokes
+//! that epoch ([`target`]). Each member converges independently: it first revokes
 //! the partitions it must lose, and then receives the partitions that no other member owns.
 //!
-//! A member whose session expires, or that does not revoke in time, is removed ([`leave`]). During
-//! an online upgrade or downgrade ([`migration`]), some members use the classic protocol
-//! ([`classic`]).
+//! A member whose session expires, or that does not revoke in time, is removed. Streams groups
+//! share that code, which is in [`crate::membership`]. During an online upgrade or downgrade
+//! ([`migration`]), some members use the classic protocol ([`classic`]).
 
-mod admission;
 pub mod assignor;
 mod classic;
-mod commit;
 mod describe;
 mod group;
 mod heartbeat;
-mod leave;
-mod member;
 mod memory;
 mod migration;
 pub mod pattern;
-mod reconcile;
 pub(crate) mod record;
 mod target;
 
-pub use commit::CommitValidator;
+pub use crate::membership::{GroupState, LeaveParams};
 pub use describe::{DescribedConsumer, DescribedConsumerGroup};
-pub use group::{ConsumerGroup, GroupState};
+pub use group::{ConsumerGroup, ConsumerProtocol};
 pub use heartbeat::{HeartbeatParams, HeartbeatResult};
-pub use leave::LeaveParams;
 
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;

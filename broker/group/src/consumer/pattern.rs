@@ -63,7 +63,7 @@ impl PatternQuery {
             .pattern
             .as_ref()
             .or_else(|| group?.pattern_of(&request.member_id))?;
-        let resolved = group.and_then(|group| group.patterns.get(pattern));
+        let resolved = group.and_then(|group| group.protocol.patterns.get(pattern));
         let is_current = resolved.is_some_and(|resolved| {
             resolved.version == catalog.version && resolved.resume_at.is_none()
         });
@@ -143,6 +143,7 @@ impl ConsumerGroup {
         let count = |pattern: &Name| match &request.matches {
             Some(matches) if matches.pattern == *pattern => matches.topics.len(),
             _ => self
+                .protocol
                 .patterns
                 .get(pattern)
                 .map_or(0, |resolved| resolved.topics.len()),
@@ -169,7 +170,7 @@ impl ConsumerGroup {
         ctx: &mut StepContext<'_>,
         matches: &PatternMatches,
     ) -> bool {
-        if let Some(previous) = self.patterns.get_mut(&matches.pattern) {
+        if let Some(previous) = self.protocol.patterns.get_mut(&matches.pattern) {
             // Another member's query may have started later and finished earlier.
             if previous.version <= ctx.catalog.version
                 && progress(previous.version, previous.resume_at.as_ref())
@@ -192,7 +193,9 @@ impl ConsumerGroup {
         ctx.effects
             .records
             .push(self.pattern_record(&matches.pattern, &resolved));
-        self.patterns.insert(matches.pattern.clone(), resolved);
+        self.protocol
+            .patterns
+            .insert(matches.pattern.clone(), resolved);
         true
     }
 
@@ -202,7 +205,8 @@ impl ConsumerGroup {
         let used =
             BTreeSet::from_iter(members.filter_map(|member| member.metadata.pattern.as_ref()));
         let unused = Vec::from_iter(
-            self.patterns
+            self.protocol
+                .patterns
                 .extract_if(.., |pattern, _| !used.contains(pattern)),
         );
         for (pattern, _) in &unused {

@@ -1,11 +1,11 @@
 //! Converts a consumer group to and from Kafka's `__consumer_offsets` records.
 
 use super::group::ConsumerGroup;
-use super::member::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
 use super::pattern::ResolvedPattern;
 use super::{PartitionEpochs, Partitions};
+use crate::Name;
 use crate::classic::ClientInfo;
-use crate::{Name, StepContext};
+use crate::membership::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
 use millrace_wire::group_records::consumer_group_current_member_assignment_value::TopicPartitions;
 use millrace_wire::group_records::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol,
@@ -203,7 +203,7 @@ impl ConsumerGroup {
         for member in self.members.keys() {
             records.push(self.member_tombstone(member));
         }
-        for pattern in self.patterns.keys() {
+        for pattern in self.protocol.patterns.keys() {
             records.push(self.pattern_tombstone(pattern));
         }
         records.push(GroupRecord::ConsumerGroupMetadata(
@@ -318,10 +318,10 @@ impl ConsumerGroup {
                             resolved_at_ms: value.timestamp,
                             resume_at: None,
                         };
-                        self.patterns.insert(pattern, matches);
+                        self.protocol.patterns.insert(pattern, matches);
                     }
                     None => {
-                        self.patterns.remove(&pattern);
+                        self.protocol.patterns.remove(&pattern);
                     }
                 }
             }
@@ -357,34 +357,12 @@ impl ConsumerGroup {
                 .filter(|pattern| !pattern.is_empty()),
             assignor: value.server_assignor.as_ref().map(name),
             classic,
+            process: Default::default(),
         };
         if let Some(instance) = &metadata.instance_id {
             self.instances.insert(instance.clone(), id.clone());
         }
         self.get_or_create_member(id).metadata = metadata;
-    }
-
-    /// Returns the member, creating a placeholder if this is the first of its records.
-    fn get_or_create_member(&mut self, id: &Name) -> &mut Member {
-        self.members.entry(id.clone()).or_insert_with(|| Member {
-            id: id.clone(),
-            metadata: MemberMetadata::default(),
-            current: CurrentAssignment::default(),
-            has_unconfirmed_change: false,
-        })
-    }
-
-    /// Starts the session and revocation timers after the log has been replayed.
-    pub fn resume(&mut self, ctx: &mut StepContext<'_>) {
-        let ids: Vec<Name> = self.members.keys().cloned().collect();
-        for id in &ids {
-            self.reset_session_timer(ctx, id);
-            if let Some(member) = self.members.get(id)
-                && member.current.state == MemberState::Unrevoked
-            {
-                self.schedule_revocation_timeout(ctx, member);
-            }
-        }
     }
 }
 

@@ -32,17 +32,6 @@ impl ConsumerGroup {
         ctx.effects.records.push(self.record());
     }
 
-    /// Returns the time until the assignment interval allows the next target assignment.
-    pub(super) fn next_assignment_in_ms(&self, ctx: &StepContext<'_>) -> u32 {
-        let interval_ms = ctx.settings.timing(&self.id).assignment_interval_ms;
-        let elapsed_ms = ctx.now.wall_ms.saturating_sub(self.target.computed_at_ms);
-        match u32::try_from(elapsed_ms) {
-            Ok(elapsed_ms) if self.target.epoch > 0 => interval_ms.saturating_sub(elapsed_ms),
-            // This is the first assignment, the last one was long ago, or the clock went backward.
-            _ => 0,
-        }
-    }
-
     /// Computes the target assignment for the group epoch, unless it is up to date or the
     /// assignment interval has not elapsed.
     pub(super) fn maybe_update_target(&mut self, ctx: &mut StepContext<'_>) {

@@ -1,6 +1,7 @@
 //! ListGroups, DescribeGroups, DeleteGroups.
 
 use super::share::share_group_rejection;
+use super::streams::streams_group_rejection;
 use super::{Group, GroupStateMachine, not_found};
 use crate::classic::ClassicGroupState;
 use crate::effects::Effects;
@@ -52,6 +53,12 @@ impl GroupStateMachine {
                     state: group.state().name(),
                     kind: "consumer",
                 },
+                Group::Streams(group) => GroupListing {
+                    id: id.clone(),
+                    protocol_type: "streams".into(),
+                    state: group.state_name(),
+                    kind: "streams",
+                },
                 Group::Share(group) => GroupListing {
                     id: id.clone(),
                     protocol_type: "share".into(),
@@ -73,6 +80,7 @@ impl GroupStateMachine {
                 return Err(GroupRejection::new(ErrorCode::GroupIdNotFound, message));
             }
             Some(Group::Share(_)) => return Err(share_group_rejection(group)),
+            Some(Group::Streams(_)) => return Err(streams_group_rejection(group)),
             None => return Err(not_found(group)),
         };
 

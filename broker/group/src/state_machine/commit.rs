@@ -2,7 +2,6 @@
 
 use super::{Group, GroupStateMachine};
 use crate::classic::{ClassicGroup, MemberIdentity};
-use crate::consumer::CommitValidator;
 use crate::effects::Effects;
 use crate::offsets::{CommittedOffset, OffsetsByTopic, tombstone};
 use crate::{Name, Now};
@@ -76,30 +75,35 @@ impl GroupStateMachine {
         self.groups.entry(id.clone()).and_modify(Group::note_commit);
 
         let catalog = self.catalog.clone();
-        let validator = match self.group_with_context(now, effects, &id) {
+        let is_transactional = producer_id.is_some();
+        let rejection: Vec<Option<ErrorCode>> = match self.group_with_context(now, effects, &id) {
             None => return Err(ErrorCode::UnknownServerError),
             Some((Group::Share(_), _)) => return Err(ErrorCode::GroupIdNotFound),
             Some((Group::Classic(group), mut ctx)) => {
-                group.check_commit(&mut ctx, commit.identity, producer_id.is_some())?;
-                CommitValidator::AcceptAll
-            }
-            Some((Group::Consumer(group), _)) if producer_id.is_some() => {
-                group.check_transactional_commit(commit.identity)?
+                group.check_commit(&mut ctx, commit.identity, is_transactional)?;
+                vec![None; commit.partitions.len()]
             }
             Some((Group::Consumer(group), _)) => {
-                group.check_commit(commit.identity, commit.version)?
+                let validator =
+                    group.check_commit(commit.identity, commit.version, is_transactional)?;
+                let check = |entry: &CommitPartition| {
+                    let topic = catalog
+                        .topic_by_name(&entry.topic)
+                        .map_or(entry.topic_id, |topic| topic.id);
+                    validator.check(&topic, entry.partition).err()
+                };
+                commit.partitions.iter().map(check).collect()
+            }
+            Some((Group::Streams(group), _)) => {
+                let validator =
+                    group.check_commit(commit.identity, commit.version, is_transactional)?;
+                let check = |entry: &CommitPartition| {
+                    let key = group.topology().active_key(&entry.topic);
+                    validator.check(&key, entry.partition).err()
+                };
+                commit.partitions.iter().map(check).collect()
             }
         };
-        let rejection: Vec<Option<ErrorCode>> = commit
-            .partitions
-            .iter()
-            .map(|entry| {
-                let topic = catalog
-                    .topic_by_name(&entry.topic)
-                    .map_or(entry.topic_id, |topic| topic.id);
-                validator.check(&topic, entry.partition).err()
-            })
-            .collect();
 
         let expire_ms =
             (commit.retention_ms >= 0).then(|| now.wall_ms.saturating_add(commit.retention_ms));
@@ -143,16 +147,18 @@ impl GroupStateMachine {
         Ok(results)
     }
 
-    /// Returns a group's committed offsets, or `None` if it has none. For a consumer group, the
-    /// member ID and epoch are validated if given.
+    /// Returns a group's committed offsets, or `None` if it has none. For a consumer or streams
+    /// group, the member ID and epoch are validated if given.
     pub fn fetch(
         &self,
         group: &str,
         member_id: Option<&str>,
         epoch: i32,
     ) -> Result<Option<&OffsetsByTopic>, ErrorCode> {
-        if let Some(Group::Consumer(group)) = self.groups.get(group) {
-            group.check_fetch(member_id, epoch)?;
+        match self.groups.get(group) {
+            Some(Group::Consumer(group)) => group.check_fetch(member_id, epoch)?,
+            Some(Group::Streams(group)) => group.check_fetch(member_id, epoch)?,
+            _ => {}
         }
         Ok(self.offsets.for_group(group))
     }

@@ -1,6 +1,7 @@
 //! ConsumerGroupHeartbeat and ConsumerGroupDescribe.
 
 use super::share::share_group_rejection;
+use super::streams::streams_group_rejection;
 use super::{Group, GroupStateMachine, not_found};
 use crate::classic::{self, ClassicGroup, ClassicGroupState};
 use crate::consumer::{
@@ -73,6 +74,7 @@ impl GroupStateMachine {
             Some(Group::Consumer(group)) => Ok(group.describe(&self.settings)),
             Some(Group::Classic(_)) => Err(not_consumer_group(group)),
             Some(Group::Share(_)) => Err(share_group_rejection(group)),
+            Some(Group::Streams(_)) => Err(streams_group_rejection(group)),
             None => Err(not_found(group)),
         }
     }
@@ -123,6 +125,7 @@ impl GroupStateMachine {
             Some((id, Group::Consumer(_))) => Ok(id.clone()),
             Some((_, Group::Classic(_))) => Err(not_consumer_group(group)),
             Some((_, Group::Share(_))) => Err(share_group_rejection(group)),
+            Some((_, Group::Streams(_))) => Err(streams_group_rejection(group)),
             None => Err(not_found(group)),
         }
     }
@@ -139,6 +142,7 @@ impl GroupStateMachine {
         match self.groups.get(group) {
             Some(Group::Consumer(_)) => return Ok(()),
             Some(Group::Share(_)) => return Err(share_group_rejection(group)),
+            Some(Group::Streams(_)) => return Err(streams_group_rejection(group)),
             Some(Group::Classic(classic)) => {
                 if classic.state() == ClassicGroupState::Empty && classic.has_no_pending_members() {
                     effects.records.push(classic::tombstone(group));

@@ -39,6 +39,10 @@ impl GroupStateMachine {
                     group.measure_members(&self.catalog, usage);
                     group.has_had_commit
                 }
+                Group::Streams(group) => {
+                    group.measure_members(&self.catalog, usage);
+                    group.has_had_commit
+                }
                 Group::Share(group) => {
                     group.measure(usage);
                     false
@@ -57,7 +61,7 @@ impl GroupStateMachine {
             Some(Group::Classic(group)) => group.join_growth(holder, join),
             Some(Group::Consumer(group)) => group.join_growth(holder, join),
             Some(Group::Share(_)) => MemberGrowth::default(),
-            None => MemberGrowth {
+            Some(Group::Streams(_)) | None => MemberGrowth {
                 state_bytes: group_bytes(group, holder.name())
                     + join.member_bytes(group)
                     + join.protocol_type.len(),

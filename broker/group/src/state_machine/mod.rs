@@ -12,6 +12,7 @@ mod memory;
 mod release;
 mod replay;
 mod share;
+mod streams;
 mod transaction;
 
 pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};
@@ -28,6 +29,7 @@ use super::offsets::OffsetStore;
 use super::pending::PendingOffsets;
 use super::settings::CoordinatorSettings;
 use super::share::ShareGroup;
+use super::streams::StreamsGroup;
 use super::timers::{Timer, Timers};
 use super::{GroupRejection, Name, Now, StepContext};
 use millrace_wire::ErrorCode;
@@ -51,13 +53,14 @@ pub enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
     Share(ShareGroup),
+    Streams(StreamsGroup),
 }
 
 impl Group {
     pub fn as_share(&self) -> Option<&ShareGroup> {
         match self {
             Group::Share(group) => Some(group),
-            Group::Classic(_) | Group::Consumer(_) => None,
+            Group::Classic(_) | Group::Consumer(_) | Group::Streams(_) => None,
         }
     }
 
@@ -67,6 +70,7 @@ impl Group {
             Group::Classic(group) => group.state().name(),
             Group::Consumer(group) => group.state().name(),
             Group::Share(group) => group.state(),
+            Group::Streams(group) => group.state_name(),
         }
     }
 
@@ -74,6 +78,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.members().len(),
             Group::Consumer(group) => group.members().len(),
+            Group::Streams(group) => group.members().len(),
             Group::Share(group) => group.members.len(),
         }
     }
@@ -82,6 +87,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.has_had_commit = true,
             Group::Consumer(group) => group.has_had_commit = true,
+            Group::Streams(group) => group.has_had_commit = true,
             Group::Share(_) => {}
         }
     }
@@ -90,6 +96,7 @@ impl Group {
         match self {
             Group::Classic(group) => &group.owner,
             Group::Consumer(group) => &group.owner,
+            Group::Streams(group) => &group.owner,
             Group::Share(group) => &group.owner,
         }
     }
@@ -101,6 +108,7 @@ impl Group {
                 group.state() == classic::ClassicGroupState::Empty && group.has_no_pending_members()
             }
             Group::Consumer(group) => group.state() == GroupState::Empty,
+            Group::Streams(group) => group.state() == GroupState::Empty,
             Group::Share(group) => group.members.is_empty(),
         }
     }
@@ -109,7 +117,7 @@ impl Group {
     fn uses_consumer_protocol(&self) -> bool {
         match self {
             Group::Classic(group) => group.uses_consumer_protocol(),
-            Group::Consumer(_) => true,
+            Group::Consumer(_) | Group::Streams(_) => true,
             Group::Share(_) => false,
         }
     }
@@ -119,6 +127,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.subscribed_topics(),
             Group::Consumer(group) => Some(group.subscribed_topics()),
+            Group::Streams(group) => Some(group.subscribed_topics()),
             Group::Share(_) => None,
         }
     }
@@ -128,6 +137,7 @@ impl Group {
         match self {
             Group::Classic(_) => vec![classic::tombstone(id)],
             Group::Consumer(group) => group.tombstones(),
+            Group::Streams(group) => group.tombstones(),
             Group::Share(group) => group.tombstones(),
         }
     }
@@ -175,22 +185,18 @@ impl GroupStateMachine {
         }
 
         let owner = self.creator_or(group, &join.client.owner);
-        if let Some(Group::Consumer(existing)) = self.groups.get(group) {
-            if existing.state() == GroupState::Empty {
-                // A new member replaces the empty consumer group with a classic one. A request that
-                // has a member ID gets `UNKNOWN_MEMBER_ID` below.
-                if join.member_id.is_empty() {
-                    effects.records.extend(existing.tombstones());
-                    self.groups.remove(group);
-                    self.keep_group_of_offsets(effects, group, &owner);
-                }
-            } else if let Some((Group::Consumer(group), mut ctx)) =
-                self.group_with_context(now, effects, group)
-            {
-                let id = group.id.clone();
-                group.join(&mut ctx, join);
-                return self.maybe_downgrade(now, effects, &id);
+        if let Some((id, existing)) = self.groups.get_key_value(group)
+            && matches!(existing, Group::Consumer(_) | Group::Streams(_))
+            && existing.is_empty()
+        {
+            if !join.member_id.is_empty() {
+                let response = JoinResult::failed(ErrorCode::UnknownMemberId, join.member_id);
+                return effects.respond_to_join(join.ticket, response);
             }
+            // A new member replaces the empty group with a classic one.
+            effects.records.extend(existing.tombstones(id));
+            self.groups.remove(group);
+            self.keep_group_of_offsets(effects, group, &owner);
         }
 
         if !self.groups.contains_key(group) {
@@ -205,11 +211,16 @@ impl GroupStateMachine {
 
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.join(&mut ctx, join),
-            Some((Group::Share(_), _)) => {
+            Some((Group::Consumer(group), mut ctx)) => {
+                let id = group.id.clone();
+                group.join(&mut ctx, join);
+                self.maybe_downgrade(now, effects, &id);
+            }
+            Some((Group::Share(_) | Group::Streams(_), _)) => {
                 let error = ErrorCode::InconsistentGroupProtocol;
                 effects.respond_to_join(join.ticket, JoinResult::failed(error, join.member_id));
             }
-            _ => {
+            None => {
                 let response = JoinResult::failed(ErrorCode::UnknownMemberId, join.member_id);
                 effects.respond_to_join(join.ticket, response);
             }
@@ -220,7 +231,7 @@ impl GroupStateMachine {
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.sync(&mut ctx, sync),
             Some((Group::Consumer(group), mut ctx)) => group.sync(&mut ctx, &sync),
-            Some((Group::Share(_), _)) | None => {
+            Some((Group::Share(_) | Group::Streams(_), _)) | None => {
                 effects.respond_to_sync(sync.ticket, SyncResult::failed(ErrorCode::UnknownMemberId))
             }
         }
@@ -236,7 +247,9 @@ impl GroupStateMachine {
         match self.group_with_context(now, effects, group) {
             Some((Group::Classic(group), mut ctx)) => group.heartbeat(&mut ctx, identity),
             Some((Group::Consumer(group), mut ctx)) => group.classic_heartbeat(&mut ctx, identity),
-            Some((Group::Share(_), _)) | None => Err(ErrorCode::UnknownMemberId),
+            Some((Group::Share(_) | Group::Streams(_), _)) | None => {
+                Err(ErrorCode::UnknownMemberId)
+            }
         }
     }
 
@@ -255,7 +268,9 @@ impl GroupStateMachine {
                 self.maybe_downgrade(now, effects, &id);
                 Ok(results)
             }
-            Some((Group::Share(_), _)) | None => Err(ErrorCode::UnknownMemberId),
+            Some((Group::Share(_) | Group::Streams(_), _)) | None => {
+                Err(ErrorCode::UnknownMemberId)
+            }
         }
     }
 
@@ -290,6 +305,13 @@ impl GroupStateMachine {
                         group.remove_members(&mut ctx, std::slice::from_ref(member));
                     }
                 }
+                Some((Group::Streams(group), mut ctx)) => match &timer {
+                    Timer::Session { member, .. } => group.session_timed_out(&mut ctx, member),
+                    Timer::Revocation { member, .. } => {
+                        group.revocation_timed_out(&mut ctx, member)
+                    }
+                    _ => {}
+                },
                 Some((Group::Classic(group), mut ctx)) => match &timer {
                     Timer::Session { member, .. } => group.session_timed_out(&mut ctx, member),
                     Timer::Pending { member, .. } => group.pending_timed_out(&mut ctx, member),

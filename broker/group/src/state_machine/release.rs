@@ -28,6 +28,10 @@ impl Group {
                 .members()
                 .map(|member| (&member.id, &member.metadata.client.owner))
                 .collect(),
+            Group::Streams(group) => group
+                .members()
+                .map(|member| (&member.id, &member.metadata.client.owner))
+                .collect(),
             Group::Share(group) => group
                 .members
                 .iter()
@@ -130,6 +134,7 @@ impl GroupStateMachine {
             _ if members.is_empty() => return 0,
             Group::Classic(group) => group.remove_members(&mut ctx, &members),
             Group::Consumer(group) => group.remove_members(&mut ctx, &members),
+            Group::Streams(group) => group.remove_members(&mut ctx, &members),
             Group::Share(group) => group.remove_members(&mut ctx, &members),
         }
         self.maybe_downgrade(now, effects, id);

@@ -50,8 +50,8 @@ impl GroupStateMachine {
                     }
                 }
             }
-            // Ignore key versions older than Kafka 0.8.2, and records of unsupported group types.
-            _ => {}
+            // This also skips key versions older than Kafka 0.8.2.
+            _ => self.replay_streams(record),
         }
     }
 
@@ -109,6 +109,7 @@ impl GroupStateMachine {
                 Group::Classic(group) => group.resume(&mut ctx),
                 Group::Consumer(group) => group.resume(&mut ctx),
                 Group::Share(group) => group.resume(&mut ctx),
+                Group::Streams(group) => group.resume_after_replay(&mut ctx),
             }
         }
     }

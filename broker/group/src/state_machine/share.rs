@@ -211,7 +211,7 @@ impl GroupStateMachine {
 }
 
 fn not_share_group(id: &str) -> GroupRejection {
-    let message = format!("Group {id} is a consumer or classic group, so it is not a share group.");
+    let message = format!("Group {id} has another type, so it is not a share group.");
     GroupRejection::new(ErrorCode::GroupIdNotFound, message)
 }
 

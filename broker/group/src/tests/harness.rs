@@ -25,7 +25,7 @@ use crate::catalog::{TopicCatalog, TopicInfo};
 use crate::classic::{ClientInfo, JoinParams, LeavingMember, MemberIdentity, SyncParams};
 use crate::consumer::{HeartbeatParams, HeartbeatResult, JOIN_EPOCH, LeaveParams, Partitions};
 use crate::effects::{DeferredResponse, Effects, Ticket};
-use crate::settings::{ConsumerSettings, CoordinatorSettings, ShareSettings};
+use crate::settings::{ConsumerSettings, CoordinatorSettings, ShareSettings, StreamsSettings};
 use crate::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
 use crate::{GroupRejection, Name, Now};
 use bytes::Bytes;
@@ -66,6 +66,12 @@ pub fn settings() -> CoordinatorSettings {
         share: ShareSettings {
             max_size: 3,
             timing: ConsumerSettings::default().timing,
+        },
+        streams: StreamsSettings {
+            max_size: 3,
+            timing: ConsumerSettings::default().timing,
+            initial_delay_ms: 3_000,
+            standby_replicas: 1,
         },
         overrides: Arc::default(),
     }

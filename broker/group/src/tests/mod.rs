@@ -14,3 +14,5 @@ mod pending_rebalance;
 mod principals;
 mod replay;
 mod share;
+mod streams;
+mod streams_topology;

@@ -86,6 +86,7 @@ pub fn all(
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
         super::groups::groups(&mut families, &broker, remote);
+        super::groups::streams_groups(&mut families, &broker);
         super::groups::share_groups(&mut families, &broker);
         super::share_delivery::share_delivery(&mut families, &broker);
         super::mirrors::mirrors(&mut families, &broker);

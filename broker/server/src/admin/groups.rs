@@ -1,4 +1,4 @@
-//! Metrics of consumer groups and share groups.
+//! Metrics of consumer, streams and share groups.
 //!
 //! Only a group's coordinator has its committed offsets, so the coordinator reports the whole lag.
 //! It takes a partition's end from its own replica if that is in sync. For the other partitions, a
@@ -11,6 +11,7 @@ use millrace_common::metrics::{OTHER, table};
 use millrace_common::ports::RaftGroupId;
 use millrace_group::Name;
 use millrace_group::offsets::OffsetsByTopic;
+use millrace_group::state_machine::Group;
 use millrace_replica::PartitionHandle;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -23,6 +24,8 @@ const STATES: [&str; 6] = [
     "Reconciling",
     "Stable",
 ];
+
+const STREAMS_STATES: [&str; 5] = ["Empty", "NotReady", "Assigning", "Reconciling", "Stable"];
 
 /// The offsets of partitions as their leaders on other brokers reported them.
 pub type RemoteRanges = HashMap<RaftGroupId, LogRange>;
@@ -38,20 +41,40 @@ struct Commit<'a> {
     local_replica: Option<&'a PartitionHandle>,
 }
 
-pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker, remote: &RemoteRanges) {
-    let mut states: BTreeMap<&str, u64> = STATES.map(|state| (state, 0)).into();
-    let mut members = 0;
-    for coordinator in broker.groups.ready() {
-        coordinator.inspect(|state_machine| {
-            for group in state_machine
-                .groups()
-                .filter(|group| group.as_share().is_none())
-            {
-                *states.entry(group.state()).or_default() += 1;
-                members += group.member_count() as u64;
-            }
-        });
+/// The number of groups in each state, and of their members.
+struct GroupCensus {
+    states: Vec<(Vec<String>, MetricValue)>,
+    members: MetricValue,
+}
+
+impl GroupCensus {
+    fn take(broker: &Broker, states: &[&'static str], includes: fn(&Group) -> bool) -> GroupCensus {
+        let mut counts = BTreeMap::from_iter(states.iter().map(|state| (*state, 0_u64)));
+        let mut members = 0;
+        for coordinator in broker.groups.ready() {
+            coordinator.inspect(|state_machine| {
+                for group in state_machine.groups().filter(|group| includes(group)) {
+                    *counts.entry(group.state()).or_default() += 1;
+                    members += group.member_count() as u64;
+                }
+            });
+        }
+
+        GroupCensus {
+            states: counts
+                .into_iter()
+                .map(|(state, count)| (vec![state.to_owned()], MetricValue::Integer(count)))
+                .collect(),
+            members: MetricValue::Integer(members),
+        }
     }
+}
+
+pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker, remote: &RemoteRanges) {
+    let census = GroupCensus::take(broker, &STATES, |group| {
+        matches!(group, Group::Classic(_) | Group::Consumer(_))
+    });
+
     let mut lags: BTreeMap<(Name, Name), u64> = BTreeMap::new();
     let mut unknown: BTreeMap<(Name, Name), u64> = BTreeMap::new();
     for_each_commit(broker, |commit| {
@@ -66,34 +89,33 @@ pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker, remote: &Remote
         let behind = range.high_watermark.saturating_sub(read).max(0);
         *lags.entry(key).or_default() += behind.unsigned_abs();
     });
-    let series =
-        |(label, count): (&str, u64)| (vec![label.to_owned()], MetricValue::Integer(count));
+
     let max_series = broker.static_config.metrics_max_group_topics;
     families.extend([
-        MetricFamily::new(&table::GROUPS, states.into_iter().map(series)),
-        MetricFamily::new(
-            &table::GROUP_MEMBERS,
-            [(Vec::new(), MetricValue::Integer(members))],
-        ),
+        MetricFamily::new(&table::GROUPS, census.states),
+        MetricFamily::new(&table::GROUP_MEMBERS, [(Vec::new(), census.members)]),
         MetricFamily::new(&table::GROUP_LAG, bounded(lags, max_series)),
         MetricFamily::new(&table::GROUP_LAG_UNKNOWN, bounded(unknown, max_series)),
     ]);
 }
 
+pub fn streams_groups(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let census = GroupCensus::take(broker, &STREAMS_STATES, |group| {
+        matches!(group, Group::Streams(_))
+    });
+    families.extend([
+        MetricFamily::new(&table::STREAMS_GROUPS, census.states),
+        MetricFamily::new(
+            &table::STREAMS_GROUP_MEMBERS,
+            [(Vec::new(), census.members)],
+        ),
+    ]);
+}
+
 pub fn share_groups(families: &mut Vec<MetricFamily>, broker: &Broker) {
-    let mut states = BTreeMap::from([("Empty", 0_u64), ("Stable", 0)]);
-    let mut members = 0;
-    for coordinator in broker.groups.ready() {
-        coordinator.inspect(|state_machine| {
-            for group in state_machine.share_groups() {
-                *states.entry(group.state()).or_default() += 1;
-                members += group.members.len() as u64;
-            }
-        });
-    }
-    let states = states
-        .into_iter()
-        .map(|(state, count)| (vec![state.to_owned()], MetricValue::Integer(count)));
+    let census = GroupCensus::take(broker, &["Empty", "Stable"], |group| {
+        matches!(group, Group::Share(_))
+    });
 
     // A topic for which no leader answered has no series, instead of a lag of 0.
     let mut lags = BTreeMap::new();
@@ -109,11 +131,8 @@ pub fn share_groups(families: &mut Vec<MetricFamily>, broker: &Broker) {
 
     let max_series = broker.static_config.metrics_max_group_topics;
     families.extend([
-        MetricFamily::new(&table::SHARE_GROUPS, states),
-        MetricFamily::new(
-            &table::SHARE_GROUP_MEMBERS,
-            [(Vec::new(), MetricValue::Integer(members))],
-        ),
+        MetricFamily::new(&table::SHARE_GROUPS, census.states),
+        MetricFamily::new(&table::SHARE_GROUP_MEMBERS, [(Vec::new(), census.members)]),
         MetricFamily::new(&table::SHARE_GROUP_LAG, bounded(lags, max_series)),
         MetricFamily::new(
             &table::SHARE_GROUP_LAG_UNKNOWN,

@@ -174,6 +174,7 @@ async fn only_supported_features_are_advertised() {
         feature("metadata.version", 30),
         feature("millrace.version", latest),
         feature("share.version", 2),
+        feature("streams.version", 1),
         feature("transaction.version", 2),
     ];
     let (supported, finalized, epoch) = features(&mut client, 3).await;
@@ -195,6 +196,7 @@ async fn only_supported_features_are_advertised() {
             ("metadata.version".to_owned(), 30, 30),
             ("millrace.version".to_owned(), 1, latest),
             ("share.version".to_owned(), 0, 2),
+            ("streams.version".to_owned(), 0, 1),
             ("transaction.version".to_owned(), 0, 2)
         ]
     );
@@ -341,7 +343,7 @@ async fn invalid_feature_updates_are_rejected() {
         ),
         (
             2,
-            "streams.version",
+            "unknown.version",
             2,
             UPGRADE,
             "This feature is unknown to controller 1.",

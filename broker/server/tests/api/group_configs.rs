@@ -133,10 +133,10 @@ async fn group_configs_must_be_within_broker_bounds() {
         ),
         (
             "g",
-            "streams.assignor.name",
-            "sticky",
+            "streams.rack.aware.assignment.tags",
+            "zone",
             ErrorCode::InvalidConfig,
-            "streams.assignor.name is not supported: streams groups are not supported yet",
+            "streams.rack.aware.assignment.tags is not supported: the task assignor ignores tags",
         ),
         (
             "",

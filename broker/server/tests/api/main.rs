@@ -25,6 +25,7 @@ mod records;
 mod security;
 mod share_delivery;
 mod share_groups;
+mod streams_groups;
 mod telemetry;
 mod throttling;
 mod topics;

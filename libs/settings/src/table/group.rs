@@ -1,6 +1,6 @@
 //! Per-group settings and their broker fallbacks. Names and bounds are those of Apache Kafka 4.4.
 
-use super::reasons::STREAMS_GROUPS;
+use super::reasons::STREAMS_TAGS;
 use super::settings;
 use crate::setting::Support::{Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, OneOf};
@@ -44,18 +44,18 @@ settings! {
         "Whether members of a share group may renew their record locks.";
     "share.session.timeout.ms", Int, "45000", AtLeast(1), Medium, Group, Supported,
         "How long a share group member may go without a heartbeat before it is removed." => ["group.share.session.timeout.ms"];
-    "streams.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, Group, Rejected(STREAMS_GROUPS),
+    "streams.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, Group, Supported,
         "The minimum time between two computations of a streams group's assignment." => ["group.streams.assignment.interval.ms"];
-    "streams.assignor.name", String, none, Any, Medium, Group, Rejected(STREAMS_GROUPS),
+    "streams.assignor.name", String, none, OneOf(&["sticky"]), Medium, Group, Supported,
         "The task assignor that a streams group uses (Kafka 4.4)." => ["group.streams.assignors"];
-    "streams.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, Group, Rejected(STREAMS_GROUPS),
+    "streams.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, Group, Supported,
         "How often members of a streams group send heartbeats." => ["group.streams.heartbeat.interval.ms"];
-    "streams.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), Medium, Group, Rejected(STREAMS_GROUPS),
+    "streams.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), Medium, Group, Supported,
         "How long a new streams group waits for more members before its first assignment." => ["group.streams.initial.rebalance.delay.ms"];
-    "streams.num.standby.replicas", Int, "0", AtLeast(0), Medium, Group, Rejected(STREAMS_GROUPS),
+    "streams.num.standby.replicas", Int, "0", AtLeast(0), Medium, Group, Supported,
         "How many standby replicas each task of a streams group has." => ["group.streams.num.standby.replicas"];
-    "streams.rack.aware.assignment.tags", List, "", Any, Low, Group, Rejected(STREAMS_GROUPS),
+    "streams.rack.aware.assignment.tags", List, "", Any, Low, Group, Rejected(STREAMS_TAGS),
         "The client tags across which standby tasks are spread (Kafka 4.4)." => ["group.streams.rack.aware.assignment.tags"];
-    "streams.session.timeout.ms", Int, "45000", AtLeast(1), Medium, Group, Rejected(STREAMS_GROUPS),
+    "streams.session.timeout.ms", Int, "45000", AtLeast(1), Medium, Group, Supported,
         "How long a streams group member may go without a heartbeat before it is removed." => ["group.streams.session.timeout.ms"];
 }

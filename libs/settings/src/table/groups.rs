@@ -1,6 +1,6 @@
 //! Broker settings for consumer groups and committed offsets.
 
-use super::reasons::{COORDINATOR_LOG, NO_CLASSES, PATTERNS, SHARED_LOG, STREAMS_GROUPS, THREADS};
+use super::reasons::{COORDINATOR_LOG, NO_CLASSES, PATTERNS, SHARED_LOG, STREAMS_TAGS, THREADS};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Items, OneOfAnyCase};
@@ -34,9 +34,8 @@ settings! {
     "group.max.size", Int, "2147483647", AtLeast(1), Medium, ReadOnly, Supported,
         "How many members a classic group may have.";
     "group.coordinator.rebalance.protocols", List, "classic,consumer,streams", Items(&["consumer", "classic", "share", "streams"]), Medium, ReadOnly, Supported,
-        "The enabled group protocols, which must include classic. The streams protocol is not \
-         supported yet, and the feature share.version enables share groups. \
-         Kafka 4.4 deprecates this setting.";
+        "The enabled group protocols, which must include classic. The feature share.version \
+         enables share groups. Kafka 4.4 deprecates this setting.";
     "group.coordinator.append.linger.ms", Int, "-1", AtLeast(-1), Medium, ReadOnly, Ignored(COORDINATOR_LOG),
         "How long a coordinator batches records before it writes them. With -1, the coordinator \
          decides.";
@@ -74,35 +73,35 @@ settings! {
         "How often regex subscriptions are matched against the topics again.";
     "group.consumer.session.timeout.ms", Int, "45000", AtLeast(1), Medium, ReadOnly, Supported,
         "How long a consumer group member may go without a heartbeat before it is removed.";
-    "group.streams.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, ClusterWide, Ignored(STREAMS_GROUPS),
+    "group.streams.assignment.interval.ms", Int, "1000", AtLeast(0), Medium, ClusterWide, Supported,
         "The minimum time between two computations of a streams group's assignment.";
-    "group.streams.assignors", List, "sticky", Any, Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.assignors", List, "sticky", Items(&["sticky"]), Medium, ReadOnly, Supported,
         "The server-side assignors for streams groups. The first is the default (Kafka 4.4).";
-    "group.streams.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, ReadOnly, Supported,
         "How often members of a streams group send heartbeats.";
-    "group.streams.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), Medium, ReadOnly, Supported,
         "How long a new streams group waits for more members before its first assignment.";
-    "group.streams.max.assignment.interval.ms", Int, "15000", AtLeast(0), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.max.assignment.interval.ms", Int, "15000", AtLeast(0), Medium, ReadOnly, Supported,
         "The longest assignment interval that a streams group may configure.";
-    "group.streams.max.heartbeat.interval.ms", Int, "15000", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.max.heartbeat.interval.ms", Int, "15000", AtLeast(1), Medium, ReadOnly, Supported,
         "The longest heartbeat interval that a streams group may configure.";
-    "group.streams.max.session.timeout.ms", Int, "60000", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.max.session.timeout.ms", Int, "60000", AtLeast(1), Medium, ReadOnly, Supported,
         "The longest session timeout that a streams group may configure.";
-    "group.streams.max.size", Int, "2147483647", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.max.size", Int, "2147483647", AtLeast(1), Medium, ReadOnly, Supported,
         "How many members a streams group may have.";
-    "group.streams.max.standby.replicas", Int, "2", AtLeast(0), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.max.standby.replicas", Int, "2", AtLeast(0), Medium, ReadOnly, Supported,
         "The most standby replicas per task that a streams group may configure.";
-    "group.streams.min.assignment.interval.ms", Int, "0", AtLeast(0), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.min.assignment.interval.ms", Int, "0", AtLeast(0), Medium, ReadOnly, Supported,
         "The shortest assignment interval that a streams group may configure.";
-    "group.streams.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), Medium, ReadOnly, Supported,
         "The shortest heartbeat interval that a streams group may configure.";
-    "group.streams.min.session.timeout.ms", Int, "45000", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.min.session.timeout.ms", Int, "45000", AtLeast(1), Medium, ReadOnly, Supported,
         "The shortest session timeout that a streams group may configure.";
-    "group.streams.num.standby.replicas", Int, "0", AtLeast(0), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.num.standby.replicas", Int, "0", AtLeast(0), Medium, ReadOnly, Supported,
         "How many standby replicas each task of a streams group has.";
-    "group.streams.rack.aware.assignment.tags", List, "", Any, Low, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.rack.aware.assignment.tags", List, "", Any, Low, ReadOnly, Ignored(STREAMS_TAGS),
         "The client tags across which standby tasks are spread (Kafka 4.4).";
-    "group.streams.session.timeout.ms", Int, "45000", AtLeast(1), Medium, ReadOnly, Ignored(STREAMS_GROUPS),
+    "group.streams.session.timeout.ms", Int, "45000", AtLeast(1), Medium, ReadOnly, Supported,
         "How long a streams group member may go without a heartbeat before it is removed.";
     "group.streams.topology.description.plugin.class", Class, none, Any, Medium, ReadOnly, Rejected(NO_CLASSES),
         "A Java class that stores topology descriptions (Kafka 4.4).";

@@ -34,7 +34,7 @@ pub(super) const SHARED_LOG: &str =
     "partitions share one log and have no segment or index files of their own";
 pub(super) const SHARE_STATE: &str =
     "each partition stores the state of its share groups, so there is no share coordinator";
-pub(super) const STREAMS_GROUPS: &str = "streams groups are not supported yet";
+pub(super) const STREAMS_TAGS: &str = "the task assignor ignores tags";
 pub(super) const SYNCED: &str = "every record is synced to disk before it is acknowledged";
 pub(super) const THREADS: &str = "thread counts are derived from the number of cores";
 pub(super) const UNSTABLE: &str = "only stable versions are offered";

@@ -105,6 +105,8 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_group_members gauge []
         millrace_group_lag_records gauge [group, topic]
         millrace_group_lag_unknown_offsets gauge [group, topic]
+        millrace_streams_groups gauge [state]
+        millrace_streams_group_members gauge []
         millrace_share_groups gauge [state]
         millrace_share_group_members gauge []
         millrace_share_group_lag_records gauge [group, topic]

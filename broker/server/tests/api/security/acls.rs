@@ -5,7 +5,7 @@ use super::{connect_as, start};
 use crate::harness::{
     Broker, Client, batch, error, fetch_request, name, text, wait_for_coordinator,
 };
-use crate::{mirrors, share_groups};
+use crate::{mirrors, share_groups, streams_groups};
 use millrace_metadata::acls::Operation::{Alter, Delete, Read, Write};
 use millrace_metadata::acls::ResourceType::{Group, Topic};
 use millrace_wire::ErrorCode::{self, TopicAuthorizationFailed};
@@ -84,6 +84,35 @@ async fn mirroring_needs_alter_write_and_delete() {
     );
     admin.allow("alice", Delete, Topic, "t").await;
     assert_eq!(mirrors::append(&mut alice, 0, &[]).await, ErrorCode::None);
+}
+
+#[tokio::test]
+async fn streams_group_uses_topics_with_the_rights_of_the_caller() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    wait_for_coordinator(&mut admin, "g").await;
+    admin.allow("alice", Read, Group, "g").await;
+    admin.allow("alice", Read, Topic, "log").await;
+    let joined = streams_groups::join(&mut alice, "hidden").await;
+    assert_eq!(error(joined.error_code), TopicAuthorizationFailed);
+
+    // The second attempt shows that the first one did not create the changelog.
+    for _ in 0..2 {
+        let joined = streams_groups::join(&mut alice, "open").await;
+        let status = joined.status.unwrap().pop().unwrap();
+        assert!(status.status_detail.contains("Create permission on log"));
+    }
+}
+
+#[tokio::test]
+async fn streams_group_with_a_hidden_topic_is_not_described() {
+    let (_broker, mut admin, mut alice) = start_with_topics().await;
+    wait_for_coordinator(&mut admin, "g").await;
+    admin.allow("alice", Read, Group, "g").await;
+    streams_groups::join(&mut admin, "open").await;
+
+    let described = streams_groups::describe(&mut alice).await;
+    assert_eq!(error(described.error_code), TopicAuthorizationFailed);
+    assert_eq!(described.topology, None);
 }
 
 #[tokio::test]

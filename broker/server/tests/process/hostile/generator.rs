@@ -160,6 +160,16 @@ impl FieldValues for ExtremeValues {
         if self.is_enlarged(field) {
             return Some(self.size);
         }
+        // A joining member of a streams group has neither tasks nor patterns.
+        let is_rejected = field.name.ends_with("Tasks") || field.name == "SourceTopicRegex";
+        if is_rejected
+            && self
+                .case
+                .array
+                .is_none_or(|array| array.name != "Partitions")
+        {
+            return Some(0);
+        }
         // A joining consumer must not own partitions.
         let is_empty = (self.case.api, field.name)
             == (ApiKey::ConsumerGroupHeartbeat, "TopicPartitions")
@@ -203,7 +213,9 @@ impl FieldValues for ExtremeValues {
             ("MemberId", None)
                 if !matches!(
                     self.case.api,
-                    ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat
+                    ApiKey::ConsumerGroupHeartbeat
+                        | ApiKey::ShareGroupHeartbeat
+                        | ApiKey::StreamsGroupHeartbeat
                 ) =>
             {
                 return Some(String::new());

@@ -1,30 +1,38 @@
 //! Identifies the sender of a heartbeat: a new member, an existing member or a returning static
 //! member.
 
-use super::group::ConsumerGroup;
-use super::{HeartbeatParams, JOIN_EPOCH, STATIC_LEAVE_EPOCH};
+use super::{PartitionsBy, Protocol, ReconciledGroup};
+use crate::consumer::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use crate::{GroupRejection, Name, StepContext};
 use millrace_wire::ErrorCode;
 
-pub(super) enum Admission {
+/// The fields of a heartbeat that identify and fence its sender.
+pub(crate) struct HeartbeatSender<'a, K> {
+    pub member_id: &'a Name,
+    pub instance_id: Option<&'a Name>,
+    pub epoch: i32,
+    pub owned: Option<&'a PartitionsBy<K>>,
+}
+
+pub(crate) enum Admission {
     New,
     Existing,
     /// A static member that replaces the member with this ID.
     Replaces(Name),
 }
 
-impl ConsumerGroup {
-    pub(super) fn admit(
+impl<P: Protocol> ReconciledGroup<P> {
+    pub(crate) fn admit(
         &self,
         ctx: &StepContext<'_>,
-        request: &HeartbeatParams,
+        request: &HeartbeatSender<'_, P::Key>,
     ) -> Result<Admission, GroupRejection> {
-        let admission = match &request.instance_id {
+        let admission = match request.instance_id {
             None => self.admit_dynamic(request)?,
             Some(instance) => self.admit_static(request, instance)?,
         };
         if matches!(admission, Admission::New) {
-            Self::check_capacity(self.members.len(), ctx.settings.consumer.max_size)?;
+            Self::check_capacity(self.members.len(), P::max_size(ctx.settings))?;
         }
         Ok(admission)
     }
@@ -34,18 +42,24 @@ impl ConsumerGroup {
         if size >= max {
             return Err(GroupRejection::new(
                 ErrorCode::GroupMaxSizeReached,
-                format!("The group is full: group.consumer.max.size allows {max} members."),
+                format!(
+                    "The group is full: {} allows {max} members.",
+                    P::MAX_SIZE_SETTING
+                ),
             ));
         }
         Ok(())
     }
 
-    fn admit_dynamic(&self, request: &HeartbeatParams) -> Result<Admission, GroupRejection> {
-        match self.member(&request.member_id) {
+    fn admit_dynamic(
+        &self,
+        request: &HeartbeatSender<'_, P::Key>,
+    ) -> Result<Admission, GroupRejection> {
+        match self.member(request.member_id) {
             Ok(member) => {
                 // A classic member switches protocol by joining, and keeps its partitions.
                 if member.metadata.classic.is_none() {
-                    Self::check_epoch(member, request.epoch, request.owned.as_ref())?;
+                    Self::check_epoch(member, request.epoch, request.owned)?;
                 }
                 Ok(Admission::Existing)
             }
@@ -56,14 +70,14 @@ impl ConsumerGroup {
 
     fn admit_static(
         &self,
-        request: &HeartbeatParams,
+        request: &HeartbeatSender<'_, P::Key>,
         instance: &Name,
     ) -> Result<Admission, GroupRejection> {
         let owner = self
             .instances
             .get(instance)
             .and_then(|id| self.members.get(id));
-        let id = &request.member_id;
+        let id = request.member_id;
 
         match owner {
             // This may also be an existing member that had no instance ID before.
@@ -71,7 +85,7 @@ impl ConsumerGroup {
             None => Err(Self::unknown_instance(instance)),
             Some(owner) if owner.id == *id => {
                 if owner.metadata.classic.is_none() {
-                    Self::check_epoch(owner, request.epoch, request.owned.as_ref())?;
+                    Self::check_epoch(owner, request.epoch, request.owned)?;
                 }
                 Ok(Admission::Existing)
             }
@@ -95,12 +109,12 @@ impl ConsumerGroup {
         }
     }
 
-    pub(super) fn unknown_instance(instance: &str) -> GroupRejection {
+    pub(crate) fn unknown_instance(instance: &str) -> GroupRejection {
         let message = format!("No member of the group has instance ID {instance}.");
         GroupRejection::new(ErrorCode::UnknownMemberId, message)
     }
 
-    pub(super) fn fenced_instance(&self, id: &str, instance: &str, owner: &str) -> GroupRejection {
+    pub(crate) fn fenced_instance(&self, id: &str, instance: &str, owner: &str) -> GroupRejection {
         GroupRejection::new(
             ErrorCode::FencedInstanceId,
             format!("Member {id} is fenced: instance ID {instance} now belongs to member {owner}."),

@@ -1,8 +1,8 @@
 //! Member removal: on request, on session expiry and on revocation timeout.
 
-use super::group::ConsumerGroup;
 use super::member::MemberState;
-use super::{HeartbeatResult, PartitionEpochs, STATIC_LEAVE_EPOCH};
+use super::{Protocol, ReconciledGroup};
+use crate::consumer::{HeartbeatResult, STATIC_LEAVE_EPOCH};
 use crate::{GroupRejection, Name, StepContext};
 
 /// A heartbeat with a negative member epoch, which leaves the group.
@@ -13,11 +13,7 @@ pub struct LeaveParams {
     pub epoch: i32,
 }
 
-/// When a member leaves a larger group, the next heartbeat scans the remaining subscriptions.
-/// Scanning at once would take quadratic time if all sessions expire together.
-const MAX_MEMBERS_TO_RESCAN: usize = 32;
-
-impl ConsumerGroup {
+impl<P: Protocol> ReconciledGroup<P> {
     pub fn leave(
         &mut self,
         ctx: &mut StepContext<'_>,
@@ -59,9 +55,9 @@ impl ConsumerGroup {
         let mut current = member.current.clone();
         current.previous_epoch = current.epoch;
         current.epoch = STATIC_LEAVE_EPOCH;
-        current.revoking = PartitionEpochs::new();
+        current.revoking.clear();
         ctx.timers.cancel(&self.revocation_timer(id));
-        let record = self.current_assignment_record(id, &current);
+        let record = P::assignment_record(self, id, &current);
         ctx.effects.records.push(record);
         self.set_current_assignment(id, current);
     }
@@ -101,31 +97,22 @@ impl ConsumerGroup {
                 self.write_member_tombstones(ctx, id, has_target);
             }
         }
-        // If the group is about to be downgraded, keep the epoch: it becomes the generation, and
-        // the remaining members must still match it.
-        if self.can_downgrade(ctx.settings, ctx.catalog) {
-            return;
-        }
-        if self.members.len() > MAX_MEMBERS_TO_RESCAN {
-            self.catalog_version = u64::MAX;
-            self.bump_epoch(ctx);
-        } else {
-            self.maybe_bump_epoch(ctx, true, None);
-        }
+        P::after_removal(self, ctx);
     }
 
     /// Writes the tombstones that delete a member from the log.
-    pub(super) fn write_member_tombstones(
+    pub(crate) fn write_member_tombstones(
         &self,
         ctx: &mut StepContext<'_>,
         id: &Name,
         has_target: bool,
     ) {
+        let [assignment, target, metadata] = P::member_tombstones(self, id);
         let records = &mut ctx.effects.records;
-        records.push(self.current_assignment_tombstone(id));
+        records.push(assignment);
         if has_target {
-            records.push(self.target_tombstone(id));
+            records.push(target);
         }
-        records.push(self.member_tombstone(id));
+        records.push(metadata);
     }
 }

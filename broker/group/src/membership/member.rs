@@ -1,16 +1,18 @@
-//! A member of a consumer group: its metadata and its current assignment.
+//! A member of a consumer or streams group: its metadata and its current assignment.
 
-use super::{PartitionEpochs, Partitions};
+use super::{EpochsBy, PartitionsBy};
 use crate::Name;
 use crate::classic::ClientInfo;
+use crate::streams::StreamsProcess;
 use bytes::Bytes;
 use std::collections::BTreeSet;
+use uuid::Uuid;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
+pub struct Member<K = Uuid> {
     pub id: Name,
     pub metadata: MemberMetadata,
-    pub current: CurrentAssignment,
+    pub current: CurrentAssignment<K>,
     /// Whether the member has yet to confirm a change of its assignment. This is not stored, so a
     /// new coordinator repeats the assignment only for a full heartbeat, as Kafka's does.
     pub has_unconfirmed_change: bool,
@@ -31,6 +33,8 @@ pub struct MemberMetadata {
     pub assignor: Option<Name>,
     /// Set if the member uses the classic protocol.
     pub classic: Option<ClassicMetadata>,
+    /// The application instance of a streams group's member. Empty in a consumer group.
+    pub process: StreamsProcess,
 }
 
 /// Classic protocol fields that have no equivalent in the consumer protocol.
@@ -43,15 +47,15 @@ pub struct ClassicMetadata {
 
 /// A member's epoch and partitions, which track its progress toward the target assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CurrentAssignment {
+pub struct CurrentAssignment<K = Uuid> {
     pub state: MemberState,
     pub epoch: i32,
     /// The previous member epoch, kept because the response with the new epoch may have been lost.
     pub previous_epoch: i32,
     /// The assigned partitions, each with the epoch in which it was assigned.
-    pub assigned: PartitionEpochs,
+    pub assigned: EpochsBy<K>,
     /// The partitions pending revocation.
-    pub revoking: PartitionEpochs,
+    pub revoking: EpochsBy<K>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,26 +90,30 @@ impl MemberState {
     }
 }
 
-impl Default for CurrentAssignment {
+impl<K> Default for CurrentAssignment<K> {
     /// Returns the assignment of a member that is about to join.
-    fn default() -> CurrentAssignment {
+    fn default() -> CurrentAssignment<K> {
         CurrentAssignment {
             state: MemberState::Stable,
             epoch: 0,
             previous_epoch: 0,
-            assigned: PartitionEpochs::new(),
-            revoking: PartitionEpochs::new(),
+            assigned: EpochsBy::<K>::new(),
+            revoking: EpochsBy::<K>::new(),
         }
     }
 }
 
-impl CurrentAssignment {
+impl<K: Clone + Ord> CurrentAssignment<K> {
     /// Returns the partitions that the member owns: those assigned and those pending revocation.
-    pub fn owned_partitions(&self) -> impl Iterator<Item = (uuid::Uuid, i32)> {
+    pub fn owned_partitions(&self) -> impl Iterator<Item = (K, i32)> {
         self.assigned
             .iter()
             .chain(&self.revoking)
-            .flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
+            .flat_map(|(topic, partitions)| {
+                partitions
+                    .keys()
+                    .map(move |partition| (topic.clone(), *partition))
+            })
     }
 
     /// Returns true if the member is fully reconciled to this epoch.
@@ -115,7 +123,7 @@ impl CurrentAssignment {
 
     /// Returns true if the member may just have missed the last response: it sent the previous
     /// epoch, and it owns only partitions that are still assigned to it.
-    pub fn accepts_previous_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> bool {
+    pub fn accepts_previous_epoch(&self, epoch: i32, owned: Option<&PartitionsBy<K>>) -> bool {
         epoch == self.previous_epoch
             && owned.is_some_and(|owned| {
                 owned.iter().all(|(topic, partitions)| {
@@ -130,13 +138,13 @@ impl CurrentAssignment {
     }
 
     /// Returns the epoch in which a partition was assigned, if the member owns it.
-    pub fn assignment_epoch(&self, topic: &uuid::Uuid, partition: i32) -> Option<i32> {
-        let epoch_in = |epochs: &PartitionEpochs| epochs.get(topic)?.get(&partition).copied();
+    pub fn assignment_epoch(&self, topic: &K, partition: i32) -> Option<i32> {
+        let epoch_in = |epochs: &EpochsBy<K>| epochs.get(topic)?.get(&partition).copied();
         epoch_in(&self.assigned).or_else(|| epoch_in(&self.revoking))
     }
 
-    pub fn owned_by_topic(&self) -> Partitions {
-        let mut owned_by_topic = Partitions::new();
+    pub fn owned_by_topic(&self) -> PartitionsBy<K> {
+        let mut owned_by_topic = PartitionsBy::<K>::new();
         for (topic, partition) in self.owned_partitions() {
             owned_by_topic.entry(topic).or_default().insert(partition);
         }
@@ -144,10 +152,10 @@ impl CurrentAssignment {
     }
 
     /// Returns the assigned partitions, without their epochs.
-    pub fn assignment(&self) -> Partitions {
+    pub fn assignment(&self) -> PartitionsBy<K> {
         self.assigned
             .iter()
-            .map(|(topic, partitions)| (*topic, partitions.keys().copied().collect()))
+            .map(|(topic, partitions)| (topic.clone(), partitions.keys().copied().collect()))
             .collect()
     }
 }

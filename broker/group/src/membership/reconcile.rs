@@ -4,28 +4,27 @@
 //! it. A member that must revoke a partition owns it until a heartbeat reports otherwise.
 
 use super::member::{CurrentAssignment, MemberState};
-use super::{PartitionEpochs, Partitions};
+use super::{EpochsBy, PartitionsBy};
 use std::collections::BTreeSet;
-use uuid::Uuid;
 
 /// The inputs for reconciling one member.
-pub struct Reconciler<'a> {
-    pub current: &'a CurrentAssignment,
+pub struct Reconciler<'a, K> {
+    pub current: &'a CurrentAssignment<K>,
     pub target_epoch: i32,
-    pub target: &'a Partitions,
+    pub target: &'a PartitionsBy<K>,
     /// The partitions that the member reports owning, or `None` if the heartbeat omits them.
-    pub owned: Option<&'a Partitions>,
+    pub owned: Option<&'a PartitionsBy<K>>,
     /// The member's current subscription, which may be newer than the target assignment.
-    pub subscribed: &'a BTreeSet<Uuid>,
+    pub subscribed: &'a BTreeSet<K>,
     /// True if this heartbeat changed the subscription.
     pub subscription_changed: bool,
     /// Returns true if no other member owns the partition.
-    pub is_free: &'a dyn Fn(&Uuid, i32) -> bool,
+    pub is_free: &'a dyn Fn(&K, i32) -> bool,
 }
 
-impl Reconciler<'_> {
+impl<K: Clone + Ord> Reconciler<'_, K> {
     /// Returns the member's next assignment, or `None` if it does not change.
-    pub fn next(&self) -> Option<CurrentAssignment> {
+    pub fn next(&self) -> Option<CurrentAssignment<K>> {
         match self.current.state {
             MemberState::Stable if self.current.epoch != self.target_epoch => {
                 Some(self.advance_to_target())
@@ -43,7 +42,7 @@ impl Reconciler<'_> {
 
     /// Returns true if the member still owns any of these partitions. A member that does not report
     /// its partitions is assumed to own them all.
-    fn owns_any(&self, candidates: &PartitionEpochs) -> bool {
+    fn owns_any(&self, candidates: &EpochsBy<K>) -> bool {
         let Some(owned) = self.owned else {
             return !candidates.is_empty();
         };
@@ -57,9 +56,9 @@ impl Reconciler<'_> {
         &self,
         state: MemberState,
         epoch: i32,
-        assigned: PartitionEpochs,
-        revoking: PartitionEpochs,
-    ) -> CurrentAssignment {
+        assigned: EpochsBy<K>,
+        revoking: EpochsBy<K>,
+    ) -> CurrentAssignment<K> {
         CurrentAssignment {
             state,
             epoch,
@@ -70,9 +69,9 @@ impl Reconciler<'_> {
     }
 
     /// Moves toward the target: first revokes partitions, then assigns those that are free.
-    fn advance_to_target(&self) -> CurrentAssignment {
-        let mut kept = PartitionEpochs::new();
-        let mut revoking = PartitionEpochs::new();
+    fn advance_to_target(&self) -> CurrentAssignment<K> {
+        let mut kept = EpochsBy::<K>::new();
+        let mut revoking = EpochsBy::<K>::new();
         for (topic, partitions) in &self.current.assigned {
             let target = self
                 .target
@@ -82,7 +81,7 @@ impl Reconciler<'_> {
                 let stays = target.is_some_and(|target| target.contains(partition));
                 let destination = if stays { &mut kept } else { &mut revoking };
                 destination
-                    .entry(*topic)
+                    .entry(topic.clone())
                     .or_default()
                     .insert(*partition, *assigned_epoch);
             }
@@ -105,7 +104,7 @@ impl Reconciler<'_> {
                     continue;
                 }
                 if (self.is_free)(topic, *partition) {
-                    kept.entry(*topic)
+                    kept.entry(topic.clone())
                         .or_default()
                         .insert(*partition, self.target_epoch);
                 } else {
@@ -119,16 +118,16 @@ impl Reconciler<'_> {
         } else {
             MemberState::Unreleased
         };
-        self.transition(state, self.target_epoch, kept, PartitionEpochs::new())
+        self.transition(state, self.target_epoch, kept, EpochsBy::<K>::new())
     }
 
     /// Revokes the partitions of topics that the member unsubscribed from, without waiting for a
     /// new target assignment.
-    fn revoke_unsubscribed(&self) -> Option<CurrentAssignment> {
+    fn revoke_unsubscribed(&self) -> Option<CurrentAssignment<K>> {
         if !self.subscription_changed {
             return None;
         }
-        let (kept, unsubscribed): (PartitionEpochs, PartitionEpochs) = self
+        let (kept, unsubscribed): (EpochsBy<K>, EpochsBy<K>) = self
             .current
             .assigned
             .clone()
@@ -148,15 +147,15 @@ impl Reconciler<'_> {
                 self.current.state,
                 self.current.epoch,
                 kept,
-                PartitionEpochs::new(),
+                EpochsBy::<K>::new(),
             )
         })
     }
 }
 
-impl CurrentAssignment {
+impl<K: Clone + Ord> CurrentAssignment<K> {
     /// Compares everything but the previous epoch, to avoid writing a record for a no-op step.
-    fn is_equivalent(&self, other: &CurrentAssignment) -> bool {
+    fn is_equivalent(&self, other: &CurrentAssignment<K>) -> bool {
         (self.state, self.epoch, &self.assigned, &self.revoking)
             == (other.state, other.epoch, &other.assigned, &other.revoking)
     }

@@ -1,38 +1,43 @@
-//! Validation of OffsetCommit and OffsetFetch requests for consumer groups.
+//! Validation of OffsetCommit and OffsetFetch requests against member epochs.
 
-use super::group::ConsumerGroup;
 use super::member::Member;
+use super::{Protocol, ReconciledGroup};
 use crate::classic::MemberIdentity;
 use millrace_wire::ErrorCode;
-use uuid::Uuid;
 
 /// The first OffsetCommit version that carries a member epoch.
 const MIN_VERSION_WITH_MEMBER_EPOCH: i16 = 9;
 
 /// Decides which partitions of an OffsetCommit request are accepted.
-pub enum CommitValidator<'a> {
+pub enum CommitValidator<'a, K> {
     /// All partitions are accepted.
     AcceptAll,
     /// Only partitions that were assigned to the member at or before this epoch are accepted.
-    AssignedBy(&'a Member, i32),
+    AssignedBy(&'a Member<K>, i32),
 }
 
-impl ConsumerGroup {
+impl<P: Protocol> ReconciledGroup<P> {
     pub fn check_commit(
         &self,
         identity: MemberIdentity<'_>,
         version: i16,
-    ) -> Result<CommitValidator<'_>, ErrorCode> {
+        is_transactional: bool,
+    ) -> Result<CommitValidator<'_, P::Key>, ErrorCode> {
+        // Transactional producers that predate KIP-447 do not identify the member.
+        if is_transactional && identity.is_anonymous() {
+            return Ok(CommitValidator::AcceptAll);
+        }
         // An admin tool or a consumer with manual assignment may commit while the group is empty.
         if identity.generation < 0 && self.members.is_empty() {
             return Ok(CommitValidator::AcceptAll);
         }
+
         let member = self
             .members
             .get(identity.member_id)
             .ok_or(ErrorCode::UnknownMemberId)?;
         let is_classic = member.metadata.classic.is_some();
-        if !is_classic && version < MIN_VERSION_WITH_MEMBER_EPOCH {
+        if !is_classic && !is_transactional && version < MIN_VERSION_WITH_MEMBER_EPOCH {
             return Err(ErrorCode::UnsupportedVersion);
         }
         match identity.generation {
@@ -41,18 +46,6 @@ impl ConsumerGroup {
             // The member has not yet received its new epoch. It may still commit partitions that it
             // already owned in the epoch it sent (KIP-1251).
             epoch => Ok(CommitValidator::AssignedBy(member, epoch)),
-        }
-    }
-
-    pub fn check_transactional_commit(
-        &self,
-        identity: MemberIdentity<'_>,
-    ) -> Result<CommitValidator<'_>, ErrorCode> {
-        if identity.is_anonymous() {
-            // Transactional producers that predate KIP-447 do not identify the member.
-            Ok(CommitValidator::AcceptAll)
-        } else {
-            self.check_commit(identity, MIN_VERSION_WITH_MEMBER_EPOCH)
         }
     }
 
@@ -74,8 +67,8 @@ impl ConsumerGroup {
     }
 }
 
-impl CommitValidator<'_> {
-    pub fn check(&self, topic: &Uuid, partition: i32) -> Result<(), ErrorCode> {
+impl<K: Clone + Ord> CommitValidator<'_, K> {
+    pub fn check(&self, topic: &K, partition: i32) -> Result<(), ErrorCode> {
         match self {
             CommitValidator::AcceptAll => Ok(()),
             CommitValidator::AssignedBy(member, epoch) => {
@@ -88,7 +81,7 @@ impl CommitValidator<'_> {
     }
 }
 
-fn stale_epoch_error(member: &Member) -> ErrorCode {
+fn stale_epoch_error<K>(member: &Member<K>) -> ErrorCode {
     match member.metadata.classic {
         Some(_) => ErrorCode::IllegalGeneration,
         None => ErrorCode::StaleMemberEpoch,
