@@ -13,6 +13,8 @@ spec:
     bootstrapServers: shop-kafka-bootstrap.kafka:9094
     secretName: source
   topics: .*
+  # Strimzi keeps writing to these topics, which would prevent the promotion.
+  excludeTopics: strimzi\.cruisecontrol\..*
 ---
 apiVersion: millrace.dev/v1
 kind: KafkaUser
@@ -24,6 +26,8 @@ spec:
   authorization:
     acls:
       - resource: { type: topic, name: "*" }
-        operations: [Create, Read, Write, Alter, Delete, AlterConfigs]
+        operations: [Read, Write, Alter, Delete, AlterConfigs]
+      - resource: { type: cluster }
+        operations: [Create]
       - resource: { type: group, name: "*" }
         operations: [Read]
