@@ -55,9 +55,14 @@ struct GroupTotals {
 }
 
 impl GroupTotals {
-    async fn add(&mut self, source: &Client, group: &str) -> Result<(), Error> {
+    async fn add(&mut self, source: &Client, group: &str, kind: &str) -> Result<(), Error> {
         self.offsets += source.list_group_offsets(group, None).await?.len();
-        self.members += source.describe_group(group).await?.members.len();
+        let described = if kind.eq_ignore_ascii_case("streams") {
+            source.describe_streams_group(group).await?.group
+        } else {
+            source.describe_group(group).await?
+        };
+        self.members += described.members.len();
         Ok(())
     }
 }
@@ -73,12 +78,9 @@ pub async fn check_groups(source: &Client, groups: &[ListedGroup], brokers: usiz
         }
 
         let kind = group.kind.as_deref().unwrap_or_default();
-        if kind.eq_ignore_ascii_case("streams") {
-            let problem = "streams groups are not supported; use group.protocol=classic";
-            findings.push(Severity::Error.finding(&subject, problem));
-        } else if kind.eq_ignore_ascii_case(SHARE_GROUP_TYPE) {
+        if kind.eq_ignore_ascii_case(SHARE_GROUP_TYPE) {
             totals.share_groups += 1;
-        } else if let Err(error) = totals.add(source, &group.name).await {
+        } else if let Err(error) = totals.add(source, &group.name, kind).await {
             findings.push(Severity::Warning.unchecked(&subject, &error));
         }
     }

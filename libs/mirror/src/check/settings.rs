@@ -51,10 +51,8 @@ pub fn check_broker(entry: &ConfigEntry) -> Option<Finding> {
     }
     let setting = table::broker_setting(&entry.name)?;
     let value = entry.value.as_deref();
-    let is_kerberos = setting.name == "sasl.enabled.mechanisms" && value?.contains("GSSAPI");
 
     let problem = match (setting.support, value.map(|value| setting.parse(value))) {
-        _ if is_kerberos => "the SASL mechanism GSSAPI (Kerberos) is not supported".to_owned(),
         (_, Some(Ok(value))) if setting.default_value().as_ref() == Some(&value) => return None,
         (Support::Rejected(reason), _) => format!("{} is not supported: {reason}", setting.name),
         (Support::Supported, Some(Err(invalid))) => invalid.to_string(),
@@ -96,13 +94,13 @@ mod tests {
     }
 
     #[test]
-    fn plugins_and_kerberos_are_reported() {
+    fn plugins_are_reported() {
         for (pair, is_reported) in [
             ("num.partitions=3", false),
             ("log.cleaner.enable=true", false),
             ("authorizer.class.name=com.example.Authorizer", true),
             ("principal.builder.class=com.example.Builder", true),
-            ("sasl.enabled.mechanisms=PLAIN,GSSAPI", true),
+            ("sasl.enabled.mechanisms=PLAIN,GSSAPI", false),
         ] {
             let finding = check_broker(&entry(pair, ConfigSource::StaticBroker));
             assert_eq!(finding.is_some(), is_reported, "{pair}");
