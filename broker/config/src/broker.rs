@@ -9,7 +9,7 @@ use super::sources::{ConfigSources, ParsedSources};
 use super::topic::{TopicConfig, TopicSettings};
 use super::value::Value;
 use super::{ConfigErrors, ConfigWarning, table};
-use millrace_tls::TlsSettings;
+use millrace_tls::{Password, TlsSettings};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -27,7 +27,8 @@ macro_rules! broker_config {
             pub node_id: i32,
             /// The client listeners. Empty only on a dedicated controller.
             pub listeners: Vec<Listener>,
-            /// The settings of each client listener, by name.
+            /// The settings of each client listener, by name. This includes the controller listener
+            /// if it may serve clients.
             pub listener_settings: BTreeMap<String, ListenerSettings>,
             /// The entries of `listeners` reserved for inter-broker traffic by
             /// `controller.listener.names`, in that setting's order.
@@ -110,6 +111,10 @@ broker_config! {
     allow_everyone_if_no_acl_found: bool = "allow.everyone.if.no.acl.found";
     authentication_timeout_ms: u64 = "millrace.authentication.timeout.ms";
     connection_failed_authentication_delay_ms: u64 = "connection.failed.authentication.delay.ms";
+    delegation_token_secret_key: Option<Password> = "delegation.token.secret.key";
+    delegation_token_expiry_check_interval_ms: u64 = "delegation.token.expiry.check.interval.ms";
+    delegation_token_expiry_time_ms: i64 = "delegation.token.expiry.time.ms";
+    delegation_token_max_lifetime_ms: i64 = "delegation.token.max.lifetime.ms";
     quota_window_num: i32 = "quota.window.num";
     quota_window_size_seconds: i32 = "quota.window.size.seconds";
     controller_quota_window_num: i32 = "controller.quota.window.num";
@@ -179,6 +184,20 @@ broker_config! {
     group_share_partition_max_record_locks: i32 = "group.share.partition.max.record.locks";
     group_share_record_lock_duration_ms: i32 = "group.share.record.lock.duration.ms";
     group_share_session_timeout_ms: i32 = "group.share.session.timeout.ms";
+    group_streams_assignment_interval_ms: i32 = "group.streams.assignment.interval.ms";
+    group_streams_assignors: Vec<String> = "group.streams.assignors";
+    group_streams_heartbeat_interval_ms: i32 = "group.streams.heartbeat.interval.ms";
+    group_streams_initial_rebalance_delay_ms: i32 = "group.streams.initial.rebalance.delay.ms";
+    group_streams_max_assignment_interval_ms: i32 = "group.streams.max.assignment.interval.ms";
+    group_streams_max_heartbeat_interval_ms: i32 = "group.streams.max.heartbeat.interval.ms";
+    group_streams_max_session_timeout_ms: i32 = "group.streams.max.session.timeout.ms";
+    group_streams_max_size: i32 = "group.streams.max.size";
+    group_streams_max_standby_replicas: i32 = "group.streams.max.standby.replicas";
+    group_streams_min_assignment_interval_ms: i32 = "group.streams.min.assignment.interval.ms";
+    group_streams_min_heartbeat_interval_ms: i32 = "group.streams.min.heartbeat.interval.ms";
+    group_streams_min_session_timeout_ms: i32 = "group.streams.min.session.timeout.ms";
+    group_streams_num_standby_replicas: i32 = "group.streams.num.standby.replicas";
+    group_streams_session_timeout_ms: i32 = "group.streams.session.timeout.ms";
     transactional_id_expiration_ms: i32 = "transactional.id.expiration.ms";
     transaction_max_timeout_ms: i32 = "transaction.max.timeout.ms";
     transaction_abort_timed_out_transaction_cleanup_interval_ms: i32 = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
@@ -209,6 +228,7 @@ broker_config! {
     raft_tick_ms: u64 = "millrace.raft.tick.ms";
     liveness_timeout_ms: u64 = "millrace.liveness.timeout.ms";
     peer_keepalive_ms: u64 = "millrace.peer.keepalive.ms";
+    controller_admin_enabled: Option<bool> = "millrace.controller.admin.enabled";
     peer_allow_plaintext: bool = "millrace.peer.allow.plaintext";
     peer_allow_unauthenticated: bool = "millrace.peer.allow.unauthenticated";
     peer_timeout_ms: u64 = "millrace.peer.timeout.ms";
@@ -274,6 +294,12 @@ impl Field for String {
             Value::Text(value) => Some(value),
             _ => None,
         }
+    }
+}
+
+impl Field for Password {
+    fn read(value: Option<Value>) -> Option<Password> {
+        String::read(value).map(Password)
     }
 }
 

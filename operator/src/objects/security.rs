@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 
 /// The directory in which the Secret with the brokers' certificates is mounted.
 pub const CERTIFICATES_DIR: &str = "/etc/millrace/certs";
+/// The directory in which the Secret with the keytab and `krb5.conf` is mounted.
+pub const KERBEROS_DIR: &str = "/etc/millrace/kerberos";
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const KERBEROS_LOGIN_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 const OAUTH_LOGIN_MODULE: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 /// Checks passwords against the SCRAM credentials, so that a new user needs no restart.
@@ -42,19 +45,24 @@ pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Vec<BrokerLi
     };
     let mut all = Vec::from_iter(plan.cluster.spec.listeners.iter().map(client_listener));
     let mut operator = internal(names::OPERATOR_LISTENER, names::OPERATOR_PORT.into(), true);
+    let uses_tls = plan.inter_broker_tls != TlsMode::Off;
+    let mut peer = internal(names::PEER_LISTENER, names::PEER_PORT, uses_tls);
+
     if plan.cluster.spec.authorization.is_some() {
         // On any other listener, a CA or a token issuer could give these names to a client.
         let users = [names::OPERATOR_COMMON_NAME, names::BROKER_COMMON_NAME];
         let users = users.map(|name| internal_principal(plan, name));
         operator.settings.push(super_users(&users));
+
+        let config = &plan.cluster.spec.config;
+        if config.contains_key("millrace.controller.admin.enabled") {
+            peer.settings.push(super_users(&users));
+        }
     }
+
     all.push(operator);
     all.retain(|_| pool.spec.is_broker());
-    all.push(internal(
-        names::PEER_LISTENER,
-        names::PEER_PORT,
-        plan.inter_broker_tls != TlsMode::Off,
-    ));
+    all.push(peer);
     all
 }
 
@@ -170,6 +178,12 @@ fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
 
     if method.kind == AuthenticationType::Plain {
         settings.push(("plain.sasl.jaas.config", Some(PLAIN_LOGIN.to_owned())));
+    }
+    if method.kind == AuthenticationType::Kerberos {
+        // Clients reach a broker under its own name and under the bootstrap name.
+        let options = format!("keyTab=\"{KERBEROS_DIR}/keytab\" principal=\"*\"");
+        let login = format!("{KERBEROS_LOGIN_MODULE} required {options};");
+        settings.push(("gssapi.sasl.jaas.config", Some(login)));
     }
     if method.kind == AuthenticationType::OAuth {
         let trusted = path(&names::oauth_truststore(listener));

@@ -86,6 +86,7 @@ pub fn all(
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
         super::groups::groups(&mut families, &broker, remote);
+        super::groups::streams_groups(&mut families, &broker);
         super::groups::share_groups(&mut families, &broker);
         super::share_delivery::share_delivery(&mut families, &broker);
         super::mirrors::mirrors(&mut families, &broker);
@@ -171,9 +172,11 @@ fn connections(families: &mut Vec<MetricFamily>, admin: &Admin, limits: &Connect
 }
 
 fn security(families: &mut Vec<MetricFamily>, broker: &Broker) {
-    let expiry = broker
+    // A controller listener loads its certificates once for brokers and once for clients.
+    let expiry: BTreeMap<_, _> = broker
         .certificates()
-        .map(|it| (vec![it.listener()], MetricValue::Integer(it.valid_until())));
+        .map(|it| (vec![it.listener()], MetricValue::Integer(it.valid_until())))
+        .collect();
     families.extend([
         MetricFamily::single(&table::ACLS, broker.metadata.acls().len() as u64),
         MetricFamily::new(&table::CERTIFICATE_EXPIRY, expiry),

@@ -1,6 +1,6 @@
 //! Settings for authentication, authorization and TLS.
 
-use super::reasons::{ANY_NAME, BROKER_LOGIN, JAVA_TLS, KERBEROS, NO_CLASSES, TOKENS};
+use super::reasons::{ANY_NAME, BROKER_LOGIN, JAVA_TLS, NO_CLASSES};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Between, OneOf, OneOfAnyCase};
@@ -32,13 +32,14 @@ settings! {
         "The Java class that derives a principal from a connection.";
     "security.providers", String, none, Any, Low, ReadOnly, Rejected(NO_CLASSES),
         "The Java classes that provide cryptographic algorithms.";
-    "delegation.token.secret.key", Password, none, Any, Medium, ReadOnly, Rejected(TOKENS),
-        "The key that signs delegation tokens.";
-    "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), Low, ReadOnly, Ignored(TOKENS),
-        "How often the broker checks for expired delegation tokens.";
-    "delegation.token.expiry.time.ms", Long, "86400000", AtLeast(1), Medium, ReadOnly, Ignored(TOKENS),
+    "delegation.token.secret.key", Password, none, Any, Medium, ReadOnly, Supported,
+        "The key that signs delegation tokens, which are disabled without it. It must be the same \
+         on all brokers.";
+    "delegation.token.expiry.check.interval.ms", Long, "3600000", AtLeast(1), Low, ReadOnly, Supported,
+        "How often the active controller removes expired delegation tokens.";
+    "delegation.token.expiry.time.ms", Long, "86400000", AtLeast(1), Medium, ReadOnly, Supported,
         "How long a delegation token stays valid without renewal.";
-    "delegation.token.max.lifetime.ms", Long, "604800000", AtLeast(1), Medium, ReadOnly, Ignored(TOKENS),
+    "delegation.token.max.lifetime.ms", Long, "604800000", AtLeast(1), Medium, ReadOnly, Supported,
         "How long a delegation token can stay valid, including renewals.";
     "ssl.allow.dn.changes", Boolean, "false", Any, Low, ReadOnly, Ignored(ANY_NAME),
         "Whether a replacement certificate may have a different distinguished name.";
@@ -91,21 +92,20 @@ settings! {
         "A Java class that supplies the broker's credentials when it acts as a SASL client.";
     "sasl.enabled.mechanisms", List, "GSSAPI", Any, Medium, PerBroker, Supported,
         "The SASL mechanisms that clients may authenticate with: PLAIN, SCRAM-SHA-256, \
-         SCRAM-SHA-512 and OAUTHBEARER.";
+         SCRAM-SHA-512, OAUTHBEARER and GSSAPI (Kerberos).";
     "sasl.jaas.config", Password, none, Any, Medium, PerBroker, Supported,
         "A JAAS login module and its options. For PLAIN, each user_NAME option defines a user.";
-    "sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The command that obtains a Kerberos ticket.";
-    "sasl.kerberos.min.time.before.relogin", Long, "60000", Any, Medium, PerBroker, Ignored("Kerberos \
-         is not supported, so there are no tickets to refresh"),
+    "sasl.kerberos.min.time.before.relogin", Long, "60000", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The minimum time between two refreshes of a Kerberos ticket.";
-    "sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Any, Medium, PerBroker, Supported,
         "The rules that map a Kerberos principal to a user name.";
-    "sasl.kerberos.service.name", String, none, Any, Medium, PerBroker, Rejected(KERBEROS),
-        "The broker's service name in Kerberos.";
-    "sasl.kerberos.ticket.renew.jitter", Double, "0.05", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.service.name", String, none, Any, Medium, PerBroker, Supported,
+        "The service whose tickets the broker accepts if its Kerberos principal is a wildcard.";
+    "sasl.kerberos.ticket.renew.jitter", Double, "0.05", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The random variation added to a Kerberos ticket's renewal time.";
-    "sasl.kerberos.ticket.renew.window.factor", Double, "0.8", Any, Medium, PerBroker, Rejected(KERBEROS),
+    "sasl.kerberos.ticket.renew.window.factor", Double, "0.8", Any, Medium, PerBroker, Ignored(BROKER_LOGIN),
         "The fraction of a Kerberos ticket's lifetime after which it is renewed.";
     "sasl.login.callback.handler.class", Class, none, Any, Medium, ReadOnly, Ignored(BROKER_LOGIN),
         "A Java class that supplies login credentials.";
@@ -157,6 +157,12 @@ settings! {
         "The client ID sent to the OAuth token endpoint.";
     "sasl.oauthbearer.client.credentials.client.secret", Password, none, Any, Medium, ReadOnly, Ignored(BROKER_LOGIN),
         "The client secret sent to the OAuth token endpoint.";
+    "sasl.oauthbearer.allow.unverified.audience", Boolean, "false", Any, Low, ReadOnly, Supported,
+        "Whether sasl.oauthbearer.expected.audience may be unset. Tokens that were issued for \
+         other services are then accepted.";
+    "sasl.oauthbearer.allow.unverified.issuer", Boolean, "false", Any, Low, ReadOnly, Supported,
+        "Whether sasl.oauthbearer.expected.issuer may be unset. Tokens of every issuer that has \
+         the signing keys are then accepted.";
     "sasl.oauthbearer.clock.skew.seconds", Int, "30", Any, Low, ReadOnly, Supported,
         "How far the clocks of the broker and the identity provider may differ.";
     "sasl.oauthbearer.expected.audience", List, "", Any, High, ReadOnly, Supported,

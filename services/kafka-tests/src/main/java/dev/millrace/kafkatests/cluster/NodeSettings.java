@@ -136,7 +136,7 @@ final class NodeSettings {
   private void addAdapterListener() {
     String name = BrokerClient.LISTENER;
     advertise(name);
-    if (node.hasAuthorizer()) {
+    if (node.needsLogin()) {
       listenWithLogin(name, node.port(name), BrokerClient.USER);
     } else {
       listen(name, node.port(name), SecurityProtocol.PLAINTEXT);
@@ -148,7 +148,18 @@ final class NodeSettings {
     Path secret = cluster.directory().resolve("node-" + node.id() + ".secret");
     Files.writeString(secret, cluster.id().repeat(2));
 
-    listen(Node.PEER_LISTENER, node.port(Node.PEER_LISTENER), SecurityProtocol.PLAINTEXT);
+    // With ACLs, a controller serves only clients that log in, which those of the tests do not.
+    int port = node.port(Node.PEER_LISTENER);
+    if (!node.isBroker() && node.hasAuthorizer()) {
+      listenWithLogin(Node.PEER_LISTENER, port, BrokerClient.USER);
+      routes.add(new LoginRelay.Route(node.adminPort(), port, BrokerClient.USER));
+      String relay = Ports.HOST + ":" + node.adminPort();
+      values.put("advertised.listeners", Node.PEER_LISTENER + "://" + relay);
+    } else {
+      listen(Node.PEER_LISTENER, port, SecurityProtocol.PLAINTEXT);
+    }
+
+    values.put("millrace.controller.admin.enabled", "true");
     values.put("controller.listener.names", Node.PEER_LISTENER);
     values.put("controller.quorum.voters", cluster.voters(node.config()));
     values.put("millrace.peer.secret.files", secret.toString());
@@ -169,7 +180,7 @@ final class NodeSettings {
     setPlainUsers(listener, Map.of("user_" + user, Connection.PASSWORD));
   }
 
-  /** Millrace reads no JAAS file, so the file's PLAIN users become a setting. */
+  /** The JAAS configuration belongs to the test's JVM, so its PLAIN users become a setting. */
   private void copyJaasUsers(String listener) {
     Stream.of(listener.toLowerCase(Locale.ROOT) + ".KafkaServer", "KafkaServer")
         .map(Configuration.getConfiguration()::getAppConfigurationEntry)
