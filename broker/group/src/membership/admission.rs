@@ -92,7 +92,14 @@ impl<P: Protocol> ReconciledGroup<P> {
             Some(owner) if request.epoch == JOIN_EPOCH => {
                 let has_left =
                     owner.current.epoch == STATIC_LEAVE_EPOCH || owner.metadata.classic.is_some();
-                if has_left {
+                if has_left && self.members.contains_key(id) {
+                    // The replacement would overwrite the sender without releasing its partitions.
+                    let message = format!(
+                        "Member {id} is already in the group. Join with a new member ID to take \
+                         over instance ID {instance}."
+                    );
+                    Err(GroupRejection::new(ErrorCode::InvalidRequest, message))
+                } else if has_left {
                     Ok(Admission::Replaces(owner.id.clone()))
                 } else {
                     Err(GroupRejection::new(

@@ -40,7 +40,7 @@ impl GroupStateMachine {
                     group.has_had_commit
                 }
                 Group::Streams(group) => {
-                    group.measure_members(&self.catalog, usage);
+                    group.measure_members(usage);
                     group.has_had_commit
                 }
                 Group::Share(group) => {

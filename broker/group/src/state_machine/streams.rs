@@ -28,7 +28,7 @@ impl GroupStateMachine {
     ) -> Result<StreamsHeartbeatResult, GroupRejection> {
         // A new group always admits its first member, so no unused group is left behind.
         if let Some(group) = self.new_streams_group(id, request) {
-            if self.groups.contains_key(id) {
+            if matches!(self.groups.get(id), Some(Group::Classic(_))) {
                 effects.records.push(classic::tombstone(id));
             }
             effects.records.push(group.topology_record());
@@ -48,34 +48,38 @@ impl GroupStateMachine {
         id: &str,
         request: &StreamsHeartbeat,
     ) -> MemberGrowth {
-        if let Some(Group::Streams(group)) = self.groups.get(id) {
-            return group.heartbeat_growth(holder, request);
-        }
         let Some(group) = self.new_streams_group(id, request) else {
-            return MemberGrowth::default();
+            return match self.groups.get(id) {
+                Some(Group::Streams(group)) => {
+                    group.heartbeat_growth(holder, &self.catalog, request)
+                }
+                _ => MemberGrowth::default(),
+            };
         };
 
-        let mut growth = group.heartbeat_growth(holder, request);
-        growth.state_bytes += group_bytes(id, holder.name()) + group.topology_bytes(&self.catalog);
+        let mut growth = group.heartbeat_growth(holder, &self.catalog, request);
+        growth.state_bytes += group_bytes(id, holder.name()) + group.topology().bytes();
         growth.record_bytes += group.topology().bytes();
         growth
     }
 
-    /// Returns the group that a join creates if its ID is unused or names an empty classic group.
-    /// Offsets are stored by group ID, so the new group takes them over.
+    /// Returns the group that a join creates if its ID is unused, or names an empty classic group
+    /// or an empty streams group with another topology. Offsets are stored by group ID, so the new
+    /// group takes them over.
     fn new_streams_group(&self, id: &str, request: &StreamsHeartbeat) -> Option<StreamsGroup> {
         let topology = request.topology.clone()?;
-        let is_available = self
-            .groups
-            .get(id)
-            .is_none_or(|group| matches!(group, Group::Classic(_)) && group.is_empty());
+        let is_available = self.groups.get(id).is_none_or(|group| match group {
+            Group::Classic(_) => group.is_empty(),
+            Group::Streams(streams) => group.is_empty() && *streams.topology() != topology,
+            _ => false,
+        });
         let sender = request.client.owner.clone();
         let creator = self.creator_or(id, &sender);
         is_available.then(|| StreamsGroup::with_topology(id.into(), creator, topology, sender))
     }
 
-    /// Applies a record if it belongs to a streams group. The topology is written first and only
-    /// once, and is deleted last, so its record decides whether the group exists.
+    /// Applies a record if it belongs to a streams group. The topology is written first and is
+    /// deleted last, so its record starts the group anew, and its tombstone removes the group.
     pub(super) fn replay_streams(&mut self, record: &GroupRecord) {
         if let GroupRecord::StreamsGroupTopology(key, value) = record {
             let id = Name::from(key.group_id.as_str());

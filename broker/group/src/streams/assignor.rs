@@ -1,13 +1,17 @@
 //! The sticky task assignor.
 //!
-//! The members' numbers of active tasks differ by at most one. Within that limit, a task stays with
-//! its member, or else moves to a process that has a standby of it. Standby tasks then even out the
-//! total load, and each copy of a task is in a different process.
+//! The members' numbers of active tasks differ by at most one, as do their numbers of stateful
+//! ones. Within those limits, a task stays with its member, or else moves to a process that has a
+//! standby of it. Standby tasks then even out the total load, and each copy of a task is in a
+//! different process.
 
 use super::layout::SubtopologyTasks;
 use super::{TaskKey, TaskRole, Tasks};
 use crate::Name;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of equally loaded processes that are compared for a task, which bounds the work.
+const MAX_CANDIDATES: usize = 16;
 
 /// A member as the assignor sees it.
 pub(super) struct Assignee<'a> {
@@ -34,9 +38,16 @@ pub(super) fn assign(
     subtopologies: &BTreeMap<Name, SubtopologyTasks>,
     standby_replicas: usize,
 ) -> Vec<Tasks> {
-    let mut placements = previous_placements(members, subtopologies);
+    let (mut placements, mut stateless): (Placements<'_>, Placements<'_>) =
+        previous_placements(members, subtopologies)
+            .into_iter()
+            .partition(|(_, placement)| placement.is_stateful);
     let mut loads = Loads::new(members);
+
+    // Stateful tasks are placed first, so that they are also balanced among themselves.
     place_active_tasks(&mut placements, &mut loads);
+    place_active_tasks(&mut stateless, &mut loads);
+    placements.append(&mut stateless);
     place_standby_tasks(&mut placements, &mut loads, standby_replicas);
 
     let mut targets = vec![Tasks::new(); members.len()];
@@ -81,9 +92,11 @@ fn previous_placements<'a>(
 }
 
 fn place_active_tasks(placements: &mut Placements<'_>, loads: &mut Loads) {
-    // Every member gets `quota` tasks, and `spare` members get one more.
-    let quota = placements.len() / loads.by_member.len();
-    let mut spare = placements.len() % loads.by_member.len();
+    // Including the tasks placed earlier, every member gets `quota`, and `spare` get one more.
+    let total = placements.len() + loads.by_member.iter().sum::<usize>();
+    let quota = total / loads.by_member.len();
+    let above_quota = loads.by_member.iter().filter(|load| **load > quota).count();
+    let mut spare = (total % loads.by_member.len()).saturating_sub(above_quota);
     let mut offer = |loads: &mut Loads, placement: &mut Placement, member: usize| {
         let load = loads.by_member[member];
         if placement.holders.is_empty() && load < quota + spare.min(1) {
@@ -167,6 +180,8 @@ struct ProcessLoad {
     total: usize,
     /// The load and the position of each member.
     members: BTreeSet<(usize, usize)>,
+    /// The number of standbys in this process, by the process that has their active task.
+    standbys_for: BTreeMap<usize, usize>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -222,8 +237,14 @@ impl Loads {
     }
 
     fn add(&mut self, placement: &mut Placement, member: usize) {
-        placement.holders.push(member);
         let process = self.process_of[member];
+        if let Some(active) = self.active_process(placement) {
+            *self.processes[process]
+                .standbys_for
+                .entry(active)
+                .or_default() += 1;
+        }
+        placement.holders.push(member);
         let old_rank = self.rank(process);
 
         let load = self.by_member[member];
@@ -237,15 +258,40 @@ impl Loads {
         self.queue.insert(new_rank);
     }
 
+    fn active_process(&self, placement: &Placement) -> Option<usize> {
+        placement
+            .holders
+            .first()
+            .map(|member| self.process_of[*member])
+    }
+
+    /// Returns the least loaded member that may hold a task. Ties spread the standbys of a process,
+    /// because its tasks are spread over all other processes when it fails.
+    fn next_holder(&self, placement: &Placement) -> Option<usize> {
+        let mut candidates = self
+            .queue
+            .iter()
+            .filter(|rank| !self.is_held_in(placement, rank.process))
+            .peekable();
+        let lowest_load = candidates.peek()?.lowest_member_load;
+
+        let active = self.active_process(placement);
+        let best = candidates
+            .take(MAX_CANDIDATES)
+            .take_while(|rank| rank.lowest_member_load == lowest_load)
+            .min_by_key(|rank| {
+                let standbys = &self.processes[rank.process].standbys_for;
+                active
+                    .and_then(|process| standbys.get(&process).copied())
+                    .unwrap_or(0)
+            })?;
+        self.least_loaded_in(best.process)
+    }
+
     /// Gives a task to the least loaded members of other processes, until it has `copies` holders.
     fn fill(&mut self, placement: &mut Placement, copies: usize) {
         for _ in placement.holders.len()..copies {
-            let member = self
-                .queue
-                .iter()
-                .find(|rank| !self.is_held_in(placement, rank.process))
-                .and_then(|rank| self.least_loaded_in(rank.process));
-            if let Some(member) = member {
+            if let Some(member) = self.next_holder(placement) {
                 self.add(placement, member);
             }
         }
@@ -263,6 +309,47 @@ mod tests {
             .get(&TaskRole::Active.key("0"))
             .cloned()
             .unwrap_or_default()
+    }
+
+    /// Assigns 12 stateful and `stateless` other tasks to `size` processes, with one standby.
+    fn assign_to(size: usize, stateless: i32, previous: &[Tasks]) -> Vec<Tasks> {
+        let tasks = |count, is_stateful| SubtopologyTasks { count, is_stateful };
+        let subtopologies = BTreeMap::from([
+            (Name::from("0"), tasks(12, true)),
+            (Name::from("1"), tasks(stateless, false)),
+        ]);
+        let processes = Vec::from_iter((0..size).map(|id| Name::from(id.to_string())));
+        let members = Vec::from_iter((0..size).map(|member| Assignee {
+            process: &processes[member],
+            previous: previous.get(member),
+        }));
+        assign(&members, &subtopologies, 1)
+    }
+
+    #[test]
+    fn tasks_fail_over_to_their_standbys() {
+        for failed in 0..4 {
+            let mut previous = assign_to(4, 0, &[]);
+            previous.remove(failed);
+            for (before, after) in previous.iter().zip(assign_to(3, 0, &previous)) {
+                let held = BTreeSet::from_iter(before.values().flatten().copied());
+                assert!(active(&after).is_subset(&held));
+            }
+        }
+    }
+
+    #[test]
+    fn stateful_tasks_stay_balanced_among_stateless_ones() {
+        let mut targets: Vec<Tasks> = Vec::new();
+        for size in 1..=6_usize {
+            targets = assign_to(size, 12, &targets);
+            for target in &targets {
+                let stateful = active(target).len();
+                let total = stateful + target[&TaskRole::Active.key("1")].len();
+                assert!((stateful * size).abs_diff(12) < size);
+                assert!((total * size).abs_diff(24) < size);
+            }
+        }
     }
 
     proptest! {

@@ -32,6 +32,7 @@ impl StreamsGroup {
         self.check_topology(request)?;
         self.refresh_layout(ctx);
         self.check_owned_tasks(request)?;
+        self.charge_tasks(ctx.catalog, &request.client.owner);
 
         // The application starts anew if none of its members is running.
         let settings = ctx.settings.streams_settings(&self.id);
@@ -93,8 +94,8 @@ impl StreamsGroup {
             && topology.epoch >= self.topology().epoch
             && topology != self.topology()
         {
-            let message = "The topology differs from the group's, which cannot change. Delete the \
-                 group, or use another application ID.";
+            let message = "The topology differs from the group's. To change it, stop every \
+                 instance, and wait until the group is empty.";
             return Err(GroupRejection::new(ErrorCode::InvalidRequest, message));
         }
         Ok(())
@@ -241,7 +242,8 @@ impl StreamsGroup {
             self.interval_ms(ctx, member)
         };
 
-        // A member's rights must not create the topics of a topology that it did not send.
+        // A member's rights were checked only for the topology that it sent, so a stale member must
+        // neither create the group's topics nor learn their names.
         let is_stale = member.metadata.process.topology_epoch < self.topology().epoch;
         let creates_topics = !is_stale && !self.layout().missing_topics.is_empty();
 
@@ -251,7 +253,11 @@ impl StreamsGroup {
             assignment: needs_assignment.then(|| member.current.assignment()),
             statuses: self.statuses(is_stale),
             endpoints_epoch: self.protocol.endpoints_epoch,
-            endpoints: self.endpoints_for(request),
+            endpoints: if is_stale {
+                None
+            } else {
+                self.endpoints_for(request)
+            },
             incomplete_layout: creates_topics.then(|| self.protocol.layout.clone()),
         })
     }
@@ -267,7 +273,14 @@ impl StreamsGroup {
             let detail = "The group waits for further changes before it assigns tasks.";
             statuses.push(StatusCode::AssignmentDelayed.with_detail(detail));
         }
-        statuses.extend(self.layout().problem.clone());
+        if let Some(problem) = &self.layout().problem {
+            let detail = if is_stale {
+                "The topics of the group's topology are not ready."
+            } else {
+                problem.detail.as_str()
+            };
+            statuses.push(problem.code.with_detail(detail));
+        }
         if let Some(member) = &self.protocol.shutdown_requester {
             let detail = format!("Member {member} asked all instances to shut down.");
             statuses.push(StatusCode::ShutdownApplication.with_detail(detail));

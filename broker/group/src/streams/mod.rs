@@ -73,8 +73,9 @@ pub struct StreamsProcess {
 #[derive(Debug, Default)]
 pub struct StreamsProtocol {
     topology: Arc<Topology>,
-    /// The principal that sent the topology, and is charged for it and its tasks.
+    /// The principal that sent the topology, and is charged for it.
     topology_owner: Name,
+    task_charge: memory::TaskCharge,
     layout: Arc<Layout>,
     /// The monotonic time at which the initial rebalance delay ends.
     first_assignment_ms: u64,

@@ -1,6 +1,7 @@
 //! Writes a streams group as Kafka's `__consumer_offsets` records, and connects it to the shared
 //! membership code.
 
+use super::memory::TaskCharge;
 use super::{StreamsGroup, StreamsProtocol, TaskKey, TaskRole, Tasks};
 use crate::StepContext;
 use crate::consumer::record::text;
@@ -107,6 +108,7 @@ impl Protocol for StreamsProtocol {
         if group.members.is_empty() {
             group.target.epoch = group.epoch;
             group.target.computed_at_ms = 0;
+            group.protocol.task_charge = TaskCharge::default();
             ctx.effects.records.push(group.target_epoch_record());
         }
     }

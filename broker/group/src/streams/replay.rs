@@ -68,6 +68,7 @@ impl StreamsGroup {
     pub(crate) fn resume_after_replay(&mut self, ctx: &mut StepContext<'_>) {
         self.resume(ctx);
         self.refresh_layout(ctx);
+        self.restore_task_charge();
 
         // Counting from 0 again would repeat epochs that members have from the last coordinator.
         self.protocol.endpoints_epoch = (ctx.now.wall_ms % i64::from(i32::MAX)) as i32 + 1;

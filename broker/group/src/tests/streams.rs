@@ -270,3 +270,74 @@ fn join_is_charged_what_it_stores() {
     harness.state_machine.measure_members(&mut usage);
     assert_eq!(usage.total(), growth.state_bytes);
 }
+
+#[test]
+fn tasks_are_charged_only_from_admission_until_the_group_is_empty() {
+    let usage_after = |harness: &mut Harness, script: &str| {
+        run(harness, script);
+        let mut usage = Holdings::default();
+        harness.state_machine.measure_members(&mut usage);
+        usage.total()
+    };
+    let mut harness = Harness::new();
+    let empty = usage_after(&mut harness, "streams a 0\nstreams a -1");
+    let joined = usage_after(&mut harness, "streams a 0");
+    assert_eq!(usage_after(&mut harness, "topics t=200 log=200"), joined);
+    assert_eq!(usage_after(&mut harness, "reload\nadvance 3000"), joined);
+
+    let heartbeat = request("a", 3, &[]);
+    let holder = Holder::administrator(heartbeat.client.owner.clone());
+    let growth = harness
+        .state_machine
+        .streams_heartbeat_growth(&holder, "g", &heartbeat);
+    assert!(growth.state_bytes > 0);
+
+    let assigned = joined + growth.state_bytes;
+    assert_eq!(usage_after(&mut harness, "streams a 3"), assigned);
+    assert_eq!(usage_after(&mut harness, "reload"), assigned);
+    assert_eq!(usage_after(&mut harness, "streams a -1"), empty);
+}
+
+#[test]
+fn empty_group_takes_a_new_topology_and_keeps_its_offsets() {
+    let mut harness = run_on_stable_group("commit g a 2 t/0=7 v=9 => ok\nstreams a -1");
+    let topology = Arc::new(Topology::new(0, vec![subtopology("0", "source:t")]));
+    let mut join = request("b", 0, &[]);
+    join.topology = Some(topology);
+    assert_eq!(outcome(&mut harness, &join), "1 AssignmentDelayed");
+
+    run(&mut harness, "reload\nstreams b 1 => 2 a0 a1");
+    run(&mut harness, "streams a 0 => InvalidRequest");
+    let committed = harness.state_machine.offsets().get("g", "t", 0);
+    assert_eq!(committed.unwrap().offset, 7);
+}
+
+#[test]
+fn existing_member_cannot_take_over_another_instance_id() {
+    let mut harness = run_on_stable_group("");
+    let as_instance = |member: &str, epoch: i32| StreamsHeartbeat {
+        instance_id: Some("i".into()),
+        ..request(member, epoch, &[])
+    };
+    send(&mut harness, &as_instance("b", 0)).unwrap();
+    send(&mut harness, &as_instance("b", -2)).unwrap();
+
+    assert_eq!(
+        outcome(&mut harness, &as_instance("a", 0)),
+        "InvalidRequest"
+    );
+    send(&mut harness, &as_instance("b", 0)).unwrap();
+}
+
+#[test]
+fn stale_member_learns_no_topic_names() {
+    let mut harness = run_on_stable_group("topics t=2\nreload");
+    let mut join = request("b", 0, &[]);
+    join.topology = Some(Arc::new(Topology::new(-1, Vec::new())));
+
+    let result = send(&mut harness, &join).unwrap();
+    assert!(result.endpoints.is_none());
+    let statuses = format!("{:?}", result.statuses);
+    assert!(statuses.contains("MissingInternalTopics"), "{statuses}");
+    assert!(!statuses.contains(" log"), "{statuses}");
+}
