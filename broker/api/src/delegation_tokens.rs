@@ -109,6 +109,12 @@ pub(super) async fn set_expiry(
 }
 
 pub(super) async fn submit(ctx: &RequestContext, command: TokenCommand) -> Result<(), ErrorCode> {
+    // Every user may create and renew tokens, so only the quota limits these metadata writes.
+    if !matches!(command, TokenCommand::Revoke(_)) {
+        ctx.charge_mutations_strict(1.0)
+            .map_err(|error| error.code)?;
+    }
+
     let command = MetadataCommand::ChangeTokens(command);
     let result = ctx.change_metadata(command, ctx.deadline(0)).await;
     result.map(drop).map_err(|error| error.code)

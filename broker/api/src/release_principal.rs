@@ -5,17 +5,17 @@
 //! moving or had no leader. See docs/design/coordinator-allowances.md.
 
 use super::api_error::ApiError;
-use super::{Reply, RequestContext, code, text};
+use super::{Reply, RequestContext, code, delegation_tokens, text};
 use futures_util::future::join_all;
 use millrace_coordinator::{OFFSETS_TOPIC, PrincipalReport, ReleaseMode, TRANSACTION_STATE_TOPIC};
 use millrace_group::placement::partition_of;
-use millrace_metadata::{ConfigResource, MetadataCommand};
+use millrace_metadata::{ConfigResource, MetadataCommand, TokenCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::release_principal_response::PrincipalResource;
 use millrace_wire::messages::{ReleasePrincipalRequest, ReleasePrincipalResponse};
 
-/// Group configs are deleted in batches that share a sync of the metadata log. One at a time, a
-/// tenant's full allowance would take longer than the client waits.
+/// Group configs and tokens are deleted in batches that share a sync of the metadata log. One at a
+/// time, a tenant's full allowance would take longer than the client waits.
 const MAX_CONCURRENT_DELETIONS: usize = 128;
 
 /// The resources that the principal holds, or that have been released so far.
@@ -25,6 +25,7 @@ struct BrokerReport {
     coordinators: PrincipalReport,
     group_configs: usize,
     kept_group_configs: usize,
+    revoked_tokens: usize,
 }
 
 pub async fn handle(
@@ -70,13 +71,15 @@ async fn process(
     // Close the connections first, so that their requests do not add state after the release.
     let disconnected = ctx.broker.disconnect(principal).await;
     report.connections = disconnected.connections;
+    let revoked = revoke_tokens(ctx, principal, report).await;
     let mut result = visit_state(
         ctx,
         request,
         ReleaseMode::Release { delete_offsets },
         report,
     )
-    .await;
+    .await
+    .and(revoked);
     if result.is_ok() && disconnected.has_running_requests {
         let message = "Requests of this principal are still running; repeat the release.";
         result = Err(ApiError::new(ErrorCode::RequestTimedOut, message));
@@ -84,6 +87,37 @@ async fn process(
 
     audited.finish(result.as_ref().err().map(|error| error.code));
     result
+}
+
+/// Revokes the delegation tokens that the principal owns or has created. It could otherwise log in
+/// again without its password.
+async fn revoke_tokens(
+    ctx: &RequestContext,
+    principal: &str,
+    report: &mut BrokerReport,
+) -> Result<(), ApiError> {
+    let is_principal = |user: &str| principal.strip_prefix("User:") == Some(user);
+    let tokens = ctx.broker.metadata.image().tokens.clone();
+    let ids: Vec<String> = tokens
+        .iter()
+        .filter(|token| is_principal(&token.owner) || is_principal(&token.requester))
+        .map(|token| token.id.clone())
+        .collect();
+
+    for batch in ids.chunks(MAX_CONCURRENT_DELETIONS) {
+        let commits = batch
+            .iter()
+            .map(|id| delegation_tokens::submit(ctx, TokenCommand::Revoke(id.clone())));
+        for result in join_all(commits).await {
+            match result {
+                Ok(()) => report.revoked_tokens += 1,
+                // Every broker gets the request, so another one may have been faster.
+                Err(ErrorCode::DelegationTokenNotFound) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Counts or releases the stored state. One kind that fails does not keep the others from being
@@ -185,6 +219,7 @@ fn response(ctx: &RequestContext, report: &BrokerReport) -> ReleasePrincipalResp
         ("group-members", state.members),
         ("committed-offsets", state.offsets),
         ("group-configs", report.group_configs),
+        ("delegation-tokens", report.revoked_tokens),
         ("kept-offsets", state.kept_offsets),
         ("kept-group-configs", report.kept_group_configs),
     ];

@@ -8,6 +8,7 @@ use crate::{ConfigOrigin, ConfigSources};
 use std::mem::take;
 use std::path::Path;
 
+const SETTING: &str = "sasl.jaas.config";
 const VARIABLE: &str = "KAFKA_OPTS";
 
 impl ConfigSources {
@@ -22,8 +23,8 @@ impl ConfigSources {
 }
 
 impl ParsedSources {
-    /// Call this before adding the user's settings, which take precedence. `root` is the root of
-    /// the file system, which tests replace.
+    /// Call this after adding the user's settings. `root` is the root of the file system, which
+    /// tests replace.
     pub fn add_jaas_file(&mut self, sources: &ConfigSources, root: &Path) {
         let Some(location) = sources.java_property("java.security.auth.login.config") else {
             return;
@@ -43,13 +44,25 @@ impl ParsedSources {
         let file = path.display();
         let sections = split_sections(&read_text(path)?)
             .ok_or_else(|| format!("{file} is malformed; expected KafkaServer {{ ... }};"))?;
+        let has_general_setting = self.static_values.contains_key(SETTING)
+            || self
+                .listener_values
+                .keys()
+                .any(|key| key.setting == SETTING && key.mechanism.is_none());
 
         for (section, body) in sections {
             let name = match section.strip_suffix(".KafkaServer") {
-                Some(listener) => format!("listener.name.{listener}.sasl.jaas.config"),
-                None if section == "KafkaServer" => "sasl.jaas.config".to_owned(),
+                Some(listener) => format!("listener.name.{listener}.{SETTING}"),
+                None if section == "KafkaServer" => SETTING.to_owned(),
                 None => continue,
             };
+            // Kafka ignores such a setting, so it may be a leftover with old passwords.
+            if has_general_setting {
+                return Err(format!(
+                    "section {section} of {file} conflicts with a {SETTING} that has no mechanism \
+                     in its name; remove that setting"
+                ));
+            }
             // Java would expand the reference. Here, its text would become the password.
             if body.contains("${") {
                 return Err(format!(

@@ -102,11 +102,11 @@ pub(super) struct ParsedSources {
 impl ParsedSources {
     pub fn from(sources: &ConfigSources) -> ParsedSources {
         let mut parsed = ParsedSources::default();
-        parsed.add_jaas_file(sources, Path::new("/"));
         if let Some(file) = &sources.file {
             parsed.add_file(file, &sources.environment);
         }
         parsed.add_environment_and_overrides(sources);
+        parsed.add_jaas_file(sources, Path::new("/"));
         parsed
     }
 

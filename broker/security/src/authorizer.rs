@@ -87,7 +87,11 @@ impl Access {
                 }
             }
         }
-        is_allowed || (!has_acls && self.allows_without_acls)
+
+        // A right on a user or on a token lets the caller log in as another user, even as a super
+        // user. It is therefore never granted by default.
+        let allows_login = matches!(kind, ResourceType::User | ResourceType::DelegationToken);
+        is_allowed || (!has_acls && self.allows_without_acls && !allows_login)
     }
 
     /// Returns the identity to which shared resources are charged. A principal that may alter the

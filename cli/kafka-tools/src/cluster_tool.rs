@@ -53,13 +53,9 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .client(&properties, connect::ADMIN_CLIENT_ID)?;
     match args.command {
         ClusterCommand::ClusterId => {
-            let cluster = if client.uses_controllers().await? {
-                client.describe_controllers().await?
-            } else {
-                client.describe_cluster(false).await?
-            };
-            if !cluster.cluster_id.is_empty() {
-                writeln!(out, "Cluster ID: {}", cluster.cluster_id)?
+            let cluster_id = client.describe_cluster_id().await?;
+            if !cluster_id.is_empty() {
+                writeln!(out, "Cluster ID: {cluster_id}")?
             } else {
                 writeln!(out, "The broker did not report a cluster ID.")?
             }

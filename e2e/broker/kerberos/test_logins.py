@@ -93,7 +93,7 @@ def test_replayed_authenticator_is_rejected_even_after_a_restart(cluster, list_t
 
     node = cluster.nodes[1]
     node.stop()
-    assert (node.directory / "data" / "kerberos.rcache").exists()
+    assert (node.directory / "data" / "kerberos.rcache").stat().st_size >= 2**20
     node.start()
     with failed_login(cluster, "replay"):
         assert send(requests, port) == SASL_AUTHENTICATION_FAILED

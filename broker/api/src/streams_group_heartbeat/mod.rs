@@ -22,9 +22,10 @@ use millrace_wire::messages::{
 
 /// The first version whose clients read the settings for warm-up tasks. No such task is assigned,
 /// so they get Kafka's defaults.
-const FIRST_VERSION_WITH_WARMUP_SETTINGS: i16 = 1;
 const TASK_OFFSET_INTERVAL_MS: i32 = 60_000;
 const ACCEPTABLE_RECOVERY_LAG: i64 = 10_000;
+
+const FIRST_VERSION_WITH_RECOVERY_LAG: i16 = 1;
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -108,9 +109,11 @@ fn response(result: StreamsHeartbeatResult, version: i16) -> StreamsGroupHeartbe
         .with_heartbeat_interval_ms(i32::try_from(result.heartbeat_interval_ms).unwrap_or(i32::MAX))
         .with_status(Some(statuses.collect()))
         .with_endpoint_information_epoch(result.endpoints_epoch);
-    if version >= FIRST_VERSION_WITH_WARMUP_SETTINGS && result.epoch > JOIN_EPOCH {
+    if result.epoch > JOIN_EPOCH {
         response.task_offset_interval_ms = TASK_OFFSET_INTERVAL_MS;
-        response.acceptable_recovery_lag = ACCEPTABLE_RECOVERY_LAG;
+        if version >= FIRST_VERSION_WITH_RECOVERY_LAG {
+            response.acceptable_recovery_lag = ACCEPTABLE_RECOVERY_LAG;
+        }
     }
 
     if let Some(tasks) = &result.assignment {

@@ -64,7 +64,6 @@ pub fn load(sources: &ConfigSources, root: &Path) -> Result<StartupConfig, Confi
 
     let mut parsed = ParsedSources::default();
     parsed.add_file(file, &sources.environment);
-    parsed.add_jaas_file(sources, root);
     let mut assignments = mounted_assignments(root, &mut parsed.errors);
     assignments.extend(variables::assignments(
         &sources.environment,
@@ -89,6 +88,7 @@ pub fn load(sources: &ConfigSources, root: &Path) -> Result<StartupConfig, Confi
         }
     }
     parsed.add_environment_and_overrides(sources);
+    parsed.add_jaas_file(sources, root);
 
     // Apache's image cannot start a configured node without this setting, so it identifies a
     // configuration that expects Apache's defaults.

@@ -109,6 +109,23 @@ fn each_mechanism_takes_its_own_modules_from_the_listeners_section() {
 }
 
 #[test]
+fn leftover_setting_does_not_replace_the_jaas_file() {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(&file, "KafkaServer { M required; };").expect("a writable file");
+    let option = format!(
+        "-Djava.security.auth.login.config={}",
+        file.path().display()
+    );
+
+    let loaded = try_load(
+        "",
+        &[("KAFKA_OPTS", &option)],
+        &["sasl.jaas.config=M required;"],
+    );
+    assert!(loaded.is_err_and(|errors| errors.to_string().contains("remove that setting")));
+}
+
+#[test]
 fn jaas_file_that_needs_java_is_rejected_without_its_secrets() {
     for (text, expected) in [
         ("KafkaServer { a.Ldap required key=hunter2; };", "only Krb5"),

@@ -86,8 +86,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 
 async fn describe(client: &Client, args: &DescribeArgs, out: &mut Output) -> Result<(), Failure> {
     let text = if args.status {
-        let cluster = client.describe_cluster(false).await?;
-        format_status(&cluster.cluster_id, &client.describe_quorum().await?)
+        let cluster_id = client.describe_cluster_id().await?;
+        format_status(&cluster_id, &client.describe_quorum().await?)
     } else {
         let quorum = client.describe_quorum().await?;
         format_replication(&quorum, args.human_readable.then(now_ms))

@@ -67,6 +67,16 @@ impl Client {
         self.describe_nodes(ENDPOINT_TYPE_CONTROLLER, false).await
     }
 
+    /// Returns the cluster's ID from a broker or a controller. It is empty if none is reported.
+    pub async fn describe_cluster_id(&self) -> Result<String, Error> {
+        let cluster = if self.uses_controllers().await? {
+            self.describe_controllers().await?
+        } else {
+            self.describe_cluster(false).await?
+        };
+        Ok(cluster.cluster_id)
+    }
+
     async fn describe_nodes(
         &self,
         endpoint_type: i8,

@@ -77,6 +77,19 @@ fn kerberos_login(properties: &Properties, options: &Properties) -> Result<SaslL
         ));
     };
 
+    // MIT Kerberos prefers the ticket cache to the keytab, and stores new tickets in that cache.
+    let has_private_cache =
+        std::env::var("KRB5CCNAME").is_ok_and(|name| name.starts_with("MEMORY:"));
+    if let Some(path) = setting(options, "keyTab")
+        && setting(options, "useTicketCache") != Some("true")
+        && !has_private_cache
+    {
+        return Err(Error::Invalid(format!(
+            "to log in with only the keyTab of sasl.jaas.config, set the environment variables \
+             KRB5_CLIENT_KTNAME={path} KRB5CCNAME=MEMORY:tickets"
+        )));
+    }
+
     // To ignore one of these files could mean to log in as another user.
     for (option, variable) in [
         ("keyTab", "KRB5_CLIENT_KTNAME"),

@@ -30,7 +30,7 @@ fn unsupported_settings_are_rejected_by_name_without_secrets() {
         ),
         (
             "sasl.jaas.config=M required serviceName=kafka keyTab='/k';".to_owned(),
-            "KRB5_CLIENT_KTNAME=/k",
+            "KRB5_CLIENT_KTNAME=/k KRB5CCNAME=MEMORY",
         ),
         (format!("{scram} password hunter2;"), "option number 2"),
         (format!("{scram};"), "username and password"),

@@ -4,14 +4,19 @@
 //! unsafe in Rust, so the broker executes itself again with them, under the same process ID.
 
 use millrace_config::{BrokerConfig, ConfigSources};
+use millrace_wire::uuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
+use std::fs::OpenOptions;
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 /// The replay cache is in the first log directory, which is writable and survives a restart.
 const REPLAY_CACHE_FILE: &str = "kerberos.rcache";
 const REPLAY_CACHE_VARIABLE: &str = "KRB5RCACHENAME";
+const REPLAY_CACHE_BYTES: usize = 1 << 20;
 
 /// Replaces this process, unless it already has the variables that its listeners need.
 pub fn ensure_environment(config: &BrokerConfig, sources: &ConfigSources) -> Result<(), String> {
@@ -31,6 +36,32 @@ pub fn ensure_environment(config: &BrokerConfig, sources: &ConfigSources) -> Res
     Err(format!(
         "cannot restart with the variables {missing:?}: {error}"
     ))
+}
+
+/// Allocates a new replay cache, so that an administrator can still log in when the disk is full.
+/// The log directory must be formatted.
+pub fn allocate_replay_cache() {
+    let name = env::var(REPLAY_CACHE_VARIABLE).unwrap_or_default();
+    let Some(path) = name.strip_prefix("file2:") else {
+        return;
+    };
+
+    // In MIT's format, a random seed of 16 bytes precedes hash tables whose free slots are zero.
+    let mut contents = uuid::random().as_bytes().to_vec();
+    contents.resize(REPLAY_CACHE_BYTES, 0);
+
+    // Appending never overwrites the entry of a concurrent login.
+    let result = OpenOptions::new()
+        .append(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .and_then(|mut file| file.write_all(&contents));
+    if let Err(error) = result
+        && error.kind() != ErrorKind::AlreadyExists
+    {
+        tracing::warn!(path, %error, "cannot create the replay cache; Kerberos logins will fail");
+    }
 }
 
 fn variables(

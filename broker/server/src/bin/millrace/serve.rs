@@ -108,6 +108,7 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         server = Server::start_with(config, Some(filter)) => server.map_err(|error| error.to_string())?,
         _ = shutdown.requested() => return Ok(()),
     };
+    kerberos::allocate_replay_cache();
 
     let failure = tokio::select! {
         _ = shutdown.requested() => None,

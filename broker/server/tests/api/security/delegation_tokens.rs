@@ -9,7 +9,8 @@ use millrace_sasl::scram::ScramMechanism::Sha256;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse as Token,
-    DescribeDelegationTokenRequest, ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
+    DescribeDelegationTokenRequest, ExpireDelegationTokenRequest, ReleasePrincipalRequest,
+    RenewDelegationTokenRequest,
 };
 use std::time::Duration;
 
@@ -86,6 +87,19 @@ async fn expired_or_revoked_token_loses_its_connections_and_cannot_return() {
 }
 
 #[tokio::test]
+async fn released_principal_loses_its_tokens() {
+    let broker = start(&[KEY]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    let revoked = create(&mut admin, "User:alice").await.unwrap();
+    let kept = create(&mut admin, "User:bob").await.unwrap();
+
+    let request = ReleasePrincipalRequest::default().with_principal(text("User:alice"));
+    assert_eq!(admin.call(0, &request).await.error_code, 0);
+    assert!(log_in(&broker, &revoked).await.is_none());
+    assert!(log_in(&broker, &kept).await.is_some());
+}
+
+#[tokio::test]
 async fn token_login_cannot_manage_tokens() {
     let broker = start(&[KEY]).await;
     let mut admin = connect_as(&broker, "admin").await;
@@ -100,7 +114,7 @@ async fn token_login_cannot_manage_tokens() {
 
 #[tokio::test]
 async fn tokens_of_another_user_need_a_right_on_that_user() {
-    let broker = start(&[KEY]).await;
+    let broker = start(&[KEY, "allow.everyone.if.no.acl.found=true"]).await;
     let mut admin = connect_as(&broker, "admin").await;
     let mut bob = connect_as(&broker, "bob").await;
     let token = create(&mut admin, "User:alice").await.unwrap();
