@@ -20,8 +20,7 @@ use millrace_wire::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicName,
 };
 
-/// The first version whose clients read the settings for warm-up tasks. No such task is assigned,
-/// so they get Kafka's defaults.
+/// The settings for warm-up tasks. No such task is assigned, so clients get Kafka's defaults.
 const TASK_OFFSET_INTERVAL_MS: i32 = 60_000;
 const ACCEPTABLE_RECOVERY_LAG: i64 = 10_000;
 

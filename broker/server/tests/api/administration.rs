@@ -236,15 +236,15 @@ async fn dead_letter_topics_require_share_version_2() {
 async fn consumer_groups_require_group_version() {
     let broker = Broker::start(&["offsets.topic.num.partitions=1"]).await;
     let mut client = broker.connect().await;
-    let (.., before) = features(&mut client, 4).await;
+    let (_, initial, before) = features(&mut client, 4).await;
     let done = (ErrorCode::None, String::new());
     assert_eq!(
         update_feature(&mut client, 1, "group.version", 0, SAFE_DOWNGRADE, true).await,
         done
     );
     assert_eq!(
-        features(&mut client, 4).await.1.len(),
-        5,
+        features(&mut client, 4).await.1,
+        initial,
         "validate_only changes nothing"
     );
     assert_eq!(

@@ -86,8 +86,8 @@ spec:
                     default: scram-sha-512
                     description: |-
                       `scram-sha-512`, the default, `scram-sha-256` and `plain` create a password, and `tls` a
-                      certificate for `CN=<name>`. With `tls-external` and `oauth`, another system issues the
-                      credentials.
+                      certificate for `CN=<name>`. With `tls-external`, `oauth` and `kerberos`, another system
+                      issues the credentials.
                     enum:
                     - scram-sha-512
                     - scram-sha-256
@@ -95,6 +95,7 @@ spec:
                     - tls
                     - tls-external
                     - oauth
+                    - kerberos
                     type: string
                 type: object
                 x-kubernetes-validations:

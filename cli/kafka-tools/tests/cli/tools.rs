@@ -120,12 +120,13 @@ fn symlink_name_selects_the_tool() {
 }
 
 #[test]
-fn every_script_is_a_tool_or_has_an_alternative() {
+fn every_link_to_the_launcher_is_a_tool() {
     let listing = String::from_utf8(run_tool(&["--help"], "").stderr).expect("text");
     let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../bin"));
     for script in scripts.expect("the directory bin") {
-        let file = script.expect("an entry").file_name();
-        if let Some(name) = file.to_string_lossy().strip_suffix(".sh") {
+        let path = script.expect("an entry").path();
+        if path.read_link().is_ok_and(|target| target.ends_with("run-tool")) {
+            let name = path.file_stem().expect("a name").display();
             assert!(listing.contains(&format!("  {name}\n")), "{name}");
         }
     }

@@ -31,7 +31,7 @@ public final class Node {
   private static final Duration START_TIMEOUT = Duration.ofSeconds(60);
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(60);
   private static final List<String> FEATURES =
-      List.of("group.version", "share.version", "transaction.version");
+      List.of("group.version", "share.version", "streams.version", "transaction.version");
 
   private final Cluster cluster;
   private final KafkaConfig config;

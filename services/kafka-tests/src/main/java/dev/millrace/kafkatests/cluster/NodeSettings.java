@@ -178,6 +178,9 @@ final class NodeSettings {
     listen(listener, port, SecurityProtocol.SASL_PLAINTEXT);
     values.put(new ListenerName(listener).configPrefix() + "sasl.enabled.mechanisms", "PLAIN");
     setPlainUsers(listener, Map.of("user_" + user, Connection.PASSWORD));
+
+    // The adapter's connections do not re-authenticate.
+    values.put(new ListenerName(listener).configPrefix() + "connections.max.reauth.ms", "0");
   }
 
   /** The JAAS configuration belongs to the test's JVM, so its PLAIN users become a setting. */
