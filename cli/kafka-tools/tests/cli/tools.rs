@@ -125,7 +125,10 @@ fn every_link_to_the_launcher_is_a_tool() {
     let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../bin"));
     for script in scripts.expect("the directory bin") {
         let path = script.expect("an entry").path();
-        if path.read_link().is_ok_and(|target| target.ends_with("run-tool")) {
+        if path
+            .read_link()
+            .is_ok_and(|target| target.ends_with("run-tool"))
+        {
             let name = path.file_stem().expect("a name").display();
             assert!(listing.contains(&format!("  {name}\n")), "{name}");
         }
