@@ -124,12 +124,11 @@ fn every_link_to_the_launcher_is_a_tool() {
     let listing = String::from_utf8(run_tool(&["--help"], "").stderr).expect("text");
     let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../bin"));
     for script in scripts.expect("the directory bin") {
-        let path = script.expect("an entry").path();
-        if path
-            .read_link()
-            .is_ok_and(|target| target.ends_with("run-tool"))
+        let script = script.expect("an entry");
+        let target = script.path().read_link().unwrap_or_default();
+        if target.ends_with("run-tool")
+            && let Some(name) = script.file_name().to_string_lossy().strip_suffix(".sh")
         {
-            let name = path.file_stem().expect("a name").display();
             assert!(listing.contains(&format!("  {name}\n")), "{name}");
         }
     }
