@@ -79,7 +79,7 @@ impl GroupStateMachine {
     }
 
     /// Applies a record if it belongs to a streams group. The topology is written first and is
-    /// deleted last, so its record starts the group anew, and its tombstone removes the group.
+    /// deleted last, so its record resets the group, and its tombstone removes the group.
     pub(super) fn replay_streams(&mut self, record: &GroupRecord) {
         if let GroupRecord::StreamsGroupTopology(key, value) = record {
             let id = Name::from(key.group_id.as_str());

@@ -105,7 +105,7 @@ fn place_active_tasks(placements: &mut Placements<'_>, loads: &mut Loads) {
         }
     };
 
-    // In this order, a member with too many tasks gives up some of each subtopology.
+    // In this order, a member with too many tasks loses some of each subtopology.
     let mut by_partition = Vec::from_iter(placements.iter_mut());
     by_partition.sort_by_key(|((_, partition), _)| *partition);
     for (_, placement) in by_partition {

@@ -34,7 +34,7 @@ impl StreamsGroup {
         self.check_owned_tasks(request)?;
         self.charge_tasks(ctx.catalog, &request.client.owner);
 
-        // The application starts anew if none of its members is running.
+        // A join to a group without running members counts as a restart of the application.
         let settings = ctx.settings.streams_settings(&self.id);
         if self.members.is_empty() {
             self.protocol.first_assignment_ms =
