@@ -177,6 +177,8 @@ pub struct Caller {
     pub read_ahead: ReadAhead,
     /// Orders this connection's transactional appends.
     pub deferred_appends: DeferredAppends,
+    /// Orders this connection's appends to partitions that are being created.
+    early_batches: Mutex<produce::EarlyBatches>,
     /// The client's software name and version, once reported in ApiVersions (KIP-511).
     pub software: OnceLock<(String, String)>,
 }

@@ -26,7 +26,7 @@ use tokio::sync::Notify;
 
 /// How long a retry of a rejected batch is expected. It matches the time producers wait for a
 /// response before retrying (`request.timeout.ms`).
-pub(super) const RETRY_WINDOW: Duration = Duration::from_secs(30);
+pub const RETRY_WINDOW: Duration = Duration::from_secs(30);
 
 /// The maximum number of deferred producers that are tracked for each tenant.
 pub(super) const MAX_DEFERRED_PRODUCERS: usize = 1_000;
@@ -52,9 +52,7 @@ impl RetryOrderGuard {
         let producer = (batch.producer_id, batch.epoch);
         let first_sequence = batch.first_sequence;
         let is_recent = |at: &Instant| now.saturating_duration_since(*at) < RETRY_WINDOW;
-        let tenant = holder
-            .filter(|holder| !holder.is_administrator())
-            .map(|tenant| tenant.name().clone());
+        let tenant = tenant_name(holder);
 
         if let Some(deferred) = self.deferred.get(&tenant)
             && let Some((first, at)) = deferred.get(&producer)
@@ -78,6 +76,19 @@ impl RetryOrderGuard {
             return false;
         }
 
+        self.expect_retry(tenant, producer, first_sequence, now);
+        true
+    }
+
+    /// Defers the producer's batches that follow `first_sequence`, unless they leave no gap.
+    fn expect_retry(
+        &mut self,
+        tenant: Option<Arc<str>>,
+        producer: (i64, i16),
+        first_sequence: i32,
+        now: Instant,
+    ) {
+        let is_recent = |at: &Instant| now.saturating_duration_since(*at) < RETRY_WINDOW;
         if !self.deferred.contains_key(&tenant) {
             let is_in_use = |other: &DeferredProducers| other.values().any(|(_, at)| is_recent(at));
             self.deferred.retain(|_, other| is_in_use(other));
@@ -89,8 +100,13 @@ impl RetryOrderGuard {
         if deferred.len() < MAX_DEFERRED_PRODUCERS || deferred.contains_key(&producer) {
             deferred.insert(producer, (first_sequence, now));
         }
-        true
     }
+}
+
+fn tenant_name(holder: Option<&Holder>) -> Option<Arc<str>> {
+    holder
+        .filter(|holder| !holder.is_administrator())
+        .map(|tenant| tenant.name().clone())
 }
 
 /// The current raft role of this replica.
@@ -341,6 +357,14 @@ impl PartitionView {
         let rejections = &mut self.shared.retry_guard.lock().tenant_rejections;
         rejections.retain(|_, at| at.elapsed() < RETRY_WINDOW);
         rejections.insert(tenant.name().clone(), Instant::now());
+    }
+
+    /// Like [`PartitionView::record_retriable_rejection`], for one known batch. `producer` is its
+    /// producer ID and epoch. Neither its retry nor other producers are delayed.
+    pub fn record_rejected_batch(&self, producer: (i64, i16), sequence: i32, holder: &Holder) {
+        let tenant = tenant_name(Some(holder));
+        let mut guard = self.shared.retry_guard.lock();
+        guard.expect_retry(tenant, producer, sequence, Instant::now());
     }
 
     /// Records a retriable rejection if `result` is one. Must be called before the client receives

@@ -108,6 +108,7 @@ pub async fn run(
         waits_for_quota: Default::default(),
         read_ahead: Default::default(),
         deferred_appends: Default::default(),
+        early_batches: Default::default(),
         software: handshake.software,
     };
     Some((stream, caller))

@@ -5,11 +5,13 @@
 //! appended in order, even while several of them wait for the disk. Transactional batches
 //! that must wait for their coordinator are the exception: see `transactional.rs`.
 
+mod early_batches;
 mod records;
 mod rejection;
 mod single_batch;
 mod transactional;
 
+pub use early_batches::EarlyBatches;
 pub use transactional::DeferredAppends;
 
 use super::topics::{self, LocalReplica};
@@ -127,6 +129,14 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 tokio::time::sleep_until(Instant::from_std(resume_at).min(deadline)).await;
                 now_ms = clock::now_ms();
             }
+
+            ctx.caller.early_batches.lock().track(
+                name.as_str(),
+                topic_id,
+                &data,
+                handle.map(|handle| handle.view()),
+                &ctx.memory_holder,
+            );
 
             let params = AppendParams {
                 holder: ctx.memory_holder.clone(),

@@ -173,3 +173,25 @@ async fn describe_producers_lists_active_producers() {
         assert_eq!(error(rejected.error_code), code);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn batch_does_not_overtake_one_that_arrived_before_its_topic() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    let id = init(&mut client, 4).await;
+    let batch = |sequence| idempotent_batch(id, 0, sequence, &["a"]);
+
+    // A producer continues its sequence in a topic that was deleted and created again.
+    for (topic, first) in [("new", 0), ("recreated", 40)] {
+        let early = client.produce(topic, 0, batch(first)).await;
+        assert_eq!(error(early.error_code), ErrorCode::UnknownTopicOrPartition);
+        client.create_topic(topic, 1, &[]).await;
+        let second = client.produce(topic, 0, batch(first + 1)).await;
+        assert_eq!(error(second.error_code), ErrorCode::NotLeaderOrFollower);
+
+        for (sequence, offset) in [(first, 0), (first + 1, 1)] {
+            let retry = client.produce(topic, 0, batch(sequence)).await;
+            assert_eq!((retry.error_code, retry.base_offset), (0, offset));
+        }
+    }
+}
