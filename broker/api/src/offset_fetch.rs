@@ -143,11 +143,15 @@ async fn fetch(
     let mut hosting = ctx.broker.replicas.hosted();
     // Offsets outlive their topic if the coordinator missed the deletion. A broker whose metadata
     // lags sees the same for a new topic, and hiding those offsets would reset its consumers.
-    if has_unknown_topic(&hosting, &committed)
-        && *is_current.get_or_init(|| ctx.hosted_topics_barrier()).await
-    {
-        hosting = ctx.broker.replicas.hosted();
-        committed.retain(|name, _| hosting.topic(name).is_some());
+    if has_unknown_topic(&hosting, &committed) {
+        if *is_current.get_or_init(|| ctx.hosted_topics_barrier()).await {
+            hosting = ctx.broker.replicas.hosted();
+            committed.retain(|name, _| hosting.topic(name).is_some());
+        } else {
+            // Only the controller can tell the two cases apart, so the client must retry.
+            response.error_code = ErrorCode::CoordinatorLoadInProgress.code();
+            committed.clear();
+        }
     }
 
     response.topics = match &request.topics {

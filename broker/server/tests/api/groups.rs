@@ -2,6 +2,9 @@
 
 use crate::harness::{Broker, Client, batch, error, name, text, wait_for_coordinator};
 use bytes::Bytes;
+use millrace_group::classic::MemberIdentity as Committer;
+use millrace_group::state_machine::{CommitParams, CommitPartition};
+use millrace_limits::Holder;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::join_group_request::JoinGroupRequestProtocol;
 use millrace_wire::messages::leave_group_request::MemberIdentity;
@@ -18,7 +21,7 @@ use millrace_wire::messages::sync_group_request::SyncGroupRequestAssignment;
 use millrace_wire::messages::{
     DeleteGroupsRequest, DeleteTopicsRequest, DescribeGroupsRequest, GroupId, HeartbeatRequest,
     JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest,
-    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse,
+    OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse, Uuid,
 };
 use std::time::Duration;
 
@@ -458,6 +461,47 @@ async fn offset_with_a_retention_time_does_not_outlive_its_topic_across_a_restar
     wait_for_coordinator(&mut client, "g").await;
     assert_eq!(committed(&mut client, "g", "t").await, [-1, -1]);
     client.create_topic("t", 2, &[]).await;
+    assert_eq!(committed(&mut client, "g", "t").await, [-1, -1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offset_of_an_unknown_topic_is_an_error_until_the_metadata_is_confirmed() {
+    let broker = Broker::start(SETTINGS).await;
+    let mut client = broker.connect().await;
+    wait_for_coordinator(&mut client, "g").await;
+
+    // Store the offset of a topic whose deletion the coordinator has missed.
+    let params = CommitParams {
+        identity: Committer {
+            member_id: "",
+            instance_id: None,
+            generation: -1,
+        },
+        owner: "".into(),
+        version: 9,
+        retention_ms: -1,
+        partitions: vec![CommitPartition {
+            topic: "t".into(),
+            topic_id: Uuid::from_u128(7),
+            partition: 0,
+            offset: 8,
+            leader_epoch: -1,
+            metadata: None,
+        }],
+    };
+    let state = &broker.server.broker;
+    let coordinator = state.groups.coordinator_for("g").await.unwrap();
+    let stored = coordinator.step(|groups, now, effects| groups.commit(now, effects, "g", params));
+    assert_eq!(stored.await, Ok(Ok(vec![None])));
+
+    // The read barrier times out while the client's allowance is used up.
+    let holder = Holder::administrator("Address:127.0.0.1");
+    let reserve = || state.metadata_barriers.try_reserve(&holder, 1).ok();
+    let allowance = Vec::from_iter(std::iter::from_fn(reserve));
+    let fetched = try_fetch_committed(&mut client, "g", "t").await;
+    assert_eq!(fetched, Err(ErrorCode::CoordinatorLoadInProgress));
+
+    drop(allowance);
     assert_eq!(committed(&mut client, "g", "t").await, [-1, -1]);
 }
 
