@@ -1,5 +1,6 @@
 """Typos and unusual data, which must not end in a silent success."""
 
+import signal
 import subprocess
 
 import pytest
@@ -26,6 +27,21 @@ def test_group_behind_the_log_start_skips_nothing(ctl, cluster, topic):
     ctl.run(f"topic trim {topic} --before 2 --yes")
     assert "group reset" in ctl.error_of(f"consume {topic} --group {topic} --count 1")
     assert committed(cluster, topic, topic) == 1
+
+
+def test_running_group_fails_if_unread_records_are_deleted(ctl, cluster, topic):
+    write(cluster, topic, ["first"])
+    with ctl.terminal(f"consume {topic} --group {topic} --values") as terminal:
+        terminal.expect("^first$")
+        terminal.process.send_signal(signal.SIGSTOP)
+        write(cluster, topic, ["for the fetch in flight"])
+        write(cluster, topic, ["unread"])
+        ctl.run(f"topic trim {topic} --before end --yes")
+        terminal.process.send_signal(signal.SIGCONT)
+
+        terminal.expect(f"does not exist in {topic}-0")
+        assert terminal.wait_for_exit() == 1
+    assert committed(cluster, topic, topic) in (1, 2)
 
 
 def test_internal_topics_are_protected(ctl, cluster, topic, registry):

@@ -16,7 +16,8 @@ use millrace_admin::outage;
 use millrace_admin::source::RecordSource;
 use millrace_client::admin::CommittedOffset;
 use millrace_client::consumer::{
-    Consumer, ConsumerConfig, GroupConfig, Isolation, OffsetReset, StartPosition, TopicSubscription,
+    Consumer, ConsumerConfig, GroupConfig, GroupConsumer, Isolation, OffsetReset, StartPosition,
+    TopicSubscription,
 };
 use millrace_client::{Client, Topic, TopicPartition};
 use millrace_process::Shutdown;
@@ -150,7 +151,10 @@ impl Reader {
             };
             check_committed(&kafka, group, &partitions).await?;
             let subscription = TopicSubscription::Named(vec![topic.name.clone()]);
-            RecordSource::member(kafka.clone(), config, GroupConfig::new(group), subscription)
+            let group = GroupConfig::new(group);
+            let mut member = GroupConsumer::new(kafka.clone(), config, group, subscription);
+            member.fail_if_out_of_range();
+            RecordSource::Member(Box::new(member))
         } else {
             // An offset or a time can lie behind an open transaction, where reading has to wait.
             let starts = match options.from {
@@ -308,8 +312,7 @@ fn check_starts(from: Position, starts: &Offsets, until: Option<Position>) -> Re
     Ok(())
 }
 
-/// Fails if one of the group's offsets is out of range. The consumer would otherwise move to
-/// `--from` without a message, and commit that position.
+/// Fails if one of the group's offsets is out of range, before any record is printed.
 async fn check_committed(kafka: &Client, group: &str, partitions: &[TopicPartition]) -> Result<()> {
     let committed = kafka.list_group_offsets(group, Some(partitions)).await?;
     let in_range = offsets::shift(kafka, partitions, &committed, 0).await?;

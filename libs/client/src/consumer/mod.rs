@@ -507,7 +507,15 @@ impl Consumer {
                     match self.config.reset {
                         OffsetReset::Earliest => position.start = StartPosition::Earliest,
                         OffsetReset::Latest => position.start = StartPosition::Latest,
-                        OffsetReset::None => return Err(error),
+                        OffsetReset::None => {
+                            let message = format!(
+                                "offset {} does not exist in {}; records may have been deleted \
+                                 before they were read",
+                                fetched.offset, fetched.partition
+                            );
+                            let code = ErrorCode::OffsetOutOfRange;
+                            return Err(Error::Kafka { code, message });
+                        }
                     }
                     warn!(
                         "offset {} does not exist in {}; applying auto.offset.reset",

@@ -170,6 +170,12 @@ impl GroupConsumer {
         }
     }
 
+    /// Applies `auto.offset.reset` only to partitions without a committed offset. An offset that is
+    /// out of range then fails the poll.
+    pub fn fail_if_out_of_range(&mut self) {
+        self.consumer.config.reset = OffsetReset::None;
+    }
+
     /// Returns whether this consumer is currently a group member, with or without partitions.
     pub fn is_member(&self) -> bool {
         self.membership.is_some()
