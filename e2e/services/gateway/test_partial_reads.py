@@ -3,7 +3,8 @@
 import time
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from harness import wait_until
 from harness.clients import TIMEOUT_S, create_topic
 from harness.faults import BROKER_DOWN
@@ -165,3 +166,20 @@ def test_seek_finds_a_time_behind_an_open_transaction(rest, cluster, topic):
     instance.assign(topic, 0).post("/positions", {"timestamps": [target]})
     producer.commit_transaction(TIMEOUT_S)
     assert instance.values(1) == ["later"]
+
+
+def test_cursor_before_the_log_start_is_an_error(rest, cluster, topic):
+    write(cluster, topic, list("abc"))
+    path = f"/api/topics/{topic}"
+    cursor = rest.get(f"{path}/records", limit=1)["cursor"]
+    admin = AdminClient(cluster.client_config())
+    (deletion,) = admin.delete_records([TopicPartition(topic, 0, 2)]).values()
+    deletion.result(TIMEOUT_S)
+
+    problem = f"offset 1 does not exist in {topic}-0"
+    rest.request("GET", f"{path}/records?cursor={cursor}").assert_error(400, mentions=problem)
+    with rest.events(f"{path}/tail", cursor=cursor) as events:
+        assert problem in next(each for each in events if each.name != "progress").data["message"]
+
+    for start in ({}, {"offset": 1}, {"cursor": "0:-1"}):
+        assert values(rest.get(f"{path}/records", **start)["records"]) == ["c"]

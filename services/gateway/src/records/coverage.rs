@@ -88,12 +88,14 @@ impl Coverage {
         // A start may lie among the records that an open transaction hides.
         let log_end = offsets.high_watermark.max(end);
         let offset = match start {
-            Start::Offset(offset) => offset,
-            Start::Time(_) => offsets.at_time.unwrap_or(log_end),
+            Start::Offset(offset) => offset.max(first),
+            // The fetch fails if this offset was deleted.
+            Start::Resume(offset) => offset,
+            Start::Time(_) => offsets.at_time.unwrap_or(log_end).max(first),
             // Each transaction marker takes an offset, too.
-            Start::BeforeEnd { records } => end - 2 * records,
+            Start::BeforeEnd { records } => (end - 2 * records).max(first),
         };
-        let offset = offset.max(first).min(log_end);
+        let offset = offset.min(log_end);
         self.cursor.insert(tp.partition, Start::Offset(offset));
         self.note_transaction(tp.partition, offsets);
         if self.is_tail {

@@ -8,7 +8,7 @@
 //! leaves out the partitions that are unavailable, and names them in its [`Progress`].
 //!
 //! **Invariant:** the cursor is just after the last scanned record of each partition, so a scan
-//! that continues from it neither skips nor repeats a record that the log still has. A cursor
+//! that continues from it neither skips nor repeats a record, and fails at a deleted one. A cursor
 //! cannot continue a search for the newest records, so such a scan has no cursor unless it is
 //! complete.
 
@@ -180,7 +180,11 @@ impl Scan {
         let permit = admit(&caller).await?;
         let mut config = consumer_config();
         config.isolation = isolation;
-        config.reset = OffsetReset::Earliest;
+        config.reset = if is_tail || query.cursor.is_some() {
+            OffsetReset::None
+        } else {
+            OffsetReset::Earliest
+        };
         config.shared_pools = Some(caller.consumer_pools());
         if !is_tail {
             config.fetch_max_wait = Duration::from_millis(5);

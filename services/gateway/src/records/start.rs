@@ -66,16 +66,20 @@ enum IsolationLevel {
 /// The start of a scan in one partition, before the partition's offsets are known.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Start {
+    /// This offset, or the log start if that is later.
     Offset(i64),
+    /// An offset from a cursor. The scan fails if it is before the log start.
+    Resume(i64),
     /// The first record at or after this time, in milliseconds since the epoch.
     Time(i64),
     /// The first of this many records before the end.
-    BeforeEnd {
-        records: i64,
-    },
+    BeforeEnd { records: i64 },
 }
 
 impl Start {
+    /// The log start. It is negative, so that a cursor tells it from an unread record at offset 0.
+    pub const EARLIEST: Start = Start::Offset(-1);
+
     pub fn time_ms(self) -> Option<i64> {
         match self {
             Start::Time(time_ms) => Some(time_ms),
@@ -160,13 +164,13 @@ impl ScanQuery {
             (.., Origin::Newest) if !has_filter => Start::BeforeEnd {
                 records: self.limit()? as i64,
             },
-            (.., Origin::Newest | Origin::Earliest) => Start::Offset(0),
+            (.., Origin::Newest | Origin::Earliest) => Start::EARLIEST,
         };
 
         let starts = ids.into_iter().map(|id| {
             find_partition(topic, id)?;
             let start = match &cursor {
-                Some(cursor) => cursor.get(&id).copied().unwrap_or(Start::Offset(0)),
+                Some(cursor) => cursor.get(&id).copied().unwrap_or(Start::EARLIEST),
                 None => start,
             };
             Ok((TopicPartition::new(&*topic.name, id), start))
@@ -178,7 +182,7 @@ impl ScanQuery {
 /// Formats a cursor such as `0:15,1:@1700000000000`. A time follows the `@`.
 pub(super) fn format_cursor(starts: &BTreeMap<i32, Start>) -> String {
     let items = starts.iter().filter_map(|(id, start)| match start {
-        Start::Offset(offset) => Some(format!("{id}:{offset}")),
+        Start::Offset(offset) | Start::Resume(offset) => Some(format!("{id}:{offset}")),
         Start::Time(time_ms) => Some(format!("{id}:@{time_ms}")),
         Start::BeforeEnd { .. } => None,
     });
@@ -195,7 +199,10 @@ fn parse_cursor(text: &str) -> Result<BTreeMap<i32, Start>> {
         let start = match position.strip_prefix('@') {
             // ListOffsets gives negative times other meanings.
             Some(time_ms) => Start::Time(time_ms.parse().ok().filter(|time_ms| *time_ms >= 0)?),
-            None => Start::Offset(position.parse().ok()?),
+            None => match position.parse::<i64>().ok()? {
+                ..0 => Start::EARLIEST,
+                offset => Start::Resume(offset),
+            },
         };
         Some((id.parse().ok()?, start))
     });
