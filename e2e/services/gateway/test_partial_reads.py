@@ -4,7 +4,7 @@ import time
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewPartitions
 from harness import wait_until
 from harness.clients import TIMEOUT_S, create_topic
 from harness.faults import BROKER_DOWN
@@ -183,3 +183,11 @@ def test_cursor_before_the_log_start_is_an_error(rest, cluster, topic):
 
     for start in ({}, {"offset": 1}, {"cursor": "0:-1"}):
         assert values(rest.get(f"{path}/records", **start)["records"]) == ["c"]
+
+
+def test_tail_follows_new_partitions(rest, cluster, topic):
+    admin = AdminClient(cluster.client_config())
+    with rest.events(f"/api/topics/{topic}/tail") as events:
+        admin.create_partitions([NewPartitions(topic, 3)])[topic].result(TIMEOUT_S)
+        write(cluster, topic, [{"value": "new", "partition": 2}])
+        assert values([next(each.data for each in events if each.name == "record")]) == ["new"]

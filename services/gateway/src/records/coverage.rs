@@ -164,6 +164,13 @@ impl Coverage {
         !self.remaining.is_empty()
     }
 
+    /// Adds a partition to a tail, unless the tail has it already. The next probe begins it.
+    pub fn add_partition(&mut self, tp: TopicPartition) {
+        if !self.remaining.contains_key(&tp) {
+            self.pending.entry(tp).or_insert(Start::EARLIEST);
+        }
+    }
+
     /// Returns the lookups whose results [`Coverage::update`] needs.
     pub fn probe(&self) -> OffsetRequests {
         let pending = self

@@ -111,6 +111,7 @@ pub struct Scan {
     topic: String,
     isolation: Isolation,
     coverage: Coverage,
+    follows_new_partitions: bool,
     /// When the partitions were last known to be available.
     probed_at: Instant,
     /// With `from=newest`, the newest matches so far.
@@ -197,6 +198,7 @@ impl Scan {
             topic: topic.name,
             isolation,
             coverage,
+            follows_new_partitions: is_tail && query.partition.is_none(),
             probed_at: Instant::now(),
             progress: Progress::default(),
             newest: query
@@ -384,6 +386,17 @@ impl Scan {
         if self.probed_at.elapsed() < interval {
             return;
         }
+
+        // The previous probe has refreshed the metadata.
+        if self.follows_new_partitions
+            && let Some(topic) = self.caller.kafka().metadata().topics.get(&self.topic)
+        {
+            for partition in &topic.partitions {
+                let tp = TopicPartition::new(&*self.topic, partition.id);
+                self.coverage.add_partition(tp);
+            }
+        }
+
         let requests = self.coverage.probe();
         if requests.is_empty() {
             return;

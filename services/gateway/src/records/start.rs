@@ -20,7 +20,7 @@ const MAX_LIMIT: usize = 10_000;
 #[serde(deny_unknown_fields)]
 pub struct ScanQuery {
     /// Reads only this partition.
-    partition: Option<i32>,
+    pub partition: Option<i32>,
     /// Where to start. `newest` selects the last `limit` matching records.
     pub from: Option<Origin>,
     /// Starts at this offset in each partition.
