@@ -43,8 +43,8 @@ def gateway(cluster, tmp_path_factory):
 def open_console(request, browser, tmp_path):
     """Returns a function that opens a gateway's console in a new profile, and logs a user in.
 
-    Afterwards, a script error, a CSP violation or a request to another host fails the test. The
-    temporary directory of a failed test gets a screenshot.
+    Afterwards, a script error, a CSP or axe violation, or a request to another host fails the
+    test. The temporary directory of a failed test gets a screenshot.
     """
     consoles, earlier_failures = [], request.session.testsfailed
 
@@ -61,7 +61,8 @@ def open_console(request, browser, tmp_path):
         with closing(console.page.context):
             if console.problems or request.session.testsfailed > earlier_failures:
                 console.page.screenshot(path=tmp_path / f"console-{number}.png")
-    assert [problem for console in consoles for problem in console.problems] == []
+    problems = [problem for console in consoles for problem in console.problems]
+    assert not problems, "\n".join(problems)
 
 
 @pytest.fixture

@@ -1,8 +1,12 @@
 """Operates the console as a user does: by the roles and labels of its elements."""
 
+import os
 import re
+from functools import cache
+from pathlib import Path
 from urllib.parse import quote
 
+from harness.installed import node_modules
 from harness.security import password
 from playwright.sync_api import expect
 
@@ -12,12 +16,28 @@ REPORT_VIOLATIONS = """
 document.addEventListener("securitypolicyviolation", (event) =>
     reportProblem(`CSP violation: ${event.violatedDirective} ${event.blockedURI}`));
 """
+FIND_AXE_VIOLATIONS = """async () => {
+    const { violations } = await axe.run({ preload: false, resultTypes: ["violations"] });
+    return violations.flatMap(({ id, nodes }) =>
+        nodes.slice(0, 5).map((node) => `${id}: ${node.html}: ${node.failureSummary}`));
+}"""
+SET_THEME = """(theme) => {
+    if (theme) document.documentElement.dataset.theme = theme;
+    else delete document.documentElement.dataset.theme;
+}"""
 
 expect.set_options(timeout=TIMEOUT_MS)
 
 
 def segment(name):
     return quote(name, safe="")
+
+
+@cache
+def _axe_loader():
+    """A function that defines `axe`. The content security policy would block a script element."""
+    source = node_modules(Path(__file__).with_name("axe")) / "axe-core" / "axe.min.js"
+    return f"() => {{ {source.read_text()}\n }}"
 
 
 class Console:
@@ -118,6 +138,26 @@ class Console:
         with self.page.expect_download() as download:
             self.button(f"Export as {label}").click()
         return download.value.path().read_bytes().decode()
+
+    def inspect(self, name):
+        """Checks the page with axe in both themes. CONSOLE_SCREENSHOTS keeps a picture of each.
+
+        A violation fails the test when it ends, so that one run reports those of all its pages.
+        """
+        page = self.page
+        if not page.evaluate("'axe' in window"):
+            page.evaluate(_axe_loader())
+        # Text that is still fading in has too little contrast.
+        page.emulate_media(reduced_motion="reduce")
+
+        chosen = page.locator("html").get_attribute("data-theme")
+        for theme in ("light", "dark"):
+            page.evaluate(SET_THEME, theme)
+            if directory := os.environ.get("CONSOLE_SCREENSHOTS"):
+                page.screenshot(path=Path(directory, f"{name}-{theme}.png"))
+            violations = page.evaluate(FIND_AXE_VIOLATIONS)
+            self.problems += [f"axe, {name}-{theme}: {violation}" for violation in violations]
+        page.evaluate(SET_THEME, chosen)
 
     def _check_origin(self, request):
         if not request.url.removeprefix("blob:").startswith(self._origins):

@@ -1,8 +1,5 @@
 """Visits every page and dialog. CONSOLE_SCREENSHOTS=directory keeps screenshots."""
 
-import os
-from pathlib import Path
-
 import pytest
 from harness.connect import STRING_CONVERTER
 from harness.security import SecuredCluster
@@ -41,15 +38,11 @@ PAGES = {
     "quotas": ("/quotas", "User checkout", "Create quota"),
     "no-page": ("/missing", "Page not found"),
 }
-UNLABELLED_CONTROLS = """[...document.querySelectorAll("input, select, textarea, button, a")]
-    .filter((node) => !node.labels?.length && !node.ariaLabel && !node.textContent.trim())
-    .map((node) => node.outerHTML)"""
 BACKGROUND = "getComputedStyle(document.body).backgroundColor"
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("theme", ["light", pytest.param("dark", marks=pytest.mark.long)])
-def test_every_page_renders(start_cluster, connect_worker, start_gateway, open_console, theme):
+def test_every_page_renders(start_cluster, connect_worker, start_gateway, open_console):
     cluster = start_cluster(
         SecuredCluster,
         nodes=3,
@@ -65,19 +58,17 @@ def test_every_page_renders(start_cluster, connect_worker, start_gateway, open_c
     producer = open_transaction(cluster, "checkout-1", "payments")
 
     with shop.traffic(cluster):
-        console = open_console(gateway, user=None, color_scheme=theme)
-        tour(console, theme)
+        console = open_console(gateway, user=None)
+        tour(console)
     producer.abort_transaction(60)
 
 
-def tour(console, theme):
+def tour(console):
     page = console.page
 
     def inspect(name):
-        assert page.evaluate(UNLABELLED_CONTROLS) == [], name
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), name
-        if directory := os.environ.get("CONSOLE_SCREENSHOTS"):
-            page.screenshot(path=Path(directory, theme, f"{name}.png"), animations="disabled")
+        console.inspect(name)
 
     console.open("/")
     expect(console.heading()).to_have_text("Log in")

@@ -29,15 +29,17 @@ export function ProgressBar(props: { label: string; value: number; max: number; 
 }
 
 export function Tiles({ children }: { children: ReactNode }) {
-  return <dl className="tiles">{children}</dl>;
+  return <div className="tiles">{children}</div>;
 }
 
 export function Tile(props: { label: string; value: ReactNode; note?: ReactNode; tone?: Tone }) {
   return (
     <div className="tile" role="group" aria-label={props.label}>
-      <dt>{props.label}</dt>
-      <dd className={`value ${props.tone ?? ""}`}>{props.value}</dd>
-      {props.note && <dd className="note">{props.note}</dd>}
+      <dl>
+        <dt>{props.label}</dt>
+        <dd className={`value ${props.tone ?? ""}`}>{props.value}</dd>
+        {props.note && <dd className="note">{props.note}</dd>}
+      </dl>
     </div>
   );
 }

@@ -5,6 +5,7 @@ import { useLocation } from "react-router";
 import type { SessionInfo } from "../api/generated";
 import { queryClient, SESSION_URL, useApi } from "../api/queries";
 import { SessionContext } from "../api/session";
+import { Page } from "../components/layout";
 import { ErrorState, Loading } from "../components/states";
 import { Toasts } from "../components/toasts";
 import { ErrorBoundary } from "./ErrorBoundary";
@@ -26,7 +27,14 @@ export function App() {
       queryClient.removeQueries({ predicate: (query) => query.queryKey[0] !== SESSION_URL });
   }, [needsLogin]);
 
-  if (!session) return error ? <ErrorState error={error} retry={refetch} /> : <Loading />;
+  if (!session) {
+    return (
+      <main>
+        <h1 className="visually-hidden">Millrace</h1>
+        {error ? <ErrorState error={error} retry={refetch} /> : <Loading />}
+      </main>
+    );
+  }
   if (needsLogin) return <Login session={session} />;
   return (
     <SessionContext value={session}>
@@ -38,7 +46,13 @@ export function App() {
         <main id="content" tabIndex={-1}>
           <OutageBanner />
           <ErrorBoundary key={pathname}>
-            {session.cluster_id ? <Pages /> : <ErrorState error={NO_BROKERS} retry={refetch} />}
+            {session.cluster_id ? (
+              <Pages />
+            ) : (
+              <Page title="No connection">
+                <ErrorState error={NO_BROKERS} retry={refetch} />
+              </Page>
+            )}
           </ErrorBoundary>
         </main>
       </div>
