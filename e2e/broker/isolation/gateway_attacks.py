@@ -52,6 +52,19 @@ def topic_pattern(attacker):
     )
 
 
+def topic_pages(attacker):
+    """Keeps reading the pages of its topic, and asking for what only an administrator may."""
+    topic = f"/api/topics/{attacker.topic}"
+    reads = [f"{topic}/{part}" for part in ("traffic", "groups", "settings", "moves")]
+    reads += ["/api/cluster/settings", "/api/brokers/1/settings"]
+    requests = [("GET", path) for path in reads]
+    requests += [("POST", f"{topic}/moves", {"replication_factor": 65_535})]
+    requests += [("DELETE", f"{topic}/moves")]
+
+    statuses = attacker.repeat(lambda: [attacker.rest.request(*each).status for each in requests])
+    assert statuses[:2] == [200, 200] and statuses[-4:] == [403] * 4, statuses
+
+
 def schema_pattern(attacker):
     pattern = "(?i:" + r"\p{Any}{0}" * 400 + ")"
     schema = {"allOf": [{"pattern": pattern + str(number)} for number in range(8)]}
@@ -85,6 +98,16 @@ def avro_defaults(attacker):
         )
     )
     response.assert_error(422, mentions="too much work")
+
+
+def connector_settings(attacker):
+    """Submits large connectors, which would read another tenant's topics as the worker."""
+    config = {"name": "leak", "connector.class": "FileStreamSink", "topics.regex": "alice.*"}
+    body = {"config": config | {f"padding.{number}": "x" * 100 for number in range(2000)}}
+    attacker.rest.request("GET", "/api/connect/main/plugins").assert_error(403)
+    attacker.rest.request("POST", "/api/connect/main/connectors", body).assert_error(403)
+    response = attacker.repeat(attacker.rest.request, "POST", "/api/connect/main/validate", body)
+    response.assert_error(403)
 
 
 def large_subscriptions(attacker):

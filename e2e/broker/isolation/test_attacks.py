@@ -30,6 +30,8 @@ ATTACKS = [
     broker_attacks.telemetry,
     broker_attacks.repeated_batches,
     gateway_attacks.topic_pattern,
+    gateway_attacks.topic_pages,
+    gateway_attacks.connector_settings,
     gateway_attacks.large_subscriptions,
     gateway_attacks.schema_pattern,
     gateway_attacks.avro_defaults,

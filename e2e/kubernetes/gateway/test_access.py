@@ -136,6 +136,8 @@ def test_connector_decodes_avro_and_appears_read_only_in_the_console(gateway, av
     (pod,) = gateway.namespace.list("pods", "app.kubernetes.io/instance=print")
     wait_for("the record is printed", lambda: re.search(PRINTED, gateway.namespace.output(pod)))
     eventually("the console shows it", connectors, lambda found: found == [(True, ["RUNNING"])])
+    (connect,) = gateway.service(REST, "admin").get("/api/connect")
+    assert connect["connectors"][0]["managed"]
     assert gateway.pods() == avro_sink
 
 

@@ -59,6 +59,25 @@ def test_failed_connector_is_described_and_restarted(ctl, cluster, worker, topic
     wait_until("the task runs", lambda: row(worker.tasks("broken"), id=0)["state"] == "RUNNING")
 
 
+def test_plugin_describes_and_validates_settings(ctl, worker, topic):
+    assert row(ctl.json("connector plugins FileStreamSink"), name="format", default="text")
+    config = {"name": "checked", "connector.class": "FileStreamSink", "topics": topic}
+    command = "connector validate -f -"
+    ctl.run(command, json.dumps(config))
+    assert "format: " in ctl.error_of(command, json.dumps(config | {"format": "xml"}))
+    assert "401" in ctl.error_of(f"{command} --connect-url {worker.url}", json.dumps(config))
+    assert worker.call("GET", "/connectors") == []
+
+
+def test_connector_of_the_operator_is_read_only(ctl, worker, topic):
+    config = {"connector.class": "FileStreamSink", "topics": topic}
+    worker.call("PUT", "/connectors/owned/config", config | {"millrace.managed.by": "operator"})
+    assert row(ctl.json("connector list"), name="owned", managed=True)
+    for command in ("apply owned -f - --yes", "pause owned", "delete owned --yes"):
+        assert "KafkaConnector" in ctl.error_of(f"connector {command}", json.dumps(config))
+    ctl.run("connector restart owned")
+
+
 def test_login_goes_to_another_url_only_with_an_explicit_context(ctl, worker):
     assert "401" in ctl.error_of(f"connector list --connect-url {worker.url}")
     assert ctl.json(f"connector list --connect-url {worker.url} --context admin") == []

@@ -1,5 +1,6 @@
 //! Turns the responses of Kafka Connect's REST API into statuses and settings without secrets.
 
+use crate::connector_settings::is_managed;
 use crate::secrets::{Secrets, hide_setting};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,8 @@ pub struct ConnectorStatus {
     pub tasks: Vec<TaskStatus>,
     /// The records that a native sink has yet to commit. Null if that is unknown.
     pub lag: Option<u64>,
+    /// Whether the Kubernetes operator manages the connector, which makes it read-only.
+    pub managed: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -56,6 +59,7 @@ pub fn statuses(listed: &Value) -> Vec<ConnectorStatus> {
                 trace: text("/status/connector/trace").map(hide),
                 tasks: tasks.collect(),
                 lag: connector["lag"]["records"].as_u64(),
+                managed: is_managed(&connector["info"]["config"]),
             }
         })
         .collect()

@@ -6,8 +6,11 @@
 //!
 //! - [`health`], [`diagnosis`] and [`drain`] are about brokers.
 //! - [`groups`], [`lag`] and [`offsets`] are about the positions of consumer and share groups.
-//! - [`source`] reads records, and [`outage`] explains why none arrive.
+//! - [`source`] reads records, [`filter`] selects them, and [`outage`] explains why none arrive.
+//! - [`replay`] writes stored records again, and returns dead letters to their source.
 //! - [`acls`], [`users`] and [`transactions`] manage what their names say.
+//! - [`topics`] measures traffic, and [`reassignment`] moves replicas.
+//! - [`settings`] explains settings, and [`units`] converts values such as `7d`.
 //! - [`ignored_settings`] warns about settings that have no effect.
 //! - [`rest`] calls a schema registry or Kafka Connect, for [`registry`] and [`connectors`].
 //! - [`http`] builds the HTTP clients of [`rest`] and of the services.
@@ -16,9 +19,11 @@
 //! **Invariant:** an unknown value is never reported as zero or as healthy.
 
 pub mod acls;
+pub mod connector_settings;
 pub mod connectors;
 pub mod diagnosis;
 pub mod drain;
+pub mod filter;
 pub mod groups;
 pub mod health;
 pub mod http;
@@ -26,10 +31,15 @@ pub mod ignored_settings;
 pub mod lag;
 pub mod offsets;
 pub mod outage;
+pub mod reassignment;
 pub mod registry;
+pub mod replay;
 pub mod rest;
 pub mod secrets;
+pub mod settings;
 pub mod source;
 pub mod text;
+pub mod topics;
 pub mod transactions;
+pub mod units;
 pub mod users;

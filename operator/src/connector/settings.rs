@@ -25,6 +25,8 @@ pub fn plain(spec: &KafkaConnectorSpec, name: &str) -> Settings {
         ("name", name.to_owned()),
         ("connector.class", spec.class.clone()),
         ("tasks.max", spec.tasks_max.to_string()),
+        // The console and millracectl refuse to change a connector with this mark.
+        ("millrace.managed.by", "operator".to_owned()),
     ];
     settings.extend(own.map(|(name, value)| (name.to_owned(), value)));
     settings

@@ -6,9 +6,12 @@ use crate::settings::CONNECT;
 use crate::{completion, input};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
+use millrace_admin::connector_settings::{
+    PluginSetting, check_unmanaged, prepare_new, read_validation,
+};
 use millrace_admin::connectors::{masked_config, statuses};
 use millrace_admin::rest::{Method, RestClient};
-use millrace_admin::secrets::{MASK, Secrets};
+use millrace_admin::secrets::Secrets;
 use millrace_client::properties::Properties;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
@@ -19,19 +22,17 @@ pub enum Command {
     /// List the connectors and the states of their tasks.
     #[command(alias = "ls")]
     List,
-    /// List the connector classes that the workers have.
-    Plugins,
+    /// List the connector classes that the workers have, or the settings of one class.
+    Plugins {
+        /// The class whose settings to list.
+        class: Option<String>,
+    },
     /// Show a connector's tasks, errors and settings, without secrets.
     Describe(Name),
     /// Create a connector, or replace all its settings.
-    Apply {
-        /// The settings as JSON, YAML or a .properties file, or - for standard input.
-        #[arg(short, long)]
-        file: PathBuf,
-        /// The connector. The default is the name in the file.
-        #[arg(add = completion::connectors())]
-        name: Option<String>,
-    },
+    Apply(ConfigFile),
+    /// Let the plugin check a connector's settings, and change nothing.
+    Validate(ConfigFile),
     /// Pause a connector.
     Pause(Name),
     /// Resume a connector.
@@ -49,13 +50,42 @@ pub struct Name {
     name: String,
 }
 
+#[derive(Args)]
+pub struct ConfigFile {
+    /// The settings as JSON, YAML or a .properties file, or - for standard input.
+    #[arg(short, long)]
+    file: PathBuf,
+    /// The connector. The default is the name in the file.
+    #[arg(add = completion::connectors())]
+    name: Option<String>,
+}
+
+impl ConfigFile {
+    /// Returns the connector's name and its settings.
+    fn read(self) -> Result<(String, Json)> {
+        let mut config = read_config(&self.file)?;
+        let name = self
+            .name
+            .or_else(|| config.get("name").cloned())
+            .context("the file has no name for the connector; give one as an argument")?;
+        config.insert("name".to_owned(), name.clone());
+        Ok((name, prepare_new(&config)?))
+    }
+}
+
 pub async fn run(command: Command, session: &Session) -> Result<()> {
     let connect = &mut session.settings()?.rest(&CONNECT)?;
     let (Name { name }, method, action, outcome) = match command {
         Command::List => return session.print(&list(connect).await?),
-        Command::Plugins => return session.print(&connect.get(&["connector-plugins"], &[]).await?),
+        Command::Plugins { class: Some(class) } => {
+            return describe_plugin(connect, &class, session).await;
+        }
+        Command::Plugins { class: None } => {
+            return session.print(&connect.get(&["connector-plugins"], &[]).await?);
+        }
         Command::Describe(Name { name }) => return describe(connect, &name, session).await,
-        Command::Apply { file, name } => return apply(connect, &file, name, session).await,
+        Command::Apply(file) => return apply(connect, file, session).await,
+        Command::Validate(file) => return validate(connect, file, session).await,
         // The workers carry these out after they have responded.
         Command::Pause(name) => (name, Method::PUT, Some("pause"), "pausing"),
         Command::Resume(name) => (name, Method::PUT, Some("resume"), "resuming"),
@@ -63,6 +93,9 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::Delete(name) => (name, Method::DELETE, None, "deleted"),
     };
     let config: Json = connect.get(&["connectors", &name, "config"], &[]).await?;
+    if action != Some("restart") {
+        check_unmanaged(&config)?;
+    }
     if method == Method::DELETE {
         session.confirm_on(&format!("delete connector {name}"), connect.url())?;
     }
@@ -91,6 +124,7 @@ pub(super) async fn list(connect: &mut RestClient) -> Result<Value> {
                 state: connector.state,
                 tasks: Vec::from_iter(connector.tasks.iter().map(|task| &task.state)),
                 lag: connector.lag,
+                managed: connector.managed,
                 class: connector.class,
             }
         });
@@ -113,6 +147,7 @@ async fn describe(connect: &mut RestClient, name: &str, session: &Session) -> Re
         type: connector.kind,
         state: connector.state,
         lag: connector.lag,
+        managed: connector.managed,
         tasks: Value::from_iter(tasks.map(|task| fields! { id: task.id, state: task.state })),
         config: Value::from_iter(config),
     };
@@ -131,29 +166,64 @@ async fn describe(connect: &mut RestClient, name: &str, session: &Session) -> Re
     session.output.print_or(&result, &text)
 }
 
-async fn apply(
-    connect: &mut RestClient,
-    file: &Path,
-    name: Option<String>,
-    session: &Session,
-) -> Result<()> {
-    let mut config = read_config(file)?;
-    let name = name
-        .or_else(|| config.get("name").cloned())
-        .context("the file has no name for the connector; give one as an argument")?;
-    config.insert("name".to_owned(), name.clone());
-    if let Some((setting, _)) = config.iter().find(|(_, value)| *value == MASK) {
-        bail!("{setting} has the mask that `describe` prints; put the secret in its place");
+/// Asks the plugin for its settings, and for the errors in `config`.
+async fn plugin_settings(connect: &mut RestClient, config: &Json) -> Result<Vec<PluginSetting>> {
+    let class = config["connector.class"]
+        .as_str()
+        .context("connector.class is missing; `millracectl connector plugins` lists the classes")?;
+    let path = ["connector-plugins", class, "config", "validate"];
+    let response: Json = connect
+        .call(Method::PUT, &path, &[], Some(config))
+        .await
+        .map_err(|error| anyhow!(Secrets::of(config).hide(&error.message)))?;
+    read_validation(&response, config).context("Connect's response is not a validation result")
+}
+
+async fn describe_plugin(connect: &mut RestClient, class: &str, session: &Session) -> Result<()> {
+    let settings = plugin_settings(connect, &json!({ "connector.class": class })).await?;
+    let rows = settings.into_iter().map(|setting| {
+        fields! {
+            name: setting.name,
+            type: setting.kind,
+            required: setting.required,
+            default: setting.default_value,
+            description: setting.documentation,
+        }
+    });
+    session.print(&Value::from_iter(rows))
+}
+
+async fn validate(connect: &mut RestClient, file: ConfigFile, session: &Session) -> Result<()> {
+    let (name, config) = file.read()?;
+    let mut problems = String::new();
+    for setting in plugin_settings(connect, &config).await? {
+        for error in &setting.errors {
+            problems += &format!("\n  {}: {error}", setting.name);
+        }
     }
+    ensure!(
+        problems.is_empty(),
+        "connector {name} has invalid settings:{problems}"
+    );
+    session.done("connector", &name, "validated")
+}
+
+async fn apply(connect: &mut RestClient, file: ConfigFile, session: &Session) -> Result<()> {
+    let (name, config) = file.read()?;
     let path = ["connectors", &name, "config"];
-    let config = json!(config);
+
     let names: Vec<String> = connect.get(&["connectors"], &[]).await?;
-    if names.contains(&name) && connect.get::<Json>(&path, &[]).await? != config {
-        session.confirm_on(
-            &format!("replace all settings of connector {name}"),
-            connect.url(),
-        )?;
+    if names.contains(&name) {
+        let stored: Json = connect.get(&path, &[]).await?;
+        check_unmanaged(&stored)?;
+        if stored != config {
+            session.confirm_on(
+                &format!("replace all settings of connector {name}"),
+                connect.url(),
+            )?;
+        }
     }
+
     let result = connect
         .call::<Json>(Method::PUT, &path, &[], Some(&config))
         .await;

@@ -4,7 +4,7 @@
 //! [`ConnectorDefinition`] without starting it, and lists each error under its setting.
 
 use super::{ApiError, Body, Reply, SharedState, VERSION};
-use crate::definition::ConnectorDefinition;
+use crate::definition::{COMMON_SETTINGS, ConnectorDefinition, SINK_SETTINGS, SOURCE_SETTINGS};
 use crate::settings::{Kind, Setting};
 use crate::{connectors, files};
 use axum::Json;
@@ -82,10 +82,11 @@ pub async fn validate(
                 value
             }
         });
-        json!({
-            "definition": definition_of(setting),
-            "value": value_of(setting.name, given.or(default_of(setting))),
-        })
+        let mut value = value_of(setting.name, given.or(default_of(setting)));
+        if let Kind::Choice(choices) = setting.kind {
+            value["recommended_values"] = json!(choices);
+        }
+        json!({ "definition": definition_of(setting), "value": value })
     }));
 
     let undeclared = errors
@@ -119,12 +120,20 @@ fn definition_of(setting: &Setting) -> Value {
         Kind::CountOrDefault(_) => "INT",
         Kind::Number(..) => "LONG",
     };
+
+    // A form shows the important settings first: the plugin's own, and those that it cannot lack.
+    let is_shared = [COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS]
+        .into_iter()
+        .flatten()
+        .any(|shared| shared.name == setting.name);
+    let is_important = !is_shared || setting.default.is_none() || setting.name == "topics";
+
     json!({
         "name": setting.name,
         "type": kind,
         "required": setting.default.is_none(),
         "default_value": default_of(setting),
-        "importance": if setting.default.is_none() { "HIGH" } else { "MEDIUM" },
+        "importance": if is_important { "HIGH" } else { "MEDIUM" },
         "documentation": setting.documentation,
         "group": GROUP,
         "width": "NONE",

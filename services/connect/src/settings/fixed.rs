@@ -24,6 +24,8 @@ pub const CONNECTOR: &[Setting] = &[
     ),
     Setting::fixed("errors.retry.timeout", &["-1"]),
     Setting::fixed("errors.retry.delay.max.ms", &["15000"]),
+    // The operator marks its connectors for the console and millracectl.
+    Setting::fixed("millrace.managed.by", &["operator"]),
 ];
 
 /// For a sink, Kafka's `errors.log.include.messages` logs only a bad record's position.

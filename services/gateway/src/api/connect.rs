@@ -3,14 +3,17 @@
 //!
 //! Connect does not know Kafka's users, so the gateway calls it with configured credentials. The
 //! caller needs DescribeConfigs on the Kafka cluster to read, and AlterConfigs to change anything.
+//! Creating and editing, in `connector_editor`, need more.
 
 use crate::auth::Caller;
 use crate::config::Settings;
 use crate::error::{ApiError, Result};
 use crate::http::{NoContent, PathParams, Routes, escape, read_response};
 use axum::Json;
+use axum::http::header::CONTENT_TYPE;
 use axum::http::{Method, StatusCode};
 use futures_util::{StreamExt as _, stream};
+use millrace_admin::connector_settings::check_unmanaged;
 use millrace_admin::connectors::{self, ConnectorStatus};
 use millrace_admin::secrets::Secrets;
 use millrace_client::admin::AclOperation;
@@ -19,11 +22,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 const CONCURRENT_CLUSTERS: usize = 32;
-const CONFIG_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub fn add_routes(routes: &mut Routes) {
     const CONNECTOR: &str = "/connect/{cluster}/connectors/{name}";
@@ -40,9 +41,10 @@ pub fn add_routes(routes: &mut Routes) {
     let summary = "Control a connector. The action is `pause`, `resume` or `restart`";
     routes.post(&format!("{CONNECTOR}/{{action}}"), control, summary);
     routes.delete(CONNECTOR, delete, "Delete a connector");
+    super::connector_editor::add_routes(routes);
 }
 
-struct ConnectCluster {
+pub(super) struct ConnectCluster {
     name: String,
     url: String,
     username: Option<String>,
@@ -87,7 +89,50 @@ async fn clusters(caller: &Caller, operation: AclOperation) -> Result<Vec<Connec
 }
 
 impl ConnectCluster {
-    async fn call(&self, caller: &Caller, method: Method, path: &str) -> Result<Value> {
+    /// Returns the cluster that the path names, if the caller may perform `operation` on it.
+    pub(super) async fn find(
+        caller: &Caller,
+        path: &PathParams,
+        operation: AclOperation,
+    ) -> Result<ConnectCluster> {
+        let name = path.text("cluster");
+        let cluster = clusters(caller, operation)
+            .await?
+            .into_iter()
+            .find(|cluster| cluster.name == name)
+            .ok_or_else(|| ApiError::NotFound(format!("there is no Connect cluster {name}")))?;
+        if cluster.is_read_only && !matches!(operation, AclOperation::DescribeConfigs) {
+            return Err(ApiError::Forbidden(format!("{name} is read-only")));
+        }
+        Ok(cluster)
+    }
+
+    /// Like [`Self::call`], and masks the secrets of `config` in an error.
+    pub(super) async fn call_masked(
+        &self,
+        caller: &Caller,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        config: &Value,
+    ) -> Result<Value> {
+        self.call(caller, method, path, body)
+            .await
+            .map_err(|error| error.map_message(|message| Secrets::of(config).hide(message)))
+    }
+
+    pub(super) async fn get(&self, caller: &Caller, path: &str) -> Result<Value> {
+        self.call_masked(caller, Method::GET, path, None, &Value::Null)
+            .await
+    }
+
+    async fn call(
+        &self,
+        caller: &Caller,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value> {
         let failure =
             |error| ApiError::UpstreamFailed(format!("Connect at {}: {error:#}", self.name));
         let mut request = caller
@@ -98,6 +143,12 @@ impl ConnectCluster {
         if let Some(username) = &self.username {
             request = request.basic_auth(username, self.password.as_ref());
         }
+        if let Some(body) = body {
+            request = request
+                .header(CONTENT_TYPE, "application/json")
+                .body(body.to_string());
+        }
+
         let response = request
             .send()
             .await
@@ -120,7 +171,7 @@ impl ConnectCluster {
     async fn status(self, caller: &Caller) -> ClusterStatus {
         // Apache's runtime ignores the expansion `lag`.
         let path = "/connectors?expand=status&expand=info&expand=lag";
-        let listed = self.call(caller, Method::GET, path);
+        let listed = self.call(caller, Method::GET, path, None);
         let listed = crate::outage::optional(listed).await;
         caller.work(move || self.summarize(listed)).await
     }
@@ -143,47 +194,41 @@ async fn list(caller: Caller) -> Result<Json<Vec<ClusterStatus>>> {
     Ok(Json(statuses.buffered(CONCURRENT_CLUSTERS).collect().await))
 }
 
-/// Sends a request about the connector that the path names.
-async fn call_connector(
+/// Escapes the name of a connector or a class for a URL, in which an empty segment, `.` and `..`
+/// would select another path.
+pub(super) fn segment(name: &str) -> Result<String> {
+    if matches!(name, "" | "." | "..") {
+        return Err(ApiError::NotFound(format!(
+            "no connector or class has the name {name:?}"
+        )));
+    }
+    Ok(escape(name).to_string())
+}
+
+/// Sends a request that changes the connector that the path names.
+async fn change_connector(
     caller: &Caller,
     path: &PathParams,
     method: Method,
     suffix: &str,
 ) -> Result<Value> {
-    let operation = match method {
-        Method::GET => AclOperation::DescribeConfigs,
-        _ => AclOperation::AlterConfigs,
-    };
-    let cluster_name = path.text("cluster");
-    let name = path.text("name");
-    let cluster = clusters(caller, operation)
-        .await?
-        .into_iter()
-        .find(|cluster| cluster.name == cluster_name);
-    let unknown = || ApiError::NotFound(format!("{cluster_name} has no connector {name}"));
-    // In a URL, the segments `.` and `..` would select another path than this connector's.
-    let cluster = cluster
-        .filter(|_| !matches!(name, "." | ".."))
-        .ok_or_else(unknown)?;
-    if cluster.is_read_only && method != Method::GET {
-        return Err(ApiError::Forbidden(format!("{cluster_name} is read-only")));
+    let cluster = ConnectCluster::find(caller, path, AclOperation::AlterConfigs).await?;
+    let url = format!("/connectors/{}", segment(path.text("name"))?);
+    let config = cluster.get(caller, &format!("{url}/config")).await?;
+
+    // A restart changes nothing that a KafkaConnector declares.
+    if path.text("action") != "restart" {
+        check_unmanaged(&config)?;
     }
-    let path = |suffix| format!("/connectors/{}{suffix}", escape(name));
-    let error = match cluster.call(caller, method, &path(suffix)).await {
-        Ok(response) => return Ok(response),
-        Err(error) => error,
-    };
-    let config_path = path("/config");
-    let config = tokio::time::timeout(
-        CONFIG_TIMEOUT,
-        cluster.call(caller, Method::GET, &config_path),
-    );
-    let secrets = Secrets::of(&config.await.ok().and_then(Result::ok).unwrap_or_default());
-    Err(error.map_message(|message| secrets.hide(message)))
+    cluster
+        .call_masked(caller, method, &format!("{url}{suffix}"), None, &config)
+        .await
 }
 
 async fn get_config(caller: Caller, path: PathParams) -> Result<Json<BTreeMap<String, String>>> {
-    let config = call_connector(&caller, &path, Method::GET, "/config").await?;
+    let cluster = ConnectCluster::find(&caller, &path, AclOperation::DescribeConfigs).await?;
+    let url = format!("/connectors/{}/config", segment(path.text("name"))?);
+    let config = cluster.get(&caller, &url).await?;
     Ok(Json(connectors::masked_config(&config)))
 }
 
@@ -199,11 +244,11 @@ async fn control(caller: Caller, path: PathParams) -> Result<NoContent> {
             ));
         }
     };
-    call_connector(&caller, &path, method, suffix).await?;
+    change_connector(&caller, &path, method, suffix).await?;
     Ok(NoContent)
 }
 
 async fn delete(caller: Caller, path: PathParams) -> Result<NoContent> {
-    call_connector(&caller, &path, Method::DELETE, "").await?;
+    change_connector(&caller, &path, Method::DELETE, "").await?;
     Ok(NoContent)
 }

@@ -7,14 +7,19 @@
 
 mod cluster;
 mod connect;
+mod connector_editor;
+mod example;
 mod groups;
 mod health;
 mod holders;
 mod mirror;
+mod moves;
 mod produce;
 mod records;
+mod replay;
 mod security;
 mod session;
+mod settings;
 mod topics;
 mod transactions;
 
@@ -29,6 +34,8 @@ pub fn add_routes(routes: &mut Routes) {
     health::add_routes(routes);
     cluster::add_routes(routes);
     topics::add_routes(routes);
+    moves::add_routes(routes);
+    settings::add_routes(routes);
     groups::add_routes(routes);
     transactions::add_routes(routes);
     security::add_routes(routes);

@@ -6,6 +6,7 @@
 
 use crate::Gateway;
 use crate::auth::{Credentials, Login, ReadOnlyCaller};
+use crate::config::ConsoleLink;
 use crate::error::{ApiError, Result};
 use crate::http::{
     Input, NoContent, Operation, RequestContext, Routes, parse_json, read_body, require_json,
@@ -41,6 +42,10 @@ struct SessionInfo {
     cluster_id: Option<String>,
     version: &'static str,
     schema_registry: bool,
+    console_name: Option<String>,
+    console_color: Option<String>,
+    /// Empty before logging in.
+    console_links: Vec<ConsoleLink>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -85,6 +90,12 @@ async fn describe(
         let unnamed = || config.requires_login.then(|| "unnamed user".to_owned());
         session.credentials.display_name().or_else(unnamed)
     };
+    let console_links = if session.is_some() || !config.requires_login {
+        config.console.links.clone()
+    } else {
+        Vec::new()
+    };
+
     Ok(Json(SessionInfo {
         user: session.as_ref().and_then(user),
         login_required: config.requires_login,
@@ -94,6 +105,9 @@ async fn describe(
         cluster_id: session.map(|session| session.cluster_id.clone()),
         version: env!("CARGO_PKG_VERSION"),
         schema_registry: gateway.registry.is_some(),
+        console_name: config.console.name.clone(),
+        console_color: config.console.color.clone(),
+        console_links,
     }))
 }
 

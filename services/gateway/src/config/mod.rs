@@ -4,8 +4,10 @@
 //! must not contain an identity, because each caller brings its own. `kafkastore.*` adds the
 //! identity with which the schema registry reads and writes its topic.
 
+mod console;
 mod table;
 
+pub(crate) use console::{ConsoleIdentity, ConsoleLink};
 pub use table::SETTINGS;
 pub(crate) use table::Settings;
 
@@ -48,6 +50,7 @@ pub struct Config {
     pub(crate) is_read_only: bool,
     pub(crate) is_console_read_only: bool,
     pub(crate) console_directory: Option<PathBuf>,
+    pub(crate) console: ConsoleIdentity,
     pub(crate) session_secret: Option<Password>,
     pub(crate) oidc: Option<OidcConfig>,
     pub(crate) scrape_urls: Vec<Url>,
@@ -114,6 +117,7 @@ impl Config {
             is_read_only: values.boolean("read.only"),
             is_console_read_only: values.boolean("console.read.only"),
             console_directory: values.optional("console.directory").map(PathBuf::from),
+            console: ConsoleIdentity::new(values)?,
             session_secret: session_secret.map(|secret| Password(secret.to_owned())),
             oidc: oidc_config(&settings)?,
             scrape_urls: urls(&settings, "broker.metrics.urls")?,
@@ -259,6 +263,26 @@ mod tests {
         for setting in ["scans.max=0", "kafkastore.topic.replication.factor=32768"] {
             assert!(error(setting).contains("expected a number from 1 to"));
         }
+    }
+
+    #[test]
+    fn console_link_carries_no_credentials_or_script() {
+        assert_eq!(error("console.links=EU 1=https://a, b = http://b:1/ui"), "");
+        for link in [
+            "a=http://u:hunter2@a",
+            "a=http://a?t=hunter2",
+            "a=javascript:1",
+            "http://a",
+        ] {
+            let message = error(&format!("console.links={link}"));
+            assert!(message.contains("entry 1") && !message.contains("hunter2"));
+        }
+    }
+
+    #[test]
+    fn console_color_is_hexadecimal() {
+        assert_eq!(error("console.color=#D9480f"), "");
+        assert!(error("console.color=url(x)").contains("such as #d9480f"));
     }
 
     #[test]

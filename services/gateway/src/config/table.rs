@@ -43,6 +43,10 @@ pub const SETTINGS: &[Setting] = &[
      "The `listeners` URLs of all replicas. A host name stands for all of its addresses."),
     flag("read.only", "Rejects every request that would change something."),
     flag("console.read.only", "Like `read.only`, but only for the console."),
+    text("console.name", "", "The cluster's name in the console. The login page also shows it."),
+    text("console.color", "", "A color that marks every page of the console, such as `#d9480f`."),
+    text("console.links", "",
+     "The consoles of other clusters, as `NAME=URL` entries separated by commas."),
     text("console.directory", "", "Serves the console from this directory, for development."),
     text("session.secret", "",
      "Encrypts session cookies. At least 32 characters, and the same on all replicas. By default \

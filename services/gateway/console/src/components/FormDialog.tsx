@@ -15,6 +15,8 @@ type Props = {
   submitLabel: string;
   /** Makes the change, and returns a message for the user. */
   submit: (values: FormValues) => Promise<string>;
+  /** Adds a button that checks the form and changes nothing. Returns a message for the user. */
+  validate?: () => Promise<string>;
   onSuccess?: () => void;
   canSubmit?: boolean;
   isDestructive?: boolean;
@@ -28,7 +30,9 @@ export function FormDialog({ title, canSubmit = true, ...props }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   const close = () => dialog.current?.close();
+  const check = useMutation({ mutationFn: props.validate, gcTime: 0 });
   const change = useMutation({
+    onMutate: () => check.reset(),
     mutationFn: props.submit,
     onSuccess: (message) => {
       close();
@@ -54,7 +58,10 @@ export function FormDialog({ title, canSubmit = true, ...props }: Props) {
       aria-labelledby={titleId}
       onClose={use(CloseDialog)}
     >
-      <form onSubmit={(event) => change.mutate(submitted(event))}>
+      <form
+        onChange={() => check.isIdle || check.reset()}
+        onSubmit={(event) => change.mutate(submitted(event))}
+      >
         <header>
           <h2 id={titleId}>{title}</h2>
           <button type="button" className="icon-button" aria-label="Close" onClick={close}>
@@ -68,11 +75,26 @@ export function FormDialog({ title, canSubmit = true, ...props }: Props) {
             {change.error.message}
           </Notice>
         )}
+        {check.error && <Notice tone="bad">{check.error.message}</Notice>}
+        {check.data && <Notice tone="good">{check.data}</Notice>}
         <footer>
           <button type="button" className="button" onClick={close}>
             Cancel
           </button>
           {props.extraButton}
+          {props.validate && (
+            <button
+              type="button"
+              className="button"
+              disabled={!canSubmit || check.isPending || change.isPending}
+              onClick={() => {
+                change.reset();
+                check.mutate();
+              }}
+            >
+              Validate
+            </button>
+          )}
           <button
             className={`button ${props.isDestructive ? "destructive" : "primary"}`}
             disabled={!canSubmit || change.isPending}

@@ -1,8 +1,9 @@
 // The structure that all pages share: a header, cards and tabs.
 
 import { ChevronRight } from "lucide-react";
-import type { ReactNode } from "react";
+import { type ReactNode, use } from "react";
 import { Link } from "react-router";
+import { SessionContext } from "../api/session";
 import { useParameter } from "../lib/url";
 
 type PageProps = {
@@ -14,9 +15,10 @@ type PageProps = {
 };
 
 export function Page({ title, description, parent, actions, children }: PageProps) {
+  const consoleName = use(SessionContext)?.console_name ?? "Millrace";
   return (
     <div className="page">
-      <title>{`${title} · Millrace`}</title>
+      <title>{`${title} · ${consoleName}`}</title>
       <header>
         <div>
           {parent && (

@@ -21,8 +21,8 @@ export function Login({ session }: { session: SessionInfo }) {
   const returnTo = oidcError ? import.meta.env.BASE_URL : location.pathname + location.search;
   return (
     <main className="login">
-      <title>Log in · Millrace</title>
-      <Brand />
+      <title>{`Log in · ${session.console_name ?? "Millrace"}`}</title>
+      <Brand session={session} />
       <div className="card">
         <h1>Log in</h1>
         <p className="muted">Your Kafka ACLs decide what you can see and change.</p>

@@ -1,6 +1,7 @@
 import {
   ArrowLeftRight,
   Braces,
+  ExternalLink,
   Gauge,
   Layers,
   LayoutDashboard,
@@ -26,7 +27,7 @@ export function Sidebar() {
   const session = useSession();
   return (
     <aside className="sidebar">
-      <Brand />
+      <Brand session={session} />
       <nav aria-label="Main">
         <Item to="/" icon={LayoutDashboard} label="Overview" />
         <Item to="/brokers" icon={Server} label="Brokers" />
@@ -41,6 +42,7 @@ export function Sidebar() {
         <Item to="/acls" icon={ShieldCheck} label="ACLs" />
         <Item to="/quotas" icon={Gauge} label="Quotas" />
       </nav>
+      <OtherClusters />
       <footer>
         {session.read_only && (
           <p className="read-only">
@@ -56,7 +58,11 @@ export function Sidebar() {
             <SunMoon />
           </button>
           {session.user !== null && (
-            <button aria-label="Log out" title="Log out" onClick={logOut}>
+            <button
+              aria-label="Log out"
+              title="Log out"
+              onClick={() => logOut(import.meta.env.BASE_URL)}
+            >
               <LogOut />
             </button>
           )}
@@ -74,9 +80,36 @@ function Item({ to, icon: Icon, label }: { to: string; icon: LucideIcon; label: 
   );
 }
 
-function logOut() {
+function OtherClusters() {
+  const { console_links, login_required } = useSession();
+  // Leaving out this console lets all clusters use the same list.
+  const links = console_links.filter(({ url }) => new URL(url).origin !== location.origin);
+  if (!links.length) return null;
+
+  // A browser sends cookies to every port of a host, so the session must end before such a visit.
+  const sharesCookie = (url: string) =>
+    login_required && new URL(url).hostname === location.hostname;
+  return (
+    <nav className="other-clusters" aria-label="Other clusters">
+      <p className="nav-heading">Other clusters</p>
+      {links.map(({ name, url }) =>
+        sharesCookie(url) ? (
+          <button key={url} title={`Log out, and open ${url}`} onClick={() => logOut(url)}>
+            <LogOut /> {name}
+          </button>
+        ) : (
+          <a key={url} href={url} rel="noreferrer">
+            <ExternalLink /> {name}
+          </a>
+        ),
+      )}
+    </nav>
+  );
+}
+
+function logOut(nextUrl: string) {
   request("DELETE", SESSION_URL).then(
-    () => location.assign(import.meta.env.BASE_URL),
+    () => location.assign(nextUrl),
     (error: Error) => toast(error.message, "bad"),
   );
 }

@@ -1,16 +1,21 @@
 import { useMutation } from "@tanstack/react-query";
-import { Pause, Play, RotateCw, Trash2 } from "lucide-react";
+import { Pause, Pencil, Play, RotateCw, Trash2 } from "lucide-react";
 import { useNavigate } from "react-router";
 import type { ClusterStatus, ConnectorStatus } from "../../api/generated";
 import { request } from "../../api/http";
-import { refreshAfterChange } from "../../api/queries";
+import { refreshAfterChange, useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { FormDialog } from "../../components/FormDialog";
 import { toast } from "../../components/toasts";
+import { ConnectorDialog } from "./ConnectorDialog";
+import type { Config } from "./draft";
+import { readOnlyReason } from "./status";
 
 type Props = { url: string; cluster: ClusterStatus; connector: ConnectorStatus };
 
-export function ConnectorActions({ url, cluster, connector: { name, state } }: Props) {
+export function ConnectorActions({ url, cluster, connector }: Props) {
+  const { name, state } = connector;
+  const config = useApi<Config>(`${url}/config`);
   const navigate = useNavigate();
   const { mutate } = useMutation({
     mutationFn: (action: string) => request("POST", `${url}/${action}`),
@@ -18,7 +23,7 @@ export function ConnectorActions({ url, cluster, connector: { name, state } }: P
     onError: (error) => toast(error.message, "bad"),
     onSettled: refreshAfterChange,
   });
-  const disabledReason = cluster.read_only && "This Connect cluster is read-only in the console.";
+  const disabledReason = readOnlyReason(cluster, connector);
   const isPaused = state === "PAUSED" || state === "STOPPED";
   return (
     <>
@@ -43,7 +48,7 @@ export function ConnectorActions({ url, cluster, connector: { name, state } }: P
       <ChangeButton
         icon={RotateCw}
         label="Restart"
-        disabledReason={disabledReason}
+        disabledReason={cluster.read_only && disabledReason}
         onClick={() => mutate("restart")}
       />
       <ChangeButton
@@ -52,6 +57,14 @@ export function ConnectorActions({ url, cluster, connector: { name, state } }: P
         disabledReason={disabledReason}
         onClick={() => mutate(isPaused ? "resume" : "pause")}
       />
+      <ChangeButton
+        kind="primary"
+        icon={Pencil}
+        label="Edit connector"
+        disabledReason={disabledReason || (!config.data && "The settings are not loaded.")}
+      >
+        <ConnectorDialog clusters={[cluster.name]} stored={config.data} />
+      </ChangeButton>
     </>
   );
 }

@@ -4,12 +4,12 @@ import { path } from "../../api/http";
 import { Code } from "../../components/Code";
 import { StateBadge, Tile, Tiles } from "../../components/indicators";
 import { Card, Page } from "../../components/layout";
-import { Empty, Loaded } from "../../components/states";
+import { Empty, Loaded, Notice } from "../../components/states";
 import { Table } from "../../components/Table";
 import { UNKNOWN, words } from "../../lib/format";
 import { useSegment } from "../../lib/url";
 import { ConnectorActions } from "./ConnectorActions";
-import { lagText, overallState, runningTasks } from "./status";
+import { lagText, overallState, readOnlyReason, runningTasks } from "./status";
 
 export function ConnectorPage() {
   const [clusterName, name] = [useSegment(1), useSegment(2)];
@@ -17,6 +17,7 @@ export function ConnectorPage() {
   const clusters = useApi<ClusterStatus[]>("/api/connect");
   const cluster = clusters.data?.find((cluster) => cluster.name === clusterName);
   const connector = cluster?.connectors.find((connector) => connector.name === name);
+  const notice = cluster && connector && readOnlyReason(cluster, connector);
   return (
     <Page
       title={name}
@@ -31,6 +32,7 @@ export function ConnectorPage() {
         {() =>
           connector ? (
             <>
+              {notice && <Notice tone="info">{notice}</Notice>}
               <Tiles>
                 <Tile label="State" value={<StateBadge state={overallState(connector)} />} />
                 <Tile label="Type" value={words(connector.type ?? UNKNOWN)} />

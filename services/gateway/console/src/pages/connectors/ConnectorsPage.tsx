@@ -1,18 +1,26 @@
+import { Plus } from "lucide-react";
 import { Link } from "react-router";
 import type { ClusterStatus, ConnectorStatus } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
-import { StateBadge } from "../../components/indicators";
+import { ChangeButton } from "../../components/ChangeButton";
+import { Badge, StateBadge } from "../../components/indicators";
 import { Card, Page } from "../../components/layout";
 import { Empty, Loaded, Notice } from "../../components/states";
 import { type Column, Table } from "../../components/Table";
+import { ConnectorDialog } from "./ConnectorDialog";
 import { lagText, overallState, retryCause, runningTasks } from "./status";
 
 const COLUMNS: Column<ConnectorStatus & { cluster: string }>[] = [
   {
     title: "Connector",
     value: (connector) => connector.name,
-    render: ({ cluster, name }) => <Link to={path`/connectors/${cluster}/${name}`}>{name}</Link>,
+    render: ({ cluster, name, managed }) => (
+      <span className="inline">
+        <Link to={path`/connectors/${cluster}/${name}`}>{name}</Link>
+        {managed && <Badge>Managed by the operator</Badge>}
+      </span>
+    ),
   },
   {
     title: "State",
@@ -29,8 +37,23 @@ const COLUMNS: Column<ConnectorStatus & { cluster: string }>[] = [
 
 export function ConnectorsPage() {
   const clusters = useApi<ClusterStatus[]>("/api/connect");
+  const writable = (clusters.data ?? []).filter((cluster) => !cluster.read_only && !cluster.error);
   return (
-    <Page title="Connectors">
+    <Page
+      title="Connectors"
+      actions={
+        <ChangeButton
+          kind="primary"
+          icon={Plus}
+          label="Create connector"
+          disabledReason={
+            !writable.length && "No Connect cluster accepts changes from the console."
+          }
+        >
+          <ConnectorDialog clusters={writable.map((cluster) => cluster.name)} />
+        </ChangeButton>
+      }
+    >
       <Loaded query={clusters}>{(data) => <ConnectorList clusters={data} />}</Loaded>
     </Page>
   );

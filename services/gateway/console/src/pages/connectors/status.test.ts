@@ -4,7 +4,16 @@ import { lagText, overallState, retryCause } from "./status";
 
 function sink(...states: string[]): ConnectorStatus {
   const tasks = states.map((state, id) => ({ id, state, trace: `Retrying: cause ${id}` }));
-  return { name: "a", class: null, type: "sink", state: "RUNNING", trace: null, lag: null, tasks };
+  return {
+    name: "a",
+    class: null,
+    type: "sink",
+    state: "RUNNING",
+    trace: null,
+    lag: null,
+    managed: false,
+    tasks,
+  };
 }
 
 test("a connector is running only if all of its tasks are", () => {

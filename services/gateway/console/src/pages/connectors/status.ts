@@ -1,6 +1,6 @@
 // Summarizes a connector's status from the states of its tasks.
 
-import type { ConnectorStatus } from "../../api/generated";
+import type { ClusterStatus, ConnectorStatus } from "../../api/generated";
 import { count, UNKNOWN } from "../../lib/format";
 
 export function runningTasks({ tasks }: ConnectorStatus) {
@@ -25,4 +25,12 @@ export function retryCause({ tasks }: ConnectorStatus) {
 export function lagText({ type, lag }: ConnectorStatus) {
   if (type === "source") return UNKNOWN;
   return lag === null ? "Unknown" : count(lag);
+}
+
+/** The reason why the console cannot change a connector, or false if it can. */
+export function readOnlyReason(cluster: ClusterStatus, { managed }: ConnectorStatus) {
+  if (managed) {
+    return "The operator manages this connector, so it is read-only. Edit its KafkaConnector.";
+  }
+  return cluster.read_only && "This Connect cluster is read-only in the console.";
 }

@@ -31,7 +31,7 @@ export function RecordDetails({ topic, record, onCopy }: Props) {
         {record.error && <Notice tone="warn">{record.error}</Notice>}
         <PayloadView label="Key" payload={record.key} topic={topic} />
         <section>
-          <h3>Headers</h3>
+          <h2>Headers</h2>
           {headers.length === 0 && !record.error && <em className="muted">none</em>}
           <dl>
             {headers.map(({ name, value }, index) => (
@@ -71,7 +71,7 @@ function PayloadView({ label, payload, topic }: PayloadProps) {
   return (
     <section>
       <div className="inline">
-        <h3>{label}</h3>
+        <h2>{label}</h2>
         {payload && <EncodingBadge payload={payload} />}
         {payload && <span className="muted">{bytes(payload.size_bytes)}</span>}
         {payload?.message_type && <code>{payload.message_type}</code>}
