@@ -21,6 +21,7 @@ mod records;
 mod reference;
 mod session;
 mod settings;
+mod spellings;
 
 use clap::{Parser, Subcommand};
 use commands::*;
@@ -48,6 +49,8 @@ enum Command {
     Produce(records::produce::Options),
     /// Print a topic's records, decoded with their schemas.
     Consume(records::consume::Options),
+    /// Write records again: to a topic, or back to the source of each dead letter.
+    Replay(records::replay::Options),
     /// Show the lag of consumer groups and share groups, and reset their offsets.
     #[command(subcommand, alias = "groups")]
     Group(group::Command),
@@ -69,10 +72,10 @@ enum Command {
     /// Inspect transactions, and end those that block consumers.
     #[command(subcommand, alias = "transactions")]
     Transaction(transaction::Command),
-    /// List, describe, drain and remove brokers.
+    /// List, describe, configure, drain and remove brokers.
     #[command(subcommand, alias = "brokers")]
     Broker(broker::Command),
-    /// Check the cluster as a whole.
+    /// Check the cluster as a whole, and change its settings.
     #[command(subcommand)]
     Cluster(cluster::Command),
     /// Copy topics from another cluster to this one with the same offsets, and switch over.
@@ -97,6 +100,7 @@ async fn dispatch(command: Command, session: &Session) -> anyhow::Result<()> {
         Command::Topic(command) => topic::run(command, session).await,
         Command::Produce(options) => records::produce::run(options, session).await,
         Command::Consume(options) => records::consume::run(options, session).await,
+        Command::Replay(options) => records::replay::run(options, session).await,
         Command::Group(command) => group::run(command, session).await,
         Command::Schema(command) => schema::run(command, session).await,
         Command::Connector(command) => connector::run(command, session).await,
@@ -116,7 +120,8 @@ async fn dispatch(command: Command, session: &Session) -> anyhow::Result<()> {
 }
 
 fn run() -> anyhow::Result<()> {
-    let Cli { command, session } = Cli::parse();
+    let Cli { command, session } =
+        Cli::try_parse().unwrap_or_else(|error| spellings::exit_with_tip(&error));
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if matches!(command, Command::Mirror(mirror::Command::Run(_))) {
         // The copier is a service. It must not seem alive after one of its tasks has panicked.

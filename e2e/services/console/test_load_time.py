@@ -11,11 +11,20 @@ from harness.clients import TIMEOUT_S
 from harness.security import SecuredCluster
 
 BATCH = 250
+# The work for a page must not grow with the number of topics.
+MAX_ELEMENTS = 3000
+MAX_REQUESTS = 30
 # The path of each page, and a text that shows that its data has arrived.
 PAGES = {
     "/topics": "{count:,} in total",
     "/": "Brokers up",
     "/topics/topic-7": "No records found",
+    "/topics?q=topic-7&sort=-name": "topic-7",
+    "/topics/topic-7?tab=partitions": "Partition 0",
+    "/topics/topic-7?tab=usage": "15 minutes",
+    "/topics/topic-7?tab=acls": "No ACLs",
+    "/topics/topic-7?tab=settings": "cleanup.policy",
+    "/brokers?tab=settings": "Built-in default",
 }
 # Resolves to the milliseconds from the start of the navigation to the frame that has the text.
 TIME_UNTIL_TEXT = """(text) => new Promise(function check(resolve) {
@@ -40,5 +49,8 @@ def test_load_time_with_many_topics(start_cluster, start_gateway, open_console, 
         for _ in range(rounds):
             console.open(path)
             times_ms.append(console.page.evaluate(TIME_UNTIL_TEXT, text.format(count=count)))
+            assert console.page.locator("*").count() < MAX_ELEMENTS, path
+            requests = console.page.evaluate("performance.getEntriesByType('resource').length")
+            assert requests < MAX_REQUESTS, path
         median, slowest = statistics.median(times_ms), max(times_ms)
         print(f"\n{path} with {count} topics: median {median:.0f} ms, slowest {slowest:.0f} ms")

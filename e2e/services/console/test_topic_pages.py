@@ -23,7 +23,7 @@ def topics(admin):
 def test_topic_is_created_with_its_settings(console, admin, name):
     console.open(f"/topics?q={name}")
     fields = {"Name": name, "Partitions": 3, "Retention": ["1 day"]}
-    console.change("Create topic", "Create", fields | {"Other settings": "max.message.bytes=2048"})
+    console.change("Create topic", "Create", fields | {"Other settings": "max.message.bytes=2KiB"})
 
     expect(console.column("topics", "Partitions")).to_have_text(["3"])
     assert setting(admin, name, "retention.ms") == "86400000"
@@ -39,11 +39,15 @@ def test_setting_is_edited_and_reset(console, admin, topic):
     console.link("Settings").click()
     console.attempt("Edit cleanup.policy", "Save", {"Value": "shred"})
     console.expect_error("cleanup.policy")
+    expect(console.dialog).to_contain_text("How old records are removed")
+    console.inspect("edit-setting")
     console.button("Cancel").click()
 
     console.fill({"Filter settings": "retention.ms"})
-    console.change("Edit retention.ms", "Save", {"Value": 7_200_000})
-    expect(console.rows("settings", re.compile("^retention.ms"))).to_contain_text("7200000 (2 h)")
+    console.change("Edit retention.ms", "Save", {"Value": "2h"})
+    expect(console.rows("settings", re.compile("^retention.ms"))).to_contain_text("7200000 (2h)")
+    expect(console.rows("settings", re.compile("^retention.ms"))).to_contain_text("7d")
+    console.inspect("topic-settings")
     assert setting(admin, topic, "retention.ms") == "7200000"
 
     console.change("Reset retention.ms", "Reset")
@@ -112,10 +116,11 @@ def test_url_holds_the_filter_order_and_page(console, admin):
 
 def test_internal_topics_are_hidden_by_default(console, cluster, topic):
     commit(cluster, topic, topic, 0)
-    console.open("/topics?q=__consumer_offsets")
-    expect(console.main).to_contain_text("No topics match the filter")
+    console.open("/topics?sort=name")
+    expect(console.column("topics", "Name").first).to_have_text(re.compile("^[^_]"))
     console.fill({"Show internal topics": True})
     expect(console.link("__consumer_offsets")).to_be_visible()
+    expect(console.link("_schemas")).to_be_visible()
 
 
 def test_dialog_works_with_the_keyboard_alone(console, admin, name):

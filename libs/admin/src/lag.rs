@@ -147,6 +147,21 @@ impl GroupProgress {
             .chain(assigned)
     }
 
+    /// Drops the offsets and members that do not concern `topic`.
+    pub fn retain_topic(&mut self, topic: &str) {
+        self.committed.retain(|tp, _| &*tp.topic == topic);
+        self.share_offsets.retain(|tp, _| &*tp.topic == topic);
+        self.members.retain_mut(|member| {
+            member.assignment.retain(|tp| &*tp.topic == topic);
+            !member.assignment.is_empty()
+        });
+    }
+
+    /// Returns whether the group has neither an offset nor an assignment.
+    pub fn is_empty(&self) -> bool {
+        self.partitions().next().is_none()
+    }
+
     /// Returns the topics that have a commit or are assigned to a member.
     pub fn topics(&self) -> BTreeSet<Arc<str>> {
         self.partitions().map(|tp| tp.topic.clone()).collect()

@@ -1,11 +1,10 @@
 //! Decides the next action for a topic by comparing its desired and actual state.
 
-use super::placement;
 use crate::api::KafkaTopic;
 use crate::clients::BrokerRacks;
 use crate::dependent::Outcome;
 use crate::kafka_settings::{self, Properties};
-use millrace_client::admin::{AlterConfig, NewTopic};
+use millrace_client::admin::{AlterConfig, NewTopic, placement};
 use millrace_client::wire::mirror::MIRROR_SETTING;
 use millrace_mirror::COPIED_SETTINGS;
 use millrace_settings::table;
@@ -272,8 +271,12 @@ fn update(
                 TopicAction::Idle
             });
     }
-    match placement::with_replication_factor(&state.partitions, available.brokers, desired_replicas)
-    {
+    match placement::with_replication_factor(
+        &state.partitions,
+        available.brokers,
+        &[],
+        desired_replicas,
+    ) {
         Some(partitions) => TopicAction::Reassign(partitions),
         None => available
             .check_capacity(Some(replicas), rejections)

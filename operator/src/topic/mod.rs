@@ -1,6 +1,6 @@
 //! The KafkaTopic controller, which manages topics through the Kafka protocol.
 //!
-//! - `decide.rs` and `placement.rs` decide what to do, without I/O.
+//! - `decide.rs` decides what to do, without I/O.
 //! - `kafka.rs` sends the requests to the cluster, and `creation.rs` batches those for new topics.
 //! - `ownership.rs` tells created topics from those that would have to be adopted.
 //! - `reconcile.rs` reconciles one topic, and `finalize.rs` handles the deletion of its object.
@@ -14,7 +14,6 @@ mod decide;
 mod finalize;
 mod kafka;
 mod ownership;
-mod placement;
 mod reconcile;
 mod status;
 

@@ -321,7 +321,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
     session.print(&rows(&acls))
 }
 
-fn rows(acls: &[AclBinding]) -> Value {
+pub(super) fn rows(acls: &[AclBinding]) -> Value {
     Value::from_iter(acls.iter().map(|AclBinding { pattern, entry }| {
         fields! {
             principal: entry.principal,

@@ -1,16 +1,17 @@
 //! `millracectl broker`. The commands that change a broker's state need Millrace's balancer.
 
-use super::{Gaps, settings_of};
+use super::{Gaps, configs, settings_of};
 use crate::output::{self, Value, fields};
 use crate::session::Session;
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
 use millrace_admin::drain;
-use millrace_client::Client;
-use millrace_client::admin::{BrokerState, ConfigResource, ResourceType};
+use millrace_admin::settings::broker_resource;
+use millrace_client::admin::BrokerState;
 use millrace_client::health::{BrokerStatus, Health, QuorumState};
 use millrace_client::wire::ErrorCode;
+use millrace_client::{Broker, Client};
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 
@@ -26,6 +27,20 @@ pub enum Command {
         /// Include the settings that have their default value.
         #[arg(short, long)]
         all: bool,
+    },
+    /// Show a broker's settings with their descriptions, units and built-in defaults.
+    Settings {
+        /// The broker's ID.
+        id: i32,
+        #[command(flatten)]
+        search: configs::Search,
+    },
+    /// Change a broker's settings while it runs.
+    Alter {
+        /// The broker's ID.
+        id: i32,
+        #[command(flatten)]
+        changes: configs::Changes,
     },
     /// Assign no new replicas to brokers (Millrace only).
     Cordon(Brokers),
@@ -64,6 +79,14 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::List => session.print(&list(kafka, health, &mut gaps).await?)?,
         Command::Describe { id, all } => {
             session.print(&describe(kafka, health, id, all, &mut gaps).await?)?
+        }
+        Command::Settings { id, search } => {
+            find_reachable(health, id)?;
+            configs::show(kafka, &broker_resource(Some(id)), search, session).await?;
+        }
+        Command::Alter { id, changes } => {
+            find_reachable(health, id)?;
+            configs::alter_brokers(kafka, Some(id), changes, session).await?;
         }
         Command::Cordon(Brokers { ids }) => {
             for node in kafka.describe_balancer(false).await?.nodes {
@@ -189,6 +212,15 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
     Ok(rows.collect())
 }
 
+fn find_reachable(health: &Health, id: i32) -> Result<&Broker> {
+    let (broker, _) = health
+        .brokers
+        .get(&id)
+        .with_context(|| format!("broker {id} does not exist"))?;
+    ensure!(!health.is_unreachable(id), "broker {id} is unreachable");
+    Ok(broker)
+}
+
 pub(super) async fn describe(
     kafka: &Client,
     health: &Health,
@@ -196,11 +228,7 @@ pub(super) async fn describe(
     includes_defaults: bool,
     gaps: &mut Gaps,
 ) -> Result<Value> {
-    let (broker, _) = health
-        .brokers
-        .get(&id)
-        .with_context(|| format!("broker {id} does not exist"))?;
-    ensure!(!health.is_unreachable(id), "broker {id} is unreachable");
+    let broker = find_reachable(health, id)?;
 
     let disks = kafka.describe_log_dirs(id).await.map(|dirs| {
         Value::from_iter(dirs.iter().map(|dir| {
@@ -218,10 +246,7 @@ pub(super) async fn describe(
         }))
     });
 
-    let resource = ConfigResource {
-        kind: ResourceType::Broker,
-        name: id.to_string(),
-    };
+    let resource = broker_resource(Some(id));
     let settings = settings_of(kafka, &resource, includes_defaults).await;
 
     Ok(fields! {

@@ -1,10 +1,12 @@
 //! `millracectl cluster`.
 
+use super::configs;
 use crate::output::{self, Value, fields};
 use crate::session::Session;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
 use millrace_admin::diagnosis::{Diagnosis, diagnose};
+use millrace_admin::settings::broker_resource;
 use millrace_client::Client;
 use millrace_client::health::{BrokerStatus, Health, QuorumState};
 use std::time::Duration;
@@ -20,9 +22,26 @@ pub enum Command {
     /// It takes at most three seconds, unless --timeout allows more. The exit code is 0 only if
     /// every check was made and has passed.
     Health,
+    /// Show the settings for all brokers. Without a value here, each broker uses its own.
+    Settings(configs::Search),
+    /// Change settings for all brokers. A value from `broker alter` takes precedence.
+    Alter(configs::Changes),
 }
 
-pub async fn run(Command::Health: Command, session: &Session) -> Result<()> {
+pub async fn run(command: Command, session: &Session) -> Result<()> {
+    match command {
+        Command::Health => check_health(session).await,
+        Command::Settings(search) => {
+            let kafka = session.kafka().await?;
+            configs::show(&kafka, &broker_resource(None), search, session).await
+        }
+        Command::Alter(changes) => {
+            configs::alter_brokers(&session.kafka().await?, None, changes, session).await
+        }
+    }
+}
+
+async fn check_health(session: &Session) -> Result<()> {
     let deadline = Instant::now() + session.connection.timeout.unwrap_or(HEALTH_TIME);
     let kafka = Client::new(session.settings()?.client_config()?);
     let diagnosis = diagnose(&kafka, deadline).await;

@@ -74,7 +74,7 @@ impl Bundle {
             .await;
         self.add("quotas", async |_| quota::list(kafka).await).await;
         self.add("groups", async |gaps| {
-            group::list(kafka, health, gaps).await
+            group::list(kafka, health, None, gaps).await
         })
         .await;
         self.add("transactions", async |gaps| {

@@ -85,7 +85,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::List => {
             let (kafka, health) = session.kafka_with_health().await?;
             let mut gaps = Gaps::default();
-            session.print(&list(&kafka, &health, &mut gaps).await?)?;
+            session.print(&list(&kafka, &health, None, &mut gaps).await?)?;
             gaps.finish()
         }
         Command::Describe { name } => describe(&name, session).await,
@@ -118,7 +118,13 @@ fn complete_lag(group: &str, total: &TotalLag, gaps: &mut Gaps) -> Option<i64> {
     total.lag.filter(|_| count == 0)
 }
 
-pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Result<Value> {
+/// Lists all groups, or those that consume `topic` with their members and lag in that topic.
+pub(super) async fn list(
+    kafka: &Client,
+    health: &Health,
+    topic: Option<&str>,
+    gaps: &mut Gaps,
+) -> Result<Value> {
     let list = async |id| kafka.list_groups_on(id).await;
     let mut groups = ask_coordinators((kafka, health), "__consumer_offsets", gaps, list).await?;
     groups.sort_by(|left, right| left.name.cmp(&right.name));
@@ -130,9 +136,12 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
                 return Ok(None);
             };
             let kind = GroupKind::of(&described.protocol_type);
-            anyhow::Ok(Some(
-                GroupProgress::fetch(kafka, kind, &group.name, described.members).await?,
-            ))
+            let mut progress =
+                GroupProgress::fetch(kafka, kind, &group.name, described.members).await?;
+            if let Some(topic) = topic {
+                progress.retain_topic(topic);
+            }
+            anyhow::Ok(Some(progress))
         })
         .buffered(CONCURRENT_GROUPS)
         .collect()
@@ -144,17 +153,20 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
         .flat_map(GroupProgress::topics)
         .collect();
     let ranges = LogRanges::fetch(kafka, health, topics, None).await?;
-    let rows = groups.iter().zip(fetched).map(|(group, progress)| {
+    let rows = groups.iter().zip(fetched).filter_map(|(group, progress)| {
         let progress = gaps.take(&group.name, progress).flatten();
+        if topic.is_some() && progress.as_ref().is_none_or(GroupProgress::is_empty) {
+            return None;
+        }
         let total = progress.as_ref().map(|progress| progress.lag(&ranges).1);
-        fields! {
+        Some(fields! {
             name: group.name,
             state: group.state.map(GroupState::name),
             type: group.kind,
             members: progress.map(|progress| progress.members.len()),
             lag: total.as_ref().and_then(|total| complete_lag(&group.name, total, gaps)),
             uncommitted_records: total.map(|total| total.uncommitted_records),
-        }
+        })
     });
     Ok(rows.collect())
 }

@@ -3,6 +3,7 @@
 pub mod acl;
 pub mod broker;
 pub mod cluster;
+mod configs;
 pub mod connector;
 pub mod context;
 pub mod debug;
@@ -10,6 +11,7 @@ pub mod demo;
 pub mod group;
 pub mod mirror;
 pub mod quota;
+mod replicas;
 pub mod schema;
 pub mod sql;
 pub mod topic;

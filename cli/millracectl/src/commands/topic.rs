@@ -1,6 +1,7 @@
 //! `millracectl topic`.
 
-use super::{Gaps, settings_of};
+use super::configs::{self, affects_retention, warn_about_ignored};
+use super::{Gaps, acl, group, replicas, settings_of};
 use crate::output::{self, Value, fields};
 use crate::session::Session;
 use crate::{completion, input};
@@ -9,10 +10,12 @@ use clap::{ArgGroup, Args, Subcommand, value_parser};
 use millrace_admin::health::{
     drop_unreachable_leaders, is_offline, is_under_replicated, reachable_offsets,
 };
-use millrace_admin::ignored_settings;
 use millrace_admin::offsets::{self, Offsets, Position};
+use millrace_admin::reassignment::ReplicaChange;
+use millrace_admin::topics::{is_internal, traffic};
 use millrace_client::admin::{
-    AlterConfig, ConfigResource, NewPartitions, NewTopic, OffsetSpec, TopicRef,
+    AclFilter, AclResourceType, ConfigResource, NewPartitions, NewTopic, OffsetSpec, PatternType,
+    TopicRef,
 };
 use millrace_client::consumer::Isolation;
 use millrace_client::wire::ErrorCode;
@@ -24,7 +27,7 @@ pub enum Command {
     /// List the topics.
     #[command(alias = "ls")]
     List {
-        /// Include internal topics, such as `__consumer_offsets`.
+        /// Include internal topics, whose names start with an underscore.
         #[arg(short, long)]
         all: bool,
     },
@@ -39,8 +42,33 @@ pub enum Command {
         #[arg(short, long)]
         all: bool,
     },
-    /// Change a topic's settings, or add partitions.
+    /// Show a topic's traffic, the groups that consume it, and its ACLs.
+    Usage {
+        /// The topic.
+        #[arg(add = completion::topics())]
+        name: String,
+    },
+    /// Show a topic's settings with their descriptions, units and built-in defaults.
+    Settings {
+        /// The topic.
+        #[arg(add = completion::topics())]
+        name: String,
+        #[command(flatten)]
+        search: configs::Search,
+    },
+    /// Change a topic's settings or replication factor, or add partitions.
     Alter(AlterOptions),
+    /// Move a partition to other brokers, and show the progress. This pins the topic.
+    Move(replicas::MoveOptions),
+    /// Show or cancel the moves of a topic's partitions.
+    Moves {
+        /// The topic.
+        #[arg(add = completion::topics())]
+        name: String,
+        /// Return the moving partitions to their old replicas.
+        #[arg(long)]
+        cancel: bool,
+    },
     /// Delete a topic's oldest records.
     Trim(TrimOptions),
     /// Delete topics with all their records.
@@ -63,8 +91,8 @@ pub struct CreateOptions {
     #[arg(short, long, value_name = "N")]
     #[arg(value_parser = value_parser!(i16).range(1..), alias = "replication-factor")]
     replicas: Option<i16>,
-    /// A topic setting. This option can be repeated.
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = input::parse_pair)]
+    /// A setting. Times and sizes can have a unit, as in 7d or 1GiB. This option can be repeated.
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = configs::parse_setting)]
     config: Vec<(String, String)>,
     /// Leave a topic that already exists as it is.
     #[arg(long)]
@@ -80,13 +108,20 @@ pub struct AlterOptions {
     /// The new total of partitions, which can only grow. Keys then map to other partitions.
     #[arg(short, long, value_name = "N", group = "change")]
     partitions: Option<i32>,
-    /// A topic setting. This option can be repeated.
+    /// A setting. Times and sizes can have a unit, as in 7d or 1GiB. This option can be repeated.
     #[arg(short, long, value_name = "NAME=VALUE")]
-    #[arg(value_parser = input::parse_pair, group = "change")]
+    #[arg(value_parser = configs::parse_setting, group = "change")]
     config: Vec<(String, String)>,
     /// Return a setting to its default. This option can be repeated.
     #[arg(long, value_name = "NAME", group = "change")]
     unset: Vec<String>,
+    /// The new replication factor. New replicas go to other racks where possible.
+    #[arg(short, long, value_name = "N", group = "change")]
+    #[arg(alias = "replication-factor", conflicts_with_all = ["partitions", "config", "unset"])]
+    replicas: Option<u16>,
+    /// With --replicas: return once the change has started.
+    #[arg(long, requires = "replicas")]
+    no_wait: bool,
 }
 
 #[derive(Args)]
@@ -109,6 +144,14 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::Create(options) => create(options, session).await,
         Command::Describe { name, all } => describe(&name, all, session).await,
         Command::Alter(options) => alter(options, session).await,
+        Command::Usage { name } => usage(&name, session).await,
+        Command::Settings { name, search } => {
+            let kafka = session.kafka().await?;
+            find(&kafka, &name).await?;
+            configs::show(&kafka, &ConfigResource::topic(name), search, session).await
+        }
+        Command::Move(options) => replicas::move_partition(options, session).await,
+        Command::Moves { name, cancel } => replicas::moves(&name, cancel, session).await,
         Command::Trim(options) => trim(options, session).await,
         Command::Delete { names } => delete(names, session).await,
     }
@@ -167,7 +210,7 @@ pub async fn find_for_change(kafka: &Client, name: &str) -> Result<Topic> {
 async fn list(includes_internal: bool, session: &Session) -> Result<()> {
     let (kafka, health) = session.kafka_with_health().await?;
     let mut topics = kafka.list_topics().await?;
-    topics.retain(|topic| includes_internal || !topic.is_internal);
+    topics.retain(|topic| includes_internal || !is_internal(topic));
     let rows = topics.iter_mut().map(|topic| {
         drop_unreachable_leaders(&health, topic);
         let partitions = || topic.partitions.iter();
@@ -201,7 +244,12 @@ async fn create(options: CreateOptions, session: &Session) -> Result<()> {
 
     // The new topics have the same settings, so one of them stands for all.
     if let Some(created) = results.iter().position(Result::is_ok) {
-        warn_about_ignored(&kafka, &options.names[created], &options.config).await;
+        warn_about_ignored(
+            &kafka,
+            &ConfigResource::topic(&options.names[created]),
+            &options.config,
+        )
+        .await;
     }
 
     let results = options.names.iter().zip(results).filter(|(name, result)| {
@@ -213,15 +261,6 @@ async fn create(options: CreateOptions, session: &Session) -> Result<()> {
         !is_skipped
     });
     session.report("topic", "created", results)
-}
-
-/// Warns about those of a topic's new settings that have no effect.
-async fn warn_about_ignored(kafka: &Client, topic: &str, settings: &[(String, String)]) {
-    let resource = ConfigResource::topic(topic);
-    let names = Vec::from_iter(settings.iter().map(|(name, _)| name.as_str()));
-    for warning in ignored_settings::after_change(kafka, &resource, &names).await {
-        output::note(format!("warning: {warning}"));
-    }
 }
 
 async fn describe(name: &str, includes_defaults: bool, session: &Session) -> Result<()> {
@@ -256,23 +295,51 @@ async fn describe(name: &str, includes_defaults: bool, session: &Session) -> Res
     gaps.finish()
 }
 
-/// Returns whether a change to this topic setting can make the brokers delete records.
-fn affects_retention(name: &str) -> bool {
-    ["retention.", "cleanup.policy", "remote.", "compaction.lag"]
-        .iter()
-        .any(|part| name.contains(part))
+async fn usage(name: &str, session: &Session) -> Result<()> {
+    let (kafka, health) = session.kafka_with_health().await?;
+    let topic = find(&kafka, name).await?;
+    let mut gaps = Gaps::default();
+
+    let windows = traffic(&kafka, &health, &topic, None).await?;
+    if windows.iter().any(|window| window.records.is_none()) {
+        gaps.add("the traffic: some partitions do not respond".to_owned());
+    }
+    let groups = group::list(&kafka, &health, Some(name), &mut gaps).await;
+
+    let filter = AclFilter {
+        resource_type: AclResourceType::Topic,
+        name: Some(name.to_owned()),
+        pattern_type: PatternType::Match,
+        ..AclFilter::ANY
+    };
+    let acls = match kafka.describe_acls(&filter).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
+            output::note("ACLs are not enabled, so every client may use this topic.");
+            None
+        }
+        result => gaps.take("the ACLs, which need Describe on the cluster", result),
+    };
+
+    session.print(&fields! {
+        name: name,
+        traffic: windows,
+        groups: gaps.take("the groups", groups),
+        acls: acls.as_deref().map(acl::rows),
+    })?;
+    gaps.finish()
 }
 
 async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
+    if let Some(factor) = options.replicas {
+        let change = ReplicaChange::ReplicationFactor(factor);
+        return replicas::reassign(&options.name, &change, options.no_wait, session).await;
+    }
+
     let kafka = session.kafka().await?;
     let name = &options.name;
     find_for_change(&kafka, name).await?;
 
-    let set = options
-        .config
-        .iter()
-        .map(|(name, value)| AlterConfig::Set(name.clone(), value.clone()));
-    let changes = Vec::from_iter(set.chain(options.unset.into_iter().map(AlterConfig::Delete)));
+    let changes = configs::to_changes(&options.config, &options.unset);
     let apply = async |validate_only| -> Result<()> {
         if !changes.is_empty() {
             kafka
@@ -307,7 +374,7 @@ async fn alter(options: AlterOptions, session: &Session) -> Result<()> {
     }
 
     apply(false).await?;
-    warn_about_ignored(&kafka, name, &options.config).await;
+    warn_about_ignored(&kafka, &ConfigResource::topic(name), &options.config).await;
     session.done("topic", name, "altered")
 }
 

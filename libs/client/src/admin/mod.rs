@@ -15,6 +15,7 @@ pub(crate) mod group_offsets;
 pub(crate) mod groups;
 mod mirrors;
 mod offsets;
+pub mod placement;
 mod producers;
 pub(crate) mod quorum;
 mod quotas;

@@ -201,6 +201,15 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
             {
                 return Err(transport::tls_required_error(&self.address));
             }
+            if length.to_be_bytes() == *b"HTTP"
+                && let Some(ApiKey::ApiVersions) = self.oldest_request()
+            {
+                return Err(Error::Invalid(format!(
+                    "{} is an HTTP server, such as the console or a schema registry; use a \
+                     broker's Kafka port, which is 9092 by default",
+                    self.address
+                )));
+            }
             let bytes = usize::try_from(length).ok();
             let Some(bytes) = bytes.filter(|&bytes| bytes <= self.max_frame_bytes) else {
                 return Err(Error::FrameTooLarge {

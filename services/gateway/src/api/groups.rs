@@ -34,6 +34,11 @@ const CONCURRENT_GROUPS: usize = 16;
 pub fn add_routes(routes: &mut Routes) {
     routes.get("/groups", list, "Summarize the groups");
     routes.get(
+        "/topics/{topic}/groups",
+        list_for_topic,
+        "Summarize the groups that consume a topic",
+    );
+    routes.get(
         "/groups/{group}",
         describe,
         "Describe a group's members and offsets",
@@ -160,7 +165,16 @@ struct OffsetChange {
 }
 
 async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
-    let caller = &caller;
+    summarize(&caller, None).await
+}
+
+async fn list_for_topic(caller: Caller, path: PathParams) -> Result<Json<Vec<GroupSummary>>> {
+    let topic = find_topic(caller.kafka(), path.text("topic")).await?;
+    summarize(&caller, Some(&topic.name)).await
+}
+
+/// With a topic, counts only the lag in it, and omits the groups that are known not to consume it.
+async fn summarize(caller: &Caller, topic: Option<&str>) -> Result<Json<Vec<GroupSummary>>> {
     let health = &*caller.session.health().await;
     let mut groups = BTreeMap::new();
     for (_, listed) in ask_brokers(caller, health, |id| caller.kafka().list_groups_on(id)).await? {
@@ -175,7 +189,17 @@ async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
     let fetched = fetching
         .buffer_unordered(CONCURRENT_GROUPS)
         .take_until(tokio::time::sleep(LIST_LAG_TIMEOUT));
-    let mut fetched: BTreeMap<_, _> = fetched.collect().await;
+    let mut fetched: BTreeMap<String, Result<GroupProgress>> = fetched.collect().await;
+
+    if let Some(topic) = topic {
+        for (name, progress) in &mut fetched {
+            let Ok(progress) = progress else { continue };
+            progress.retain_topic(topic);
+            if progress.is_empty() {
+                groups.remove(name);
+            }
+        }
+    }
 
     let topics = BTreeSet::from_iter(fetched.values().flatten().flat_map(GroupProgress::topics));
     let ranges = LogRanges::fetch(caller.kafka(), health, topics, optional_deadline()).await;

@@ -15,9 +15,10 @@ use axum::Json;
 use millrace_admin::health::{
     drop_unreachable_leaders, is_offline, is_under_replicated, reachable_offsets,
 };
+use millrace_admin::topics::{Traffic, traffic};
 use millrace_client::admin::{LogDirReplica, OffsetSpec};
 use millrace_client::health::Health;
-use millrace_client::{TopicPartition, TopicSelection, uuid};
+use millrace_client::{Topic, TopicPartition, TopicSelection, uuid};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::HashMap;
@@ -26,6 +27,11 @@ use std::sync::Arc;
 pub fn add_routes(routes: &mut Routes) {
     routes.get("/topics", list, "Summarize the topics");
     routes.get("/topics/{topic}", describe, "Describe a topic's partitions");
+    routes.get(
+        "/topics/{topic}/traffic",
+        recent_traffic,
+        "Count a topic's recent records",
+    );
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -112,6 +118,11 @@ async fn sizes(caller: &Caller, health: &Health) -> Result<HashMap<Arc<str>, Top
     Ok(sizes)
 }
 
+fn is_internal(caller: &Caller, topic: &Topic) -> bool {
+    millrace_admin::topics::is_internal(topic)
+        || crate::registry::stores_schemas(&caller.gateway, &topic.name)
+}
+
 async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
     let health = caller.session.health().await;
     let (topics, sizes) = tokio::join!(caller.kafka().list_topics(), sizes(&caller, &health));
@@ -122,7 +133,7 @@ async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
         drop_unreachable_leaders(&health, topic);
     }
     let summaries = topics.into_iter().map(|topic| TopicSummary {
-        is_internal: topic.is_internal,
+        is_internal: is_internal(&caller, &topic),
         partitions: topic.partitions.len(),
         replication_factor: topic
             .partitions
@@ -187,9 +198,16 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>
         id: uuid::to_text(topic.id),
         stores_schemas: crate::registry::stores_schemas(&caller.gateway, &topic.name),
         mirror,
-        is_internal: topic.is_internal,
+        is_internal: is_internal(&caller, &topic),
         name: topic.name,
     }))
+}
+
+async fn recent_traffic(caller: Caller, path: PathParams) -> Result<Json<Vec<Traffic>>> {
+    let health = caller.session.health().await;
+    let topic = find_topic(caller.kafka(), path.text("topic")).await?;
+    let windows = traffic(caller.kafka(), &health, &topic, optional_deadline()).await?;
+    Ok(Json(windows))
 }
 
 #[cfg(test)]

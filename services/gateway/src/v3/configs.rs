@@ -10,6 +10,7 @@ use crate::error::{ApiError, Result};
 use crate::http::{Body, Name, NoContent, Routes};
 use axum::Json;
 use futures_util::{StreamExt as _, stream};
+use millrace_admin::units;
 use millrace_client::TopicSelection;
 use millrace_client::admin::{AlterConfig, ConfigResource, ConfigSource, ResourceType};
 use schemars::JsonSchema;
@@ -303,6 +304,7 @@ async fn set_config(cluster: Cluster, Body(request): Body<ConfigValue>) -> Resul
     let name = cluster.path.text("name").to_owned();
     let missing = || ApiError::invalid("value", MISSING_VALUE);
     let Name(value) = request.value.ok_or_else(missing)?;
+    let value = units::to_plain(&name, &value)?;
     alter(&cluster, &[AlterConfig::Set(name, value)], false).await
 }
 
@@ -317,7 +319,10 @@ async fn alter_configs(cluster: Cluster, Body(request): Body<ConfigChanges>) -> 
         match (change.operation, change.value) {
             (Some(ConfigOperation::Delete), None) => Ok(AlterConfig::Delete(change.name.0)),
             (Some(ConfigOperation::Delete), Some(_)) => invalid("DELETE takes no value"),
-            (_, Some(Name(value))) => Ok(AlterConfig::Set(change.name.0, value)),
+            (_, Some(Name(value))) => {
+                let value = units::to_plain(&change.name.0, &value)?;
+                Ok(AlterConfig::Set(change.name.0, value))
+            }
             (_, None) => invalid(MISSING_VALUE),
         }
     });

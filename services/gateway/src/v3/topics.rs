@@ -13,6 +13,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use axum::response::{IntoResponse, Response};
+use millrace_admin::units;
 use millrace_client::Topic;
 use millrace_client::admin::{AclOperation, NewPartitions, NewTopic, TopicRef};
 use schemars::JsonSchema;
@@ -261,7 +262,14 @@ impl CreateTopic {
         };
         let partitions = self.partitions_count.map(|count| count.get().try_into());
         let replicas = self.replication_factor.map(|count| count.get().try_into());
-        let configs = self.configs.into_iter().flatten();
+
+        let mut configs = Vec::new();
+        for setting in self.configs.into_iter().flatten() {
+            let name = setting.name.0;
+            let value = setting.value.map(|value| units::to_plain(&name, &value.0));
+            configs.push((name, value.transpose()?));
+        }
+
         Ok(NewTopic {
             name: self.topic_name.0,
             partitions: partitions
@@ -271,9 +279,7 @@ impl CreateTopic {
                 .transpose()
                 .map_err(too_large("replication_factor"))?,
             assignment: assignment.collect::<Option<_>>().ok_or_else(gap)?,
-            configs: configs
-                .map(|setting| (setting.name.0, setting.value.map(|value| value.0)))
-                .collect(),
+            configs,
         })
     }
 }

@@ -1,8 +1,8 @@
 import { Pencil, RotateCcw } from "lucide-react";
-import type { ConfigValue, KafkaConfigList, KafkaConfigResource } from "../api/generated";
+import type { ConfigValue, ExplainedSetting } from "../api/generated";
 import { path, request } from "../api/http";
 import { useApi } from "../api/queries";
-import { bytes, duration, UNKNOWN, words } from "../lib/format";
+import { UNKNOWN, words } from "../lib/format";
 import { useParameter } from "../lib/url";
 import { ChangeButton } from "./ChangeButton";
 import { Checkbox, Input } from "./fields";
@@ -12,11 +12,19 @@ import { Card } from "./layout";
 import { Empty, Loaded, Notice } from "./states";
 import { Table } from "./Table";
 
-/** The settings at `url`. Those whose source is `ownSource` are set on this very resource. */
-export function ConfigTable({ url, ownSource }: { url: string; ownSource: string }) {
-  const configs = useApi<KafkaConfigList>(url);
+type Props = {
+  /** The route that lists and explains the settings. */
+  listUrl: string;
+  /** The v3 route that changes them. */
+  url: string;
+  /** The source of the settings that are set on this very resource. */
+  ownSource: string;
+};
+
+export function ConfigTable({ listUrl, url, ownSource }: Props) {
+  const configs = useApi<ExplainedSetting[]>(listUrl);
   const [onlyChanged, setOnlyChanged] = useParameter("changed");
-  const controls = (config: KafkaConfigResource) => (
+  const controls = (config: ExplainedSetting) => (
     <>
       {config.source === ownSource && (
         <ChangeButton kind="icon" icon={RotateCcw} label={`Reset ${config.name}`}>
@@ -36,7 +44,7 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
   return (
     <Card>
       <Loaded query={configs}>
-        {({ data }) => (
+        {(data) => (
           <Table
             label="settings"
             rows={data.filter((config) => !onlyChanged || config.source !== "DEFAULT_CONFIG")}
@@ -50,7 +58,16 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
               />
             }
             columns={[
-              { title: "Name", kind: "mono", value: (config) => config.name },
+              {
+                title: "Name",
+                value: (config) => config.name,
+                render: (config) => (
+                  <>
+                    <code>{config.name}</code>
+                    <div className="muted setting-description">{config.description}</div>
+                  </>
+                ),
+              },
               {
                 title: "Value",
                 kind: "mono",
@@ -61,6 +78,11 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
                     {config.ignored_reason && <IgnoredNote config={config} />}
                   </>
                 ),
+              },
+              {
+                title: "Built-in default",
+                kind: "mono",
+                render: (config) => config.default_value || UNKNOWN,
               },
               {
                 title: "Source",
@@ -80,27 +102,36 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
   );
 }
 
-function ValueCell({ config: { name, value, is_sensitive } }: { config: KafkaConfigResource }) {
-  if (is_sensitive) return <span className="muted">hidden</span>;
-  const amount = Number(value);
-  const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;
-  const isReadable = format && amount >= 1000 && Number.isSafeInteger(amount);
+function ValueCell({ config }: { config: ExplainedSetting }) {
+  if (config.is_sensitive) return <span className="muted">hidden</span>;
+  const note = config.readable_value ?? (Number(config.value) > 0 && config.unit);
   return (
     <>
-      {value || UNKNOWN} {isReadable && <span className="muted">({format(amount)})</span>}
+      {config.value || UNKNOWN} {note && <span className="muted">({note})</span>}
     </>
   );
 }
 
-function IgnoredNote({ config }: { config: KafkaConfigResource }) {
+function valueHint({ unit, default_value }: ExplainedSetting) {
+  const examples = unit?.startsWith("bytes") ? "512KiB or 1GiB" : "12h or 7d";
+  return [
+    unit && `A number of ${unit}, or a value such as ${examples}.`,
+    default_value && `The built-in default is ${default_value}.`,
+  ]
+    .filter(Boolean)
+    .join(" ");
+}
+
+function IgnoredNote({ config }: { config: ExplainedSetting }) {
   return (
     <div className="muted">
-      <Badge tone={config.is_default ? "neutral" : "warn"}>No effect</Badge> {config.ignored_reason}
+      <Badge tone={config.source === "DEFAULT_CONFIG" ? "neutral" : "warn"}>No effect</Badge>{" "}
+      {config.ignored_reason}
     </div>
   );
 }
 
-function EditDialog({ url, config }: { url: string; config: KafkaConfigResource }) {
+function EditDialog({ url, config }: { url: string; config: ExplainedSetting }) {
   return (
     <FormDialog
       title={`Edit ${config.name}`}
@@ -110,6 +141,7 @@ function EditDialog({ url, config }: { url: string; config: KafkaConfigResource 
         return `Saved ${config.name}${config.ignored_reason ? ", which has no effect" : ""}.`;
       }}
     >
+      {config.description && <p>{config.description}</p>}
       {config.ignored_reason && (
         <Notice tone="warn">This setting has no effect: {config.ignored_reason}.</Notice>
       )}
@@ -117,13 +149,14 @@ function EditDialog({ url, config }: { url: string; config: KafkaConfigResource 
         label="Value"
         name="value"
         type={config.is_sensitive ? "password" : "text"}
-        defaultValue={config.value ?? ""}
+        defaultValue={config.readable_value ?? config.value ?? ""}
+        hint={valueHint(config)}
       />
     </FormDialog>
   );
 }
 
-function ResetDialog({ url, config }: { url: string; config: KafkaConfigResource }) {
+function ResetDialog({ url, config }: { url: string; config: ExplainedSetting }) {
   return (
     <FormDialog
       title={`Reset ${config.name}`}
@@ -134,7 +167,10 @@ function ResetDialog({ url, config }: { url: string; config: KafkaConfigResource
         return `Reset ${config.name}.`;
       }}
     >
-      <p>The setting returns to its default, which takes effect at once.</p>
+      <p>
+        The setting returns at once to the value in the brokers' configuration, or to its built-in
+        default if they have none.
+      </p>
     </FormDialog>
   );
 }

@@ -59,7 +59,11 @@ function BrokerDetails({ broker }: { broker: BrokerSummary }) {
       {broker.state === "down" ? (
         <Empty title="Settings are unavailable">Only the broker itself can report them.</Empty>
       ) : (
-        <ConfigTable url={configsUrl} ownSource="DYNAMIC_BROKER_CONFIG" />
+        <ConfigTable
+          listUrl={`/api/brokers/${broker.id}/settings`}
+          url={configsUrl}
+          ownSource="DYNAMIC_BROKER_CONFIG"
+        />
       )}
     </>
   );

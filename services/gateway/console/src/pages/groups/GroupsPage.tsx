@@ -31,7 +31,17 @@ const COLUMNS: Column<GroupSummary>[] = [
 ];
 
 export function GroupsPage() {
-  const groups = useApi<GroupSummary[]>("/api/groups");
+  return (
+    <Page title="Consumer groups">
+      <GroupList />
+    </Page>
+  );
+}
+
+/** All groups, or those that consume `topic` with their lag in that topic. */
+export function GroupList({ topic }: { topic?: string }) {
+  const groups = useApi<GroupSummary[]>(topic ? path`/api/topics/${topic}/groups` : "/api/groups");
+  const isUncertain = topic && groups.data?.some((group) => group.lag_status !== "computed");
   const health = useHealth();
   const isOutage = Boolean(health.failure || health.data?.problems.length);
   const empty = isOutage ? (
@@ -40,25 +50,28 @@ export function GroupsPage() {
     <Empty title="No groups">Groups that you may describe appear here.</Empty>
   );
   return (
-    <Page title="Consumer groups">
-      <Card>
-        {isOutage && (
-          <Notice tone="warn">
-            During the outage, groups without a reachable coordinator are not listed.
-          </Notice>
+    <Card title={topic && "Groups that consume this topic"}>
+      {isUncertain && (
+        <Notice tone="warn">
+          Groups whose lag could not be computed are listed too, and may not consume this topic.
+        </Notice>
+      )}
+      {isOutage && (
+        <Notice tone="warn">
+          During the outage, groups without a reachable coordinator are not listed.
+        </Notice>
+      )}
+      <Loaded query={groups}>
+        {(data) => (
+          <Table
+            label="groups"
+            rows={data}
+            columns={COLUMNS}
+            rowKey={(group) => group.name}
+            empty={empty}
+          />
         )}
-        <Loaded query={groups}>
-          {(data) => (
-            <Table
-              label="groups"
-              rows={data}
-              columns={COLUMNS}
-              rowKey={(group) => group.name}
-              empty={empty}
-            />
-          )}
-        </Loaded>
-      </Card>
-    </Page>
+      </Loaded>
+    </Card>
   );
 }

@@ -1,6 +1,6 @@
 import { Plus, Trash2 } from "lucide-react";
 import type { KafkaAclList, KafkaAclResource } from "../../api/generated";
-import { hasStatus, request } from "../../api/http";
+import { hasStatus, query, request } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { useClusterUrl } from "../../api/session";
 import { ChangeButton } from "../../components/ChangeButton";
@@ -44,11 +44,16 @@ const COLUMNS: Column<KafkaAclResource>[] = [
   { title: "Actions", kind: "controls", render: (acl) => <DeleteButton acl={acl} /> },
 ];
 
-export function AclsPage() {
-  const url = `${useClusterUrl()}/acls`;
+function useAcls(url: string) {
   const acls = useApi<KafkaAclList>(url);
   // The brokers' error SECURITY_DISABLED has no number of its own in the REST API.
   const isDisabled = hasStatus(acls.error, 400) && /authorizer/i.test(acls.error!.message);
+  return { acls, isDisabled };
+}
+
+export function AclsPage() {
+  const url = `${useClusterUrl()}/acls`;
+  const { isDisabled } = useAcls(url);
   const create = (
     <ChangeButton
       kind="primary"
@@ -65,27 +70,40 @@ export function AclsPage() {
       description="These rules apply to Kafka clients, the REST API and this console alike."
       actions={create}
     >
-      <Card>
-        {isDisabled ? (
-          <Empty title="ACLs are not enabled">
-            Every client may do everything. To restrict clients, set{" "}
-            <code>authorizer.class.name</code> on the brokers.
-          </Empty>
-        ) : (
-          <Loaded query={acls}>
-            {({ data }) => (
-              <Table
-                label="ACLs"
-                rows={data}
-                columns={COLUMNS}
-                rowKey={aclFilter}
-                empty={<Empty title="No ACLs" />}
-              />
-            )}
-          </Loaded>
-        )}
-      </Card>
+      <AclList url={url} />
     </Page>
+  );
+}
+
+/** The ACLs that apply to a topic, including those for a prefix or for all topics. */
+export function TopicAcls({ topic }: { topic: string }) {
+  const filter = query({ resource_type: "TOPIC", resource_name: topic, pattern_type: "MATCH" });
+  return <AclList url={`${useClusterUrl()}/acls${filter}`} />;
+}
+
+function AclList({ url }: { url: string }) {
+  const { acls, isDisabled } = useAcls(url);
+  return (
+    <Card>
+      {isDisabled ? (
+        <Empty title="ACLs are not enabled">
+          Every client may do everything. To restrict clients, set{" "}
+          <code>authorizer.class.name</code> on the brokers.
+        </Empty>
+      ) : (
+        <Loaded query={acls}>
+          {({ data }) => (
+            <Table
+              label="ACLs"
+              rows={data}
+              columns={COLUMNS}
+              rowKey={aclFilter}
+              empty={<Empty title="No ACLs" />}
+            />
+          )}
+        </Loaded>
+      )}
+    </Card>
   );
 }
 

@@ -1,4 +1,4 @@
-import { Plus } from "lucide-react";
+import { ArrowRightLeft, Copy, Plus } from "lucide-react";
 import { Link } from "react-router";
 import type { PartitionDetails, TopicDetails } from "../../api/generated";
 import { protectionOf } from "../../api/registry";
@@ -9,6 +9,7 @@ import { BrokerLink } from "../../components/links";
 import { type Column, numberColumn, Table } from "../../components/Table";
 import { AddPartitionsDialog } from "./dialogs";
 import { readOnlyReason } from "./Mirror";
+import { MoveDialog, Moves, ReplicationFactorDialog } from "./Moves";
 import { sizeColumns } from "./sizes";
 
 const COLUMNS: Column<PartitionDetails>[] = [
@@ -46,21 +47,38 @@ const COLUMNS: Column<PartitionDetails>[] = [
 
 export function Partitions({ topic }: { topic: TopicDetails }) {
   const readOnly = protectionOf(topic) || readOnlyReason(topic);
-  const add = (
-    <ChangeButton icon={Plus} label="Add partitions" disabledReason={readOnly}>
-      <AddPartitionsDialog topic={topic} />
-    </ChangeButton>
+  const actions = (
+    <>
+      <ChangeButton icon={Copy} label="Change replication factor">
+        <ReplicationFactorDialog topic={topic} />
+      </ChangeButton>
+      <ChangeButton icon={Plus} label="Add partitions" disabledReason={readOnly}>
+        <AddPartitionsDialog topic={topic} />
+      </ChangeButton>
+    </>
   );
+  const controls: Column<PartitionDetails> = {
+    title: "Actions",
+    kind: "controls",
+    render: (partition) => (
+      <ChangeButton kind="icon" icon={ArrowRightLeft} label={`Move partition ${partition.id}`}>
+        <MoveDialog topic={topic.name} partition={partition} />
+      </ChangeButton>
+    ),
+  };
   return (
-    <Card title="Partitions and replicas" aside={add}>
-      <Table
-        label="partitions"
-        hasFilter={false}
-        rows={topic.partitions}
-        columns={[...COLUMNS, ...sizeColumns(topic.partitions)]}
-        rowKey={(partition) => partition.id}
-        empty={null}
-      />
-    </Card>
+    <>
+      <Moves topic={topic.name} />
+      <Card title="Partitions and replicas" aside={actions}>
+        <Table
+          label="partitions"
+          hasFilter={false}
+          rows={topic.partitions}
+          columns={[...COLUMNS, ...sizeColumns(topic.partitions), controls]}
+          rowKey={(partition) => partition.id}
+          empty={null}
+        />
+      </Card>
+    </>
   );
 }

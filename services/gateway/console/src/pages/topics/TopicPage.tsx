@@ -14,10 +14,12 @@ import { count, plural, sum } from "../../lib/format";
 import { useSegment } from "../../lib/url";
 import { ProduceDialog } from "../records/ProduceDialog";
 import { Records } from "../records/Records";
+import { TopicAcls } from "../security/AclsPage";
 import { DeleteTopicDialog } from "./dialogs";
 import { MirrorPartitions, MirrorTiles, readOnlyReason } from "./Mirror";
 import { Partitions } from "./Partitions";
 import { SizeTiles } from "./sizes";
+import { Usage } from "./Usage";
 
 export function TopicPage() {
   const name = useSegment(1);
@@ -48,7 +50,15 @@ export function TopicPage() {
                 Records: <Records topic={data} produced={produced} />,
                 Partitions: <Partitions topic={data} />,
                 ...(data.mirror && { Mirror: <MirrorPartitions mirror={data.mirror} /> }),
-                Settings: <ConfigTable url={configsUrl} ownSource="DYNAMIC_TOPIC_CONFIG" />,
+                Usage: <Usage topic={name} />,
+                ACLs: <TopicAcls topic={name} />,
+                Settings: (
+                  <ConfigTable
+                    listUrl={path`/api/topics/${name}/settings`}
+                    url={configsUrl}
+                    ownSource="DYNAMIC_TOPIC_CONFIG"
+                  />
+                ),
               }}
             />
           </>

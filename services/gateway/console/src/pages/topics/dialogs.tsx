@@ -87,7 +87,7 @@ export function CreateTopicDialog() {
         label="Other settings"
         name="settings"
         rows={3}
-        hint="One name=value on each line."
+        hint="One name=value on each line. Times and sizes can have a unit, as in 7d or 1GiB."
       />
     </FormDialog>
   );

@@ -1,14 +1,19 @@
 //! Replica placement when a topic's replication factor changes.
+//!
+//! The operator, `millracectl` and the console all use it, so they choose the same brokers.
 
-use crate::clients::BrokerRacks;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The rack of each broker that is up.
+pub type BrokerRacks = BTreeMap<i32, Option<String>>;
 
 /// Returns each partition's replicas for the new replication factor, or `None` if there are too few
 /// brokers. Existing replicas are kept where possible, especially the first, which is the preferred
-/// leader.
+/// leader. The `cordoned` brokers receive no new replica.
 pub fn with_replication_factor(
     partitions: &[Vec<i32>],
     brokers: &BrokerRacks,
+    cordoned: &[i32],
     replication_factor: usize,
 ) -> Option<Vec<Vec<i32>>> {
     let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect();
@@ -23,7 +28,7 @@ pub fn with_replication_factor(
             load.entry(removed).and_modify(|load| *load -= 1);
         }
         while replicas.len() < replication_factor {
-            let added = replica_to_add(&replicas, brokers, &load)?;
+            let added = replica_to_add(&replicas, brokers, cordoned, &load)?;
             replicas.push(added);
             load.entry(added).and_modify(|load| *load += 1);
         }
@@ -33,7 +38,7 @@ pub fn with_replication_factor(
 }
 
 /// Returns whether [`with_replication_factor`] ends within a fraction of a second. The brokers
-/// choose its input, and it runs on a thread that all namespaces share.
+/// choose its input, and it runs on a thread that all tenants share.
 pub fn is_affordable(partitions: &[Vec<i32>], brokers: usize, replication_factor: usize) -> bool {
     const MAX_STEPS: usize = 20_000_000;
     let steps = partitions.iter().map(|replicas| {
@@ -50,10 +55,13 @@ pub fn is_affordable(partitions: &[Vec<i32>], brokers: usize, replication_factor
 fn replica_to_add(
     replicas: &[i32],
     brokers: &BrokerRacks,
+    cordoned: &[i32],
     load: &BTreeMap<i32, usize>,
 ) -> Option<i32> {
     let racks: BTreeSet<_> = replicas.iter().filter_map(|id| brokers.get(id)).collect();
-    let candidates = brokers.iter().filter(|(id, _)| !replicas.contains(id));
+    let candidates = brokers
+        .iter()
+        .filter(|(id, _)| !replicas.contains(id) && !cordoned.contains(id));
     let best = candidates.min_by_key(|(id, rack)| {
         let is_rack_taken = rack.is_some() && racks.contains(rack);
         (is_rack_taken, load.get(id), **id)
@@ -100,7 +108,7 @@ mod tests {
         let partitions: Vec<Vec<i32>> = partitions.iter().map(|ids| ids.to_vec()).collect();
         let expected = expected.map(|all| all.iter().map(|ids| ids.to_vec()).collect());
         assert_eq!(
-            with_replication_factor(&partitions, &brokers(count), replication_factor),
+            with_replication_factor(&partitions, &brokers(count), &[], replication_factor),
             expected
         );
     }
@@ -115,6 +123,12 @@ mod tests {
     fn new_replicas_go_to_other_racks_and_spread_over_brokers() {
         let expected: &[&[i32]] = &[&[0, 4, 5], &[1, 3, 2], &[2, 0, 1]];
         check(&[&[0], &[1], &[2]], 6, 3, Some(expected));
+    }
+
+    #[test]
+    fn cordoned_broker_gets_no_replica_but_occupies_its_rack() {
+        let placed = with_replication_factor(&[vec![0]], &brokers(5), &[0, 1, 2], 2);
+        assert_eq!(placed, Some(vec![vec![0, 4]]));
     }
 
     #[test]
