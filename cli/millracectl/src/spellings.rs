@@ -17,7 +17,6 @@ const SPELLINGS: &[(&str, &str, &str)] = &[
         "consume TOPIC --count N",
     ),
     ("consume", "--exit -e", "consume TOPIC --until end"),
-    ("consume", "-f", "consume TOPIC --format TEMPLATE"),
     ("consume", "consume --topic -t", "consume TOPIC"),
     ("produce", "produce --topic -t", "produce TOPIC"),
     (
