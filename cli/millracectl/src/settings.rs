@@ -171,10 +171,14 @@ impl Settings {
         })
     }
 
-    /// Returns a client for a service if its address is known. With the default broker and no other
-    /// settings, the service is assumed to be on this machine too.
+    /// Returns a client for a service if its address is known. With the default broker, the service
+    /// is assumed to be on this machine too. Credentials never go to that assumed address.
     pub fn optional_rest(&self, service: &Service) -> Result<Option<RestClient>> {
-        let is_local = self.file.is_none() && self.bootstrap() == LOCAL_BROKER;
+        let has_settings = self
+            .properties
+            .iter()
+            .any(|(name, _)| name.starts_with(service.prefix) || name == USER_INFO);
+        let is_local = !has_settings && matches!(self.bootstrap(), LOCAL_BROKER | "127.0.0.1:9092");
         let urls = self.url(service).or(is_local.then_some(service.local_url));
         let Some(urls) = urls.filter(|urls| !urls.is_empty()) else {
             return Ok(None);
@@ -249,4 +253,24 @@ pub fn without(properties: &Properties, is_removed: impl Fn(&str) -> bool) -> Pr
         kept.set(name, value);
     }
     kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn local_context_assumes_the_local_registry_unless_it_has_a_login() {
+        let has_registry = |text: &str| {
+            let settings = Settings {
+                file: Some("local.properties".into()),
+                properties: Properties::parse(&format!("{BOOTSTRAP}={text}")),
+                ..Settings::default()
+            };
+            settings.rest(&REGISTRY).is_ok()
+        };
+        assert!(has_registry("localhost:9092"));
+        assert!(!has_registry("kafka:9092"));
+        assert!(!has_registry("localhost:9092\nbasic.auth.user.info=a:b"));
+    }
 }

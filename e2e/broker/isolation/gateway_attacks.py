@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from harness.protocol import batch, zigzag
 from services.gateway.rest_proxy import Instance, media_type, post_records
 
-from .attacker import costly_pattern
+from .attacker import LONG_TOPICS, costly_pattern
 from .broker_attacks import GZIP, MIB
 
 # The attacker's second address, so that this attack does not close the connections of its others.
@@ -108,6 +108,25 @@ def connector_settings(attacker):
     attacker.rest.request("POST", "/api/connect/main/connectors", body).assert_error(403)
     response = attacker.repeat(attacker.rest.request, "POST", "/api/connect/main/validate", body)
     response.assert_error(403)
+
+
+def repeated_replay(attacker):
+    """Previews a replay of a large record, as many times as one request allows."""
+    offset = attacker.produce(1, batch([bytes(MIB // 2)], int(time.time() * 1000)))
+    body = {"partition": 0, "offsets": [offset] * 1000, "to": attacker.topic, "dry_run": True}
+    path = f"/api/topics/{attacker.topic}/replay"
+    response = attacker.repeat(attacker.rest.request, "POST", path, body)
+    assert response.status == 200, response.content[:500]
+    assert response.json["topics"][attacker.topic] <= 8
+
+
+def huge_example(attacker):
+    """The smallest record of this schema has a gigabyte."""
+    topic = LONG_TOPICS[0]
+    body = {"schema": json.dumps({"type": "fixed", "name": "Huge", "size": 10**9})}
+    attacker.rest.call("POST", f"/api/registry/subjects/{topic}-key/versions", body)
+    path = f"/api/topics/{topic}/example?key=true"
+    attacker.repeat(attacker.rest.request, "GET", path).assert_error(422, mentions="too much work")
 
 
 def large_subscriptions(attacker):

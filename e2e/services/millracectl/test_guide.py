@@ -17,6 +17,8 @@ SECTIONS = (
     "Manage topics",
     "Produce and consume",
     "Use schemas",
+    "Replay records",
+    "Export and import records",
     "Inspect and reset groups",
     "Run connectors",
     "Grant access",

@@ -11,6 +11,7 @@
 //!   converts payloads to and from JSON.
 //! - [`avro`], [`protobuf`] and [`json`] implement one format each.
 //! - [`cost`] prices the work, for a server that gives each request a budget.
+//! - [`example`] generates a record from a schema.
 //! - [`framing`] splits and joins the schema id and the payload.
 //!
 //! **Invariant:** this crate performs no I/O, and no schema or record makes it panic, overflow the
@@ -18,6 +19,7 @@
 
 pub mod avro;
 pub mod cost;
+pub mod example;
 pub mod framing;
 pub mod json;
 pub mod protobuf;

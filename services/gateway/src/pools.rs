@@ -17,7 +17,8 @@
 //!
 //! A v3 stream and a consumer also wait for the pool that holds their earlier results or records.
 //! Neither can deadlock: a stream needs no reservation for a few results, and fetched records are
-//! consumed or dropped meanwhile.
+//! consumed or dropped meanwhile. A replay holds fetched dead letters while it waits for their
+//! originals, so that wait has a timeout.
 //!
 //! Allowances protect principals from each other, but many clients can be one principal, and
 //! without authentication all of them are. Some pools are separate to protect those clients:

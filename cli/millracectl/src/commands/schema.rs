@@ -1,11 +1,13 @@
 //! `millracectl schema`, for any registry with Confluent's API.
 
-use crate::output::{Value, fields};
+use crate::output::{self, Value, fields};
+use crate::records::schemas;
 use crate::session::Session;
 use crate::settings::REGISTRY;
 use crate::{completion, input};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, Subcommand, value_parser};
+use millrace_admin::registry::RegistryClient;
 use millrace_admin::rest::{Method, RestClient};
 use serde_json::{Value as Json, json};
 use std::path::PathBuf;
@@ -41,6 +43,15 @@ pub enum Command {
         /// The schema's ID, instead of a subject.
         #[arg(long, conflicts_with_all = ["subject", "version"])]
         id: Option<i32>,
+    },
+    /// Print an example record for a subject's latest schema, as a line for `produce`.
+    Example {
+        /// The subject, such as `orders-value`.
+        #[arg(add = completion::subjects())]
+        subject: String,
+        /// The full name of a Protobuf message. The default is the schema's first.
+        #[arg(long, value_name = "NAME")]
+        message_type: Option<String>,
     },
     /// Add a schema to a subject, unless the subject already has it.
     #[command(alias = "create")]
@@ -118,10 +129,27 @@ impl SchemaOptions {
     }
 }
 
+async fn example(subject: &str, message_type: Option<&str>, session: &Session) -> Result<()> {
+    let mut registry = RegistryClient(session.settings()?.rest(&REGISTRY)?);
+    let found = registry.latest(subject).await?;
+    let example =
+        schemas::parse(&found)?.example(message_type, &millrace_schema::cost::unlimited())?;
+    if let Some(problem) = example.problem {
+        output::note(format!("warning: edit the example: {problem}"));
+    }
+
+    let result = fields! { id: found.id, example: example.json };
+    session.output.print_or(&result, &example.json)
+}
+
 pub async fn run(command: Command, session: &Session) -> Result<()> {
     let registry = &mut session.settings()?.rest(&REGISTRY)?;
     match command {
         Command::List { subject } => session.print(&list(registry, subject).await?),
+        Command::Example {
+            subject,
+            message_type,
+        } => example(&subject, message_type.as_deref(), session).await,
         Command::Get {
             subject,
             version,

@@ -12,7 +12,7 @@ use millrace_schema::{Format, Schema, cost, framing};
 use std::collections::HashMap;
 
 /// The cache is emptied at this size. Binary keys can look like any number of schema IDs.
-const MAX_CACHED_SCHEMAS: usize = 256;
+pub const MAX_CACHED_SCHEMAS: usize = 256;
 
 /// A schema, and the ID with which its records start.
 pub struct Encoder {
@@ -34,6 +34,8 @@ impl Encoder {
 pub struct Decoded {
     pub schema_id: i32,
     pub format: Format,
+    /// The full name of the message, for Protobuf.
+    pub message_type: Option<String>,
     pub json: Result<String, millrace_schema::Error>,
 }
 
@@ -42,6 +44,8 @@ pub struct Schemas {
     registry: Option<RegistryClient>,
     /// Whether the registry is only assumed to exist, and has not responded yet.
     is_assumed: bool,
+    /// Whether the user has been told that decoding needs a registry.
+    has_warned: bool,
     /// Whether each subject that was looked up exists.
     subjects: HashMap<String, bool>,
     /// The schemas by subject and ID. An unknown ID has `None`.
@@ -53,6 +57,7 @@ impl Schemas {
         Ok(Schemas {
             registry: settings.optional_rest(&REGISTRY)?.map(RegistryClient),
             is_assumed: settings.url(&REGISTRY).is_none(),
+            has_warned: false,
             subjects: HashMap::new(),
             cache: HashMap::new(),
         })
@@ -104,6 +109,14 @@ impl Schemas {
         if framed.is_some() && needs_subject && !self.has_subject(subject).await? {
             return Ok(None);
         }
+        if framed.is_some() && !self.has_registry() && !self.has_warned {
+            self.has_warned = true;
+            crate::output::note(
+                "warning: these records seem to have a schema; to decode them, give \
+                 --schema-registry-url, or save it with `context set`",
+            );
+        }
+
         let Some(((schema_id, payload), registry)) = framed.zip(self.registry.as_mut()) else {
             return Ok(None);
         };
@@ -119,6 +132,7 @@ impl Schemas {
         Ok(self.cache[&key].as_ref().map(|schema| Decoded {
             schema_id,
             format: schema.format(),
+            message_type: schema.message_name(payload),
             json: schema.display(payload, &cost::unlimited()),
         }))
     }
@@ -132,6 +146,18 @@ impl Schemas {
             self.subjects.insert(subject.to_owned(), exists);
         }
         Ok(self.subjects.get(subject) == Some(&true))
+    }
+
+    /// Returns whether the schema `id` is a version of the subject.
+    pub async fn has_version(&mut self, subject: &str, id: i32) -> Result<bool> {
+        let Some(registry) = &mut self.registry else {
+            return Ok(false);
+        };
+        let id = id.to_string();
+        let path = ["schemas", "ids", &id, "subjects"];
+        let found = registry.0.get::<Vec<String>>(&path, &[]).await;
+        let subjects = self.unless_absent(found)?.unwrap_or_default();
+        Ok(subjects.iter().any(|other| other == subject))
     }
 
     /// Returns whether the address of a registry is known.
@@ -155,7 +181,7 @@ impl Schemas {
     }
 }
 
-fn parse(found: &RegisteredSchema) -> Result<Schema> {
+pub fn parse(found: &RegisteredSchema) -> Result<Schema> {
     let schema = Schema::parse(found.format, &found.text, &found.dependencies);
     schema.with_context(|| format!("schema {} is invalid", found.id))
 }

@@ -19,6 +19,7 @@ mod decode;
 mod defaults;
 mod encode;
 mod encode_readable;
+mod example;
 mod logical;
 mod logical_input;
 mod model;

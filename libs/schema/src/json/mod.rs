@@ -13,6 +13,7 @@ mod budget;
 mod compatibility;
 mod compile;
 mod counted;
+mod example;
 mod graph;
 mod matcher;
 mod meta;

@@ -21,6 +21,7 @@ mod builtin;
 mod compatibility;
 mod compile;
 mod descriptor;
+mod example;
 mod floats;
 mod indexes;
 mod limits;

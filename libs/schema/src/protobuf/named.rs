@@ -64,7 +64,7 @@ impl ProtobufSchema {
     }
 }
 
-fn unknown_message(name: &str) -> Error {
+pub(super) fn unknown_message(name: &str) -> Error {
     Error(format!(
         "the schema declares no message {name:.200}; give a full name, including the package"
     ))

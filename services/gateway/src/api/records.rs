@@ -26,6 +26,10 @@ pub fn add_routes(routes: &mut Routes) {
     routes.get("/records", read, "Read records from an offset or a time");
     let summary = "Produce a record from the form in which a read returns it";
     routes.post("/records", super::produce::produce, summary);
+    let summary = "Write records again, to a topic or to the source of each dead letter";
+    routes.post("/replay", super::replay::replay, summary);
+    let summary = "Generate an example from the topic's latest schema";
+    routes.get("/example", super::example::example, summary);
     let events = "The events are `record`, `progress`, `done` and `error`";
     routes.get("/search", search, &format!("Search records. {events}"));
     routes.get("/tail", tail, "Follow new records. `Last-Event-ID` resumes");

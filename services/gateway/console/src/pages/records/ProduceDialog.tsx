@@ -14,6 +14,7 @@ import { useSession } from "../../api/session";
 import { Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
 import { Notice } from "../../components/states";
+import { ExampleButton } from "./ExampleButton";
 import { HeaderFields, PayloadFields, type SchemaOption } from "./PayloadFields";
 import { type Draft, hasSchema, produceBody, toDraft } from "./produceBody";
 
@@ -62,6 +63,14 @@ export function ProduceDialog({ topic, original, onSuccess }: Props) {
         draft={draft.key}
         onChange={(change) => setKey({ ...key, ...change })}
       />
+      {keys.isLatest && hasSchema(draft.key.format) && (
+        <ExampleButton
+          topic={topic.name}
+          part="key"
+          messageType={draft.key.messageType}
+          onExample={(data) => setKey((edits) => ({ ...edits, data }))}
+        />
+      )}
       {values.problem && <Notice tone="warn">{values.problem}</Notice>}
       <PayloadFields
         label="Value"
@@ -70,6 +79,14 @@ export function ProduceDialog({ topic, original, onSuccess }: Props) {
         draft={draft.value}
         onChange={(change) => setValue({ ...value, ...change })}
       />
+      {values.isLatest && hasSchema(draft.value.format) && (
+        <ExampleButton
+          topic={topic.name}
+          part="value"
+          messageType={draft.value.messageType}
+          onExample={(data) => setValue((edits) => ({ ...edits, data }))}
+        />
+      )}
       <HeaderFields headers={headers} onChange={setHeaders} />
       <Select
         label="Partition"
@@ -117,5 +134,5 @@ function useSchema(subject: string, original?: Payload | null) {
       };
   const error = schema || hasStatus(latest.error, 404) ? null : latest.error;
   const problem = error && `It is unknown whether ${subject} has a schema: ${error.message}`;
-  return { schema, problem, isLoading: latest.isLoading };
+  return { schema, problem, isLatest: !own, isLoading: latest.isLoading };
 }

@@ -1,0 +1,25 @@
+"""Has a broker write the dead letters of a share group."""
+
+from .clients import create_topic
+from .systems import Millrace
+from .tools import connection_options, run
+from .topic_data import messages
+from .wait import wait_until
+
+
+def reject_all(directory, cluster, topic, copies):
+    """Rejects the records of a topic with one partition, and returns the dead letters' topic."""
+    letters, count = f"dlq.{topic}", len(messages(cluster, topic))
+    create_topic(cluster, letters, config={"errors.deadletterqueue.group.enable": "true"})
+    connection = connection_options(directory, cluster.client_config())
+
+    settings = f"errors.deadletterqueue.topic.name={letters},"
+    settings += f"errors.deadletterqueue.copy.record.enable={str(copies).lower()}"
+    group = ["--entity-type", "groups", "--entity-name", topic, "--add-config", settings]
+    run([Millrace().tools, "kafka-configs", *connection, "--alter", *group])
+
+    options = ["--group-id", topic, "--topic", topic, "--max-messages", count]
+    options += ["--offset-reset-strategy", "earliest", "--ack-pattern", "reject"]
+    run([Millrace().tools, "kafka-verifiable-share-consumer", *connection, *options])
+    wait_until(f"{letters} has {count} records", lambda: len(messages(cluster, letters)) == count)
+    return letters

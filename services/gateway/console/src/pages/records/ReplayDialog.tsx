@@ -1,0 +1,147 @@
+// The dialog that previews and runs a replay of a search. Closing it stops the replay.
+
+import { useMutation } from "@tanstack/react-query";
+import { Repeat } from "lucide-react";
+import { useEffect, useRef, useState } from "react";
+import { ChangeButton } from "../../components/ChangeButton";
+import { Input, Select } from "../../components/fields";
+import { FormDialog } from "../../components/FormDialog";
+import { ProgressBar } from "../../components/indicators";
+import { Notice } from "../../components/states";
+import { toast } from "../../components/toasts";
+import { count, plural } from "../../lib/format";
+import { type Preview, previewReplay, replay, type ReplayProgress } from "./replay";
+import type { ScanRequest } from "./useScan";
+
+const DESTINATIONS = [
+  ["topic", "A topic"],
+  ["source", "The source of each dead letter"],
+] as const;
+
+export function ReplayButton({ request }: { request: ScanRequest }) {
+  const reason = request.isTail && "A live tail has no end. Search for the records instead.";
+  return (
+    <ChangeButton label="Replay" icon={Repeat} disabledReason={reason}>
+      <ReplayDialog request={request} />
+    </ChangeButton>
+  );
+}
+
+function ReplayDialog({ request }: { request: ScanRequest }) {
+  const [destination, setDestination] = useState(
+    request.topic.startsWith("dlq.") ? "source" : "topic",
+  );
+  const [to, setTo] = useState("");
+  const [progress, setProgress] = useState<ReplayProgress>();
+  const running = useRef<AbortController>(null);
+  useEffect(() => () => running.current?.abort(), []);
+
+  function start(label: string, max: number) {
+    setProgress({ label, value: 0, max });
+    running.current = new AbortController();
+    return running.current.signal;
+  }
+
+  const preview = useMutation({
+    mutationFn: () => {
+      const target = destination === "source" ? { to_source: true as const } : { to: to.trim() };
+      return previewReplay(request, target, start("Searched", 0), setProgress);
+    },
+    onSettled: () => setProgress(undefined),
+    gcTime: 0,
+  });
+
+  async function submit() {
+    const { positions, target } = preview.data!;
+    const signal = start("Replayed", positions.length);
+    let written = 0;
+    const outcome = () => `${count(written)} of ${plural(positions.length, "record")}`;
+    try {
+      for await (const [, records] of replay(request.topic, positions, target, signal)) {
+        written += records;
+        setProgress({ label: "Replayed", value: written, max: positions.length });
+      }
+      const next = positions[written];
+      if (next) throw new Error(`stopped at offset ${next.offset} in partition ${next.partition}`);
+      return `Replayed ${outcome()}.`;
+    } catch (cause) {
+      // A second click must not write the same records again.
+      preview.reset();
+      const message = `The gateway confirmed ${outcome()}: ${(cause as Error).message}`;
+      // The dialog may have been closed.
+      if (signal.aborted) toast(message, "warn");
+      throw new Error(message, { cause });
+    } finally {
+      setProgress(undefined);
+    }
+  }
+
+  const isBusy = Boolean(progress);
+  return (
+    <FormDialog
+      title={`Replay from ${request.topic}`}
+      submitLabel="Replay"
+      submit={submit}
+      canSubmit={Boolean(preview.data?.positions.length)}
+      extraButton={
+        <button
+          type="button"
+          className="button"
+          disabled={destination === "topic" && !to.trim()}
+          onClick={() => (isBusy ? running.current?.abort(new Error("stopped")) : preview.mutate())}
+        >
+          {isBusy ? "Stop" : "Preview"}
+        </button>
+      }
+    >
+      <Select
+        label="Send to"
+        hint="Every match of the search is replayed, including those on other pages."
+        options={DESTINATIONS}
+        disabled={isBusy}
+        value={destination}
+        onChange={({ target }) => {
+          setDestination(target.value);
+          preview.reset();
+        }}
+      />
+      {destination === "topic" && (
+        <Input
+          label="Topic"
+          hint="Keys, values and headers are copied exactly. The key selects the partition."
+          disabled={isBusy}
+          value={to}
+          onChange={({ target }) => {
+            setTo(target.value);
+            preview.reset();
+          }}
+        />
+      )}
+      {preview.error && <Notice tone="bad">Nothing was written: {preview.error.message}</Notice>}
+      {preview.data && <Summary preview={preview.data} />}
+      {progress && (
+        <p role="status">
+          <ProgressBar {...progress} /> {progress.label} {count(progress.value)} of{" "}
+          {count(progress.max)}.
+        </p>
+      )}
+    </FormDialog>
+  );
+}
+
+function Summary({ preview: { topics } }: { preview: Preview }) {
+  if (!topics.size) return <Notice tone="info">No records match the search.</Notice>;
+  return (
+    <>
+      {[...topics].map(([topic, records]) => (
+        <p key={topic}>
+          {plural(records, "record")} will be written to <strong>{topic}</strong>.
+        </p>
+      ))}
+      <Notice tone="warn">
+        Every group that reads {topics.size === 1 ? "this topic" : "these topics"} will receive the
+        records, even if it has processed them before. A replay cannot be undone.
+      </Notice>
+    </>
+  );
+}
