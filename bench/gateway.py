@@ -52,7 +52,10 @@ BATCH_RECORDS = 500
 IDLE_S = 3
 REGISTERING_CLIENTS = 8
 # The last filter's name and value occur in every record, so only parsing can exclude a record.
-FILTERS = {"search_text": {"value": "no such text"}, "search_field": {"field": "status=paid"}}
+FILTERS = {
+    "search_text": {"value": "no such text"},
+    "search_field": {"filter": "value.status == 'paid'"},
+}
 
 
 def value(number):

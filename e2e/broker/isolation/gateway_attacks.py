@@ -71,6 +71,15 @@ def schema_pattern(attacker):
     attacker.repeat(register, attacker, "key", schema, "JSON").assert_error(422, mentions="pattern")
 
 
+def record_filter(attacker):
+    """Searches with a pattern that keeps hundreds of states active for each byte of a record."""
+    offset = attacker.produce(1, batch([b"a" * 500_000], int(time.time() * 1000)))
+    path = f"/api/topics/{attacker.topic}/search"
+    query = {"partition": 0, "offset": offset, "limit": 1, "filter": "value.matches('a{900}b')"}
+    response = attacker.repeat(lambda: attacker.rest.request("GET", path, **query))
+    assert b"too expensive to search" in response.content, response.content[-500:]
+
+
 def empty_headers(attacker):
     view_record(attacker, b"", 7_500_000)
 

@@ -34,6 +34,7 @@ ATTACKS = [
     gateway_attacks.connector_settings,
     gateway_attacks.large_subscriptions,
     gateway_attacks.schema_pattern,
+    gateway_attacks.record_filter,
     gateway_attacks.huge_example,
     gateway_attacks.repeated_replay,
     gateway_attacks.avro_defaults,

@@ -48,8 +48,9 @@ def test_seek_by_offset_and_time_survives_a_reload(console, cluster, name):
 
     console.search({"Start at": ["Offset"], "Offset": 3, "Maximum results": 2})
     expect_offsets(console, [3, 4])
-    console.button("Continue").click()
-    expect_offsets(console, [3, 4, 5, 6])
+    for direction, offsets in [("Newer", [5, 6]), ("Older", [3, 4]), ("Older", [1, 2])]:
+        console.button(direction).click()
+        expect_offsets(console, offsets)
 
     console.search({"Start at": ["Time"], "Local time": "2024-05-06T12:07"})
     console.page.reload()
@@ -66,8 +67,8 @@ def test_seek_by_offset_and_time_survives_a_reload(console, cluster, name):
     [
         ("Key contains", "key-7."),
         ("Value contains", "note 7."),
-        ("Header", "trace=t7."),
-        ("JSON field", "customer.id=7"),
+        ("Filter", "headers.trace == 't7.'"),
+        ("Filter", "value.customer.id == 7"),
     ],
 )
 def test_filter_finds_an_old_record(console, cluster, topic, label, text):
@@ -193,8 +194,9 @@ def test_open_transaction_and_invalid_filter_are_explained(console, cluster, top
     expect(console.main).not_to_contain_text("open transaction")
     producer.abort_transaction(60)
 
-    console.search({"JSON field": "total>800"})
-    expect(console.main.get_by_role("alert")).to_contain_text("field: '>' is not supported")
+    console.search({"Filter": "total>800"})
+    expect(console.main.get_by_role("alert")).to_contain_text("column 1: expected key, value")
+    console.inspect("records-invalid-filter")
 
 
 def test_export_is_exact_and_holds_no_formula(console, cluster, topic):

@@ -201,7 +201,8 @@ def test_reads_decode_and_search_by_field(rest, gateway, cluster, topic, form):
     assert json.loads(valid["data"]) == ORDER
     assert truncated["error"] and truncated["encoding"] in ("base64", "text")
     assert unknown["encoding"] in ("base64", "text")
-    assert [record["offset"] for record in rest.get(path, field="item=tea")["records"]] == [1]
+    found = rest.get(path, filter="value.item == 'tea'")["records"]
+    assert [record["offset"] for record in found] == [1]
 
 
 def test_producing_registers_no_schema_without_the_right_to_write(

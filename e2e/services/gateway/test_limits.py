@@ -49,7 +49,7 @@ def test_deeply_nested_json_does_not_stop_the_gateway(rest, cluster, topic):
     response = rest.request("POST", f"/topics/{topic}", body, {"Content-Type": media_type("json")})
     assert response.status < 500
     write(cluster, topic, [nested])
-    assert rest.get(f"/api/topics/{topic}/records", field="0.0.0.a=1")["records"] == []
+    assert rest.get(f"/api/topics/{topic}/records", filter="value[0][0][0].a == 1")["records"] == []
     assert rest.get(f"/api/topics/{topic}/records")["records"]
 
 

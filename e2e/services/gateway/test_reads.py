@@ -79,7 +79,7 @@ def test_start_is_an_offset_a_time_or_an_end(orders):
     assert read(orders, from_="latest") == []
 
 
-@pytest.mark.parametrize("filters", [{}, {"field": "items.0.sku=s1"}])
+@pytest.mark.parametrize("filters", [{}, {"filter": "value.items[0].sku == 's1'"}])
 def test_cursor_pages_through_each_record_once(orders, cluster, topic, filters):
     seen, start = [], {}
     for _ in range(20):
@@ -98,14 +98,14 @@ def test_cursor_pages_through_each_record_once(orders, cluster, topic, filters):
     [
         ({"key": "y-04"}, range(40, 50)),
         ({"value": '"c7"'}, range(7, 100, 10)),
-        ({"header": "retry"}, [13]),
-        ({"header": "source=we"}, range(1, 100, 2)),
-        ({"field": "n=4"}, [4]),
-        ({"field": "customer.name=c3"}, range(3, 100, 10)),
-        ({"field": "customer.name=c"}, []),
-        ({"field": "items.0.sku=s2"}, range(2, 100, 4)),
-        ({"field": "gift"}, [0, 25, 50, 75]),
-        ({"field": "gift=true", "header": "source=app", "key": "5"}, [50]),
+        ({"filter": "has(headers.retry)"}, [13]),
+        ({"filter": "headers.source.contains('we')"}, range(1, 100, 2)),
+        ({"filter": "value.n == 4"}, [4]),
+        ({"filter": "value.customer.name == 'c3'"}, range(3, 100, 10)),
+        ({"filter": "value.customer.name == 'c'"}, []),
+        ({"filter": "value.items[0].sku == 's2'"}, range(2, 100, 4)),
+        ({"filter": "has(value.gift)"}, [0, 25, 50, 75]),
+        ({"filter": "value.gift && headers.source == 'app'", "key": "5"}, [50]),
     ],
 )
 def test_filters_select_the_same_records_in_reads_and_searches(orders, filters, expected):
@@ -120,7 +120,7 @@ def test_filters_select_the_same_records_in_reads_and_searches(orders, filters, 
 def test_field_filter_compares_decoded_values(rest, cluster, topic):
     values = [rb'{"city": "Z\u00fcrich"}', '{"city":"Zürich"}', b'{"town":"Z\xc3\xbcrich"}', b"{"]
     write(cluster, topic, values)
-    page = rest.get(f"/api/topics/{topic}/records", field="city=Zürich")
+    page = rest.get(f"/api/topics/{topic}/records", filter="value.city == 'Zürich'")
     assert [record["offset"] for record in page["records"]] == [0, 1]
 
 
@@ -148,7 +148,7 @@ def test_aborted_and_open_transactions_are_hidden_by_default(rest, cluster, topi
 
 
 def test_tail_resumes_after_the_last_event_id(orders, cluster, topic):
-    with orders.events("/tail", header="source") as events:
+    with orders.events("/tail", filter="has(headers.source)") as events:
         next(event for event in events if event.id)
         write(cluster, topic, [order(100), b"no header", order(101)])
         assert sorted(numbers(records_of(events, 2))) == [100, 101]
@@ -156,7 +156,8 @@ def test_tail_resumes_after_the_last_event_id(orders, cluster, topic):
 
     write(cluster, topic, [order(102), order(103)])
     # A browser repeats the URL, so the header must take precedence over the parameter.
-    resumed = orders.events("/tail", {"Last-Event-ID": last_id}, header="source", from_="earliest")
+    query = {"filter": "has(headers.source)", "from_": "earliest"}
+    resumed = orders.events("/tail", {"Last-Event-ID": last_id}, **query)
     with resumed as events:
         assert sorted(numbers(records_of(events, 2))) == [102, 103]
         write(cluster, topic, [order(104)])
@@ -174,10 +175,21 @@ def test_invalid_parameter_is_named_before_a_stream_starts(rest, orders, path):
 
 @pytest.mark.parametrize("path", ["/records", "/search"])
 def test_unsupported_filter_is_rejected_instead_of_matching_nothing(orders, path):
-    for condition in ("n>80", "n>=80", "n!=1", "n==1", "n = 1", "$.n", 'customer.name="c1"'):
-        orders.request("GET", path, field=condition).assert_error(422, mentions="field")
-    orders.request("GET", path, header="source:web").assert_error(422, mentions="header")
-    orders.request("GET", path, filter="n=1").assert_error(422, mentions="filter")
+    for condition in ("n > 80", "value.n = 1", "$.n", "headers.source == web"):
+        orders.request("GET", path, filter=condition).assert_error(422, mentions="filter: column")
+
+
+@pytest.mark.parametrize("size", [{"limit": 7}, {"max_bytes": 8000}])
+def test_pages_lead_backwards_through_each_match_once(orders, size):
+    query = {"from_": "newest", "filter": "value.n < 40 || value.gift"} | size
+    seen = []
+    for _ in range(42):
+        page = orders.get("/records", **query)
+        seen = numbers(page["records"]) + seen
+        if "page_start" not in page:
+            break
+        query["before"] = page["page_start"]
+    assert seen == [*range(40), 50, 75]
 
 
 def test_limit_is_bounded(orders):

@@ -61,10 +61,12 @@ def test_consume_takes_offsets_and_times(ctl, cluster, topic):
         "--from -2 --until 100": "34",
         "--from 210m --until 90m": "23",
         f"--from {times[1].isoformat()} --until {times[3].isoformat()}": "12",
+        f"--from {stamps[1]} --until {stamps[3]}": "12",
         "--from 1m --until end": "",
     }.items():
         assert values(ctl, f"{topic} {options}") == list(expected), options
     assert "ends at offset 5" in ctl.error_of(f"consume {topic} --from 9")
+    assert "milliseconds" in ctl.error_of(f"consume {topic} --from 1700000000 --until end")
 
 
 def test_every_format_shows_nulls_and_binary_data_safely(ctl, cluster, topic):

@@ -19,6 +19,7 @@ pub mod partition_snapshot;
 pub mod pattern;
 pub mod peer_frame;
 pub mod properties;
+pub mod record_filter;
 pub mod request_decoder;
 pub mod response_decoder;
 pub mod rows;

@@ -123,6 +123,7 @@ targets! {
     pattern: COST_OF_REQUEST,
     peer_frame: 1,
     properties: COST_OF_PROPERTIES,
+    record_filter: COST_OF_REQUEST,
     request_decoder: 1,
     response_decoder: 1,
     rows: 1,

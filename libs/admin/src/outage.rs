@@ -5,15 +5,62 @@
 //! timeout proves nothing, and the brokers are asked directly.
 
 use crate::source::RecordSource;
+use futures_util::future::join_all;
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::{Isolation, ShareConsumer};
 use millrace_client::wire::ErrorCode::{UnknownTopicId, UnknownTopicOrPartition};
-use millrace_client::{Client, Error, TopicPartition};
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a coordinator or the leaders may take to respond before they count as unavailable.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time for one leader's response, during which the other partitions are not read.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a failed probe is repeated, in case an election is about to end.
+const RETRY_TIME: Duration = Duration::from_secs(1);
+
+/// Returns those of `partitions` that have no leader that responds.
+pub async fn unavailable_partitions(
+    client: &Client,
+    partitions: &[TopicPartition],
+) -> BTreeSet<TopicPartition> {
+    let topics = Vec::from_iter(BTreeSet::from_iter(partitions.iter().map(|tp| &*tp.topic)));
+    let mut unavailable = BTreeSet::from_iter(partitions.iter().cloned());
+    let started_at = Instant::now();
+    loop {
+        // If the refresh fails, the cached leaders are asked.
+        let refresh = client.refresh(TopicSelection::Named(&topics), false);
+        let _ = timeout(LEADER_TIMEOUT, refresh).await;
+        let metadata = client.metadata();
+
+        // Each leader has its own timeout, so that a silent one does not hide the other responses.
+        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+        for tp in &unavailable {
+            let leader = metadata.leader(&tp.topic, tp.partition);
+            by_leader
+                .entry(leader)
+                .or_default()
+                .push((tp.clone(), OffsetSpec::Latest));
+        }
+        let mut probes = Vec::new();
+        for queries in by_leader.values() {
+            let listing = client.list_offsets_once(queries, Isolation::ReadUncommitted);
+            probes.push(timeout(LEADER_TIMEOUT, listing));
+        }
+        for offsets in join_all(probes).await.into_iter().flatten().flatten() {
+            unavailable.retain(|tp| !offsets.get(tp).is_some_and(is_answer));
+        }
+
+        if unavailable.is_empty() || started_at.elapsed() >= RETRY_TIME {
+            return unavailable;
+        }
+        sleep(client.config().retry_backoff).await;
+    }
+}
 
 /// Describes the outage that prevents `consumer` from receiving records, if there is one.
 /// `fetch_wait` is how long a pending fetch may hold up other requests to its broker.

@@ -1,8 +1,11 @@
 //! `millracectl consume`.
 //!
-//! **Invariants:** a group's offset is committed only for records that were printed. With
-//! `--until`, the command succeeds only if it has reached the end offset in every partition, or
-//! `--count`.
+//! A partition without a leader is named in a warning, and is read when it returns. The command
+//! fails once all unfinished partitions have been unavailable for `--timeout`.
+//!
+//! **Invariants:** a group's offset is committed only for records that were printed, or that the
+//! filter rejected. With `--until`, the command succeeds only if it has reached the end offset in
+//! every partition, or `--count`.
 
 use super::printer::{PrintOptions, Printer};
 use super::schemas::Schemas;
@@ -11,15 +14,18 @@ use crate::session::Session;
 use crate::{completion, input, output};
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
+use millrace_admin::filter::Filter;
 use millrace_admin::offsets::{self, Offsets, Position};
 use millrace_admin::outage;
 use millrace_admin::source::RecordSource;
 use millrace_client::admin::CommittedOffset;
 use millrace_client::consumer::{
-    Consumer, ConsumerConfig, GroupConfig, Isolation, OffsetReset, StartPosition, TopicSubscription,
+    Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, Isolation, OffsetReset, StartPosition,
+    TopicSubscription,
 };
 use millrace_client::{Client, Topic, TopicPartition};
-use millrace_process::Shutdown;
+use millrace_process::{Shutdown, clock};
+use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
@@ -27,17 +33,26 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_WAIT: Duration = Duration::from_millis(200);
 /// How often to look for new partitions and for an outage.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// Reading pauses during a check, so a slow check is followed by this many times as much reading.
+const READ_TO_CHECK_RATIO: u32 = 3;
+/// The smallest number that may be a Unix time in milliseconds. It lies in the year 2001.
+const MIN_TIME_MS: i64 = 1_000_000_000_000;
 
 #[derive(Args)]
 #[command(after_help = "Examples:
   millracectl consume orders --until end
   millracectl consume orders --from -10
   millracectl consume orders --from 2h --until 1h -o json
+  millracectl consume orders --filter 'value.total > 800' --until end
+  millracectl consume orders payments --format '%t %k %v'
   millracectl consume orders --partitions 2 --from 1500 --count 1")]
 pub struct Options {
-    /// The topic.
-    #[arg(add = completion::topics())]
-    topic: String,
+    /// The topics.
+    #[arg(required = true, value_name = "TOPIC", add = completion::topics())]
+    topics: Vec<String>,
+    /// Print only the records that match, as in `value.total > 800 && headers.source == "web"`.
+    #[arg(long, value_name = "EXPRESSION")]
+    filter: Option<Filter>,
     /// `start`, `end`, an offset, -N for N before the end, an age such as 15m, or a time.
     #[arg(
         long,
@@ -51,7 +66,7 @@ pub struct Options {
     #[arg(long, value_name = "POSITION")]
     #[arg(value_parser = input::parse_position, allow_hyphen_values = true)]
     until: Option<Position>,
-    /// Stop after this many records.
+    /// Stop after printing this many records.
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
     /// Only these partitions, separated by commas.
@@ -75,13 +90,21 @@ pub struct Options {
 
 struct Reader {
     kafka: Client,
-    topic: Topic,
+    topics: Vec<Topic>,
+    filter: Option<Filter>,
+    from: Position,
+    until: Option<Position>,
+    isolation: Isolation,
+    /// The partitions that have been unavailable from the beginning, and so have no start offset.
+    pending: BTreeSet<TopicPartition>,
+    /// The partitions that were unavailable at the last check.
+    unavailable: BTreeSet<TopicPartition>,
     source: RecordSource,
     group: Option<String>,
     /// With `--until`, the end offsets of the partitions that are not finished yet.
     ends: Option<Offsets>,
     follows_new_partitions: bool,
-    /// The start of the current outage, if there is one.
+    /// The time since which no partition has been readable.
     outage_since: Option<Instant>,
 }
 
@@ -91,7 +114,8 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
         options.print,
         session.output,
         Schemas::new(session.settings()?)?,
-    );
+        &options.topics,
+    )?;
     let is_endless = options.until.is_none() && options.count.is_none();
     if is_endless && std::io::stderr().is_terminal() {
         output::note("Reading until Ctrl-C. With `--until end`, this stops at the last record.");
@@ -116,8 +140,16 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
 impl Reader {
     async fn open(options: &Options, session: &Session) -> Result<Reader> {
         let kafka = session.kafka().await?;
-        let topic = topic::find(&kafka, &options.topic).await?;
-        let partitions = topic::select(&topic, &options.partitions)?;
+        let opened_at_ms = clock::now_ms();
+        let mut topics = Vec::new();
+        let mut partitions = Vec::new();
+        for name in BTreeSet::from_iter(&options.topics) {
+            let topic = topic::find(&kafka, name).await?;
+            partitions.extend(topic::select(&topic, &options.partitions)?);
+            topics.push(topic);
+        }
+        let unavailable = outage::unavailable_partitions(&kafka, &partitions).await;
+        partitions.retain(|tp| !unavailable.contains(tp));
 
         let isolation = if options.uncommitted {
             Isolation::ReadUncommitted
@@ -132,15 +164,26 @@ impl Reader {
             ..ConsumerConfig::default()
         };
 
-        // Find the offsets at which to stop.
-        let resolve = |position| offsets::resolve(&kafka, &partitions, position, isolation);
-        let until = options.until.unwrap_or(Position::End);
-        let all = match until {
-            Position::BeforeEnd(_) => resolve(until).await?,
-            _ => offsets::resolve(&kafka, &partitions, until, Isolation::ReadUncommitted).await?,
-        };
-        let readable = readable_ends(all, &resolve(Position::End).await?);
-        let ends = options.until.map(|_| readable);
+        let log_ends = offsets::resolve(
+            &kafka,
+            &partitions,
+            Position::End,
+            Isolation::ReadUncommitted,
+        )
+        .await?;
+        let max_end = log_ends.values().copied().max().unwrap_or(0);
+        let from = detect_time(options.from, max_end)?;
+        let until = options
+            .until
+            .map(|until| detect_time(until, max_end))
+            .transpose()?;
+        if let Position::Offset(offset) = from {
+            ensure!(
+                offset <= max_end || !unavailable.is_empty(),
+                "--from {offset}: the longest partition ends at offset {max_end}; give a lower \
+                 offset, or a time in milliseconds or as in 2026-01-31T12:00:00Z"
+            );
+        }
 
         let source = if let Some(group) = &options.group {
             config.reset = match options.from {
@@ -148,36 +191,69 @@ impl Reader {
                 Position::End => OffsetReset::Latest,
                 _ => bail!("with --group, --from takes only start or end; see `group reset`"),
             };
-            check_committed(&kafka, group, &partitions).await?;
-            let subscription = TopicSubscription::Named(vec![topic.name.clone()]);
+            let subscription =
+                TopicSubscription::Named(topics.iter().map(|topic| topic.name.clone()).collect());
             RecordSource::member(kafka.clone(), config, GroupConfig::new(group), subscription)
         } else {
-            // An offset or a time can lie behind an open transaction, where reading has to wait.
-            let starts = match options.from {
-                Position::End | Position::BeforeEnd(_) => resolve(options.from).await?,
-                from => {
-                    offsets::resolve(&kafka, &partitions, from, Isolation::ReadUncommitted).await?
-                }
-            };
-            check_starts(options.from, &starts, options.until)?;
-            let mut consumer = Consumer::new(kafka.clone(), config);
-            consumer.assign(
-                starts
-                    .into_iter()
-                    .map(|(tp, start)| (tp, StartPosition::Offset(start))),
-            );
-            RecordSource::standalone(consumer)
+            RecordSource::standalone(Consumer::new(kafka.clone(), config))
         };
 
-        Ok(Reader {
-            follows_new_partitions: ends.is_none() && options.partitions.is_empty(),
+        let mut reader = Reader {
+            follows_new_partitions: until.is_none() && options.partitions.is_empty(),
             group: options.group.clone(),
+            filter: options.filter.clone(),
+            ends: until.map(|_| Offsets::new()),
+            pending: unavailable.clone(),
+            unavailable: BTreeSet::new(),
             outage_since: None,
             kafka,
-            topic,
+            topics,
             source,
-            ends,
-        })
+            from,
+            until,
+            isolation,
+        };
+        reader.report(unavailable);
+        reader.start(&partitions).await?;
+
+        // A pending partition must not skip the records that arrive before its return is noticed.
+        if from == Position::End && until.is_none() {
+            reader.from = Position::Time(opened_at_ms);
+        }
+        Ok(reader)
+    }
+
+    /// Looks up the range to read in each of these available partitions, and begins to read them.
+    async fn start(&mut self, partitions: &[TopicPartition]) -> Result<()> {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let kafka = self.kafka.clone();
+        let resolve =
+            |position, isolation| offsets::resolve(&kafka, partitions, position, isolation);
+
+        // Find the offsets at which to stop.
+        let until = self.until.unwrap_or(Position::End);
+        let all = match until {
+            Position::BeforeEnd(_) => resolve(until, self.isolation).await?,
+            _ => resolve(until, Isolation::ReadUncommitted).await?,
+        };
+        let readable = readable_ends(all, &resolve(Position::End, self.isolation).await?);
+        if let Some(ends) = &mut self.ends {
+            ends.extend(readable);
+        }
+        if let Some(group) = &self.group {
+            return check_committed(&kafka, group, partitions).await;
+        }
+
+        // An offset or a time can lie behind an open transaction, where reading has to wait.
+        let starts = match self.from {
+            Position::End | Position::BeforeEnd(_) => resolve(self.from, self.isolation).await?,
+            from => resolve(from, Isolation::ReadUncommitted).await?,
+        };
+        check_starts(self.from, &starts, self.until)?;
+        add_partitions(&mut self.source, partitions, &starts);
+        Ok(())
     }
 
     async fn read(
@@ -187,12 +263,14 @@ impl Reader {
         is_endless: bool,
         shutdown: Shutdown,
     ) -> Result<()> {
-        let mut checked_at = Instant::now();
+        let mut check_at = Instant::now() + CHECK_INTERVAL;
         while Some(printer.printed) != count && !self.drop_finished_partitions() {
             let poll = async {
-                if checked_at.elapsed() >= CHECK_INTERVAL {
+                let now = Instant::now();
+                if now >= check_at {
                     self.check().await?;
-                    checked_at = Instant::now();
+                    let pause = CHECK_INTERVAL.max(now.elapsed() * READ_TO_CHECK_RATIO);
+                    check_at = Instant::now() + pause.min(self.kafka.config().api_timeout);
                 }
                 anyhow::Ok(self.source.poll(POLL_WAIT).await?)
             };
@@ -204,6 +282,9 @@ impl Reader {
                 }
                 records = poll => records?,
             };
+            if !records.is_empty() {
+                self.outage_since = None;
+            }
 
             for (index, record) in records.iter().enumerate() {
                 if Some(printer.printed) == count {
@@ -216,7 +297,7 @@ impl Reader {
                     .as_ref()
                     .is_none_or(|ends| ends.get(&tp) > Some(&record.offset))
                 {
-                    let printed = printer.print(record).await;
+                    let printed = print_if_match(printer, self.filter.as_ref(), record).await;
                     printed.inspect_err(|_| self.source.rewind(&records[index..]))?;
                 }
             }
@@ -236,39 +317,117 @@ impl Reader {
                 consumer.unassign(&tp);
             }
         }
-        ends.is_empty()
+        ends.is_empty() && self.pending.is_empty()
     }
 
-    /// Fails if the topic is gone or an outage has outlasted the timeout, and adds new partitions.
+    /// Fails if nothing could be read for the whole timeout, and starts the returned partitions.
     async fn check(&mut self) -> Result<()> {
         let started_at = Instant::now();
-        match outage::find(&self.kafka, &self.source, self.group.as_deref(), POLL_WAIT).await {
-            Some(cause) => {
-                let since = self.outage_since.get_or_insert(started_at);
-                ensure!(since.elapsed() < self.kafka.config().api_timeout, cause);
-                output::note(format!("warning: {cause}; retrying"));
-                return Ok(());
-            }
-            None => self.outage_since = None,
+        if let Some(cause) = self.find_total_outage().await {
+            let since = self.outage_since.get_or_insert(started_at);
+            ensure!(since.elapsed() < self.kafka.config().api_timeout, cause);
+            return Ok(());
         }
-        let topic = topic::find(&self.kafka, &self.topic.name).await?;
-        ensure!(
-            topic.id == self.topic.id,
-            "topic {} was deleted and created again",
-            topic.name
-        );
-        if let RecordSource::Standalone(consumer) = &mut self.source
-            && self.follows_new_partitions
-            && topic.partitions.len() > self.topic.partitions.len()
-        {
-            consumer.release_buffer();
-            let offsets = consumer.consumed_offsets();
-            let partitions = topic::select(&topic, &[])?.into_iter();
-            consumer.assign(partitions.map(|tp| (tp, StartPosition::Earliest)));
-            consumer.restore_positions(&offsets);
-            self.topic = topic;
+        self.outage_since = None;
+        self.check_topics().await?;
+
+        let returned = Vec::from_iter(self.pending.difference(&self.unavailable).cloned());
+        self.pending.retain(|tp| self.unavailable.contains(tp));
+        self.start(&returned).await
+    }
+
+    /// Warns about any outage, and returns its cause if it leaves nothing to read.
+    async fn find_total_outage(&mut self) -> Option<String> {
+        if self.source.is_joining() {
+            let cause =
+                outage::find(&self.kafka, &self.source, self.group.as_deref(), POLL_WAIT).await?;
+            output::note(format!("warning: {cause}; retrying"));
+            return Some(cause);
+        }
+
+        let mut partitions = self.source.assignment();
+        partitions.extend(self.pending.iter().cloned());
+        let unavailable = outage::unavailable_partitions(&self.kafka, &partitions).await;
+        let is_total =
+            !partitions.is_empty() && partitions.iter().all(|tp| unavailable.contains(tp));
+        self.report(unavailable);
+        is_total.then(|| describe_missing(&self.unavailable))
+    }
+
+    /// Notes the unavailable partitions, and tells the user if they have changed.
+    fn report(&mut self, unavailable: BTreeSet<TopicPartition>) {
+        if unavailable != self.unavailable {
+            output::note(if unavailable.is_empty() {
+                "All partitions are available again.".to_owned()
+            } else {
+                format!("warning: {}; retrying", describe_missing(&unavailable))
+            });
+        }
+        self.unavailable = unavailable;
+    }
+
+    /// Fails if a topic is gone, and adds new partitions.
+    async fn check_topics(&mut self) -> Result<()> {
+        for known in &mut self.topics {
+            let topic = topic::find(&self.kafka, &known.name).await?;
+            ensure!(
+                topic.id == known.id,
+                "topic {} was deleted and created again",
+                topic.name
+            );
+            if self.follows_new_partitions && topic.partitions.len() > known.partitions.len() {
+                let added = topic::select(&topic, &[])?.split_off(known.partitions.len());
+                add_partitions(&mut self.source, &added, &Offsets::new());
+                *known = topic;
+            }
         }
         Ok(())
+    }
+}
+
+async fn print_if_match(
+    printer: &mut Printer,
+    filter: Option<&Filter>,
+    record: &ConsumerRecord,
+) -> Result<()> {
+    if let Some(filter) = filter
+        && !super::filter::matches(filter, record, &mut printer.schemas).await?
+    {
+        return Ok(());
+    }
+    printer.print(record).await
+}
+
+/// Extends the assignment of a consumer without a group. A partition that `starts` lacks is read
+/// from its beginning.
+fn add_partitions(source: &mut RecordSource, added: &[TopicPartition], starts: &Offsets) {
+    let partitions = source.assignment().into_iter().chain(added.iter().cloned());
+    if let RecordSource::Standalone(consumer) = source {
+        consumer.release_buffer();
+        let offsets = consumer.consumed_offsets();
+        consumer.assign(partitions.map(|tp| (tp, StartPosition::Earliest)));
+        consumer.restore_positions(&offsets);
+        consumer.restore_positions(starts);
+    }
+}
+
+fn describe_missing(partitions: &BTreeSet<TopicPartition>) -> String {
+    let names = Vec::from_iter(partitions.iter().map(ToString::to_string)).join(", ");
+    format!("records of {names} are missing, because no leader responds (see `cluster health`)")
+}
+
+/// Reads a large number as a Unix time in milliseconds, unless the offsets are that large too.
+fn detect_time(position: Position, max_end: i64) -> Result<Position> {
+    match position {
+        Position::Offset(time_ms) if time_ms >= MIN_TIME_MS && max_end < MIN_TIME_MS => {
+            ensure!(
+                time_ms <= clock::now_ms(),
+                "{time_ms} is neither an offset nor a past time in milliseconds; `end` selects the \
+                 end"
+            );
+            Ok(Position::Time(time_ms))
+        }
+        _ => Ok(position),
     }
 }
 

@@ -1,8 +1,9 @@
-//! Writes consumed records as rows of a table, as lines of JSON, or as YAML documents.
+//! Writes consumed records as rows of a table, as JSON or YAML, or with a template.
 //!
 //! Decoded JSON is copied as text and never parsed, so that numbers keep all their digits.
 
 use super::schemas::Schemas;
+use super::template::{self, Template, TemplatePart};
 use crate::output::{self, Format};
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
@@ -12,11 +13,21 @@ use millrace_client::consumer::ConsumerRecord;
 use serde_json::json;
 use std::io::{self, IsTerminal as _, Write as _};
 
+/// Stands for a null in a table or a template. The same text in a record is shown in quotes.
+const NULL: &str = "<null>";
+
 #[derive(Args)]
 pub struct PrintOptions {
     /// Print only the values, one on each line. A pipe gets binary values as they are.
     #[arg(long)]
     pub values: bool,
+    /// Print a line with %t topic, %p partition, %o offset, %T time, %k key, %v value, %h headers.
+    #[arg(short = 'f', long = "format", value_name = "TEMPLATE")]
+    #[arg(value_parser = template::parse, conflicts_with = "values")]
+    template: Option<Template>,
+    /// Print JSON lines with keys and values in base64, which `produce` restores byte for byte.
+    #[arg(long, conflicts_with_all = ["values", "template", "key_encoding", "value_encoding"])]
+    raw: bool,
     /// How to show values. `auto` tries the registry, then text, then base64.
     #[arg(long, value_name = "ENCODING", value_enum, default_value = "auto")]
     value_encoding: Encoding,
@@ -39,6 +50,8 @@ struct Rendered {
     encoding: Option<&'static str>,
     /// It is set if `text` is JSON that was decoded with this schema.
     schema_id: Option<i32>,
+    /// The full name of the message, for Protobuf.
+    message_type: Option<String>,
 }
 
 impl Rendered {
@@ -52,6 +65,7 @@ impl Rendered {
             text,
             encoding,
             schema_id: None,
+            message_type: None,
         }
     }
 
@@ -63,10 +77,15 @@ impl Rendered {
     }
 
     fn cell(&self) -> String {
+        output::escape(&self.unescaped())
+    }
+
+    fn unescaped(&self) -> String {
         match (&self.text, self.encoding) {
-            (None, _) => "-".to_owned(),
+            (None, _) => NULL.to_owned(),
+            (Some(text), _) if text == NULL => format!("{text:?}"),
             (Some(text), Some("base64")) => format!("base64:{text}"),
-            (Some(text), _) => output::escape(text),
+            (Some(text), _) => text.clone(),
         }
     }
 }
@@ -74,7 +93,9 @@ impl Rendered {
 pub struct Printer {
     options: PrintOptions,
     format: Format,
-    schemas: Schemas,
+    pub schemas: Schemas,
+    /// The width of the column of topics, which a table has only for several topics.
+    topic_width: Option<usize>,
     is_terminal: bool,
     pub printed: u64,
     /// The number of keys and values that did not match the schema that they name.
@@ -82,16 +103,36 @@ pub struct Printer {
 }
 
 impl Printer {
-    pub fn new(options: PrintOptions, format: Format, schemas: Schemas) -> Printer {
-        let is_terminal = io::stdout().is_terminal();
-        Printer {
+    pub fn new(
+        mut options: PrintOptions,
+        mut format: Format,
+        schemas: Schemas,
+        topics: &[String],
+    ) -> Result<Printer> {
+        ensure!(
+            options.template.is_none() || format == Format::Table,
+            "give only one of --format and --output"
+        );
+        if options.raw {
+            ensure!(format != Format::Yaml, "--raw prints JSON; drop --output");
+            format = Format::Json;
+            options.key_encoding = Encoding::Base64;
+            options.value_encoding = Encoding::Base64;
+        }
+
+        let topic_width = topics
+            .iter()
+            .map(String::len)
+            .fold("TOPIC".len(), usize::max);
+        Ok(Printer {
             options,
             format,
             schemas,
-            is_terminal,
+            topic_width: (topics.len() > 1).then_some(topic_width),
+            is_terminal: io::stdout().is_terminal(),
             printed: 0,
             undecoded: 0,
-        }
+        })
     }
 
     /// Writes a record. Standard output is flushed at each line, so its offset can be committed.
@@ -132,16 +173,19 @@ impl Printer {
                 )
                 .await?;
             match self.format {
-                Format::Table => self.row(record, &key, &value),
+                Format::Table => match &self.options.template {
+                    Some(template) => self.fill(template, record, &key, &value),
+                    None => self.row(record, &key, &value),
+                },
                 Format::Json => {
                     let fields = fields(record, &key, &value)
                         .map(|(name, json)| format!("\"{name}\":{json}"));
-                    format!("{{{}}}", fields.join(","))
+                    format!("{{{}}}", Vec::from_iter(fields).join(","))
                 }
                 Format::Yaml => {
                     let fields =
                         fields(record, &key, &value).map(|(name, json)| format!("{name}: {json}"));
-                    format!("---\n{}", fields.join("\n"))
+                    format!("---\n{}", Vec::from_iter(fields).join("\n"))
                 }
             }
         };
@@ -163,8 +207,8 @@ impl Printer {
     ) -> Result<Rendered> {
         let place = || {
             format!(
-                "the {part} at offset {} of partition {}",
-                record.offset, record.partition
+                "the {part} at offset {} of {}-{}",
+                record.offset, record.topic, record.partition
             )
         };
 
@@ -189,6 +233,7 @@ impl Printer {
                             millrace_schema::Format::Json => "jsonschema",
                         }),
                         schema_id: Some(decoded.schema_id),
+                        message_type: decoded.message_type,
                     });
                 }
                 // Without a subject, the bytes are probably an integer that only looks like an ID.
@@ -204,16 +249,52 @@ impl Printer {
         Ok(Rendered::without_schema(bytes, encoding))
     }
 
+    fn fill(
+        &self,
+        template: &Template,
+        record: &ConsumerRecord,
+        key: &Rendered,
+        value: &Rendered,
+    ) -> String {
+        let parts = template.0.iter().map(|part| {
+            let text = match part {
+                TemplatePart::Literal(character) => return character.to_string(),
+                TemplatePart::Topic => record.topic.to_string(),
+                TemplatePart::Partition => record.partition.to_string(),
+                TemplatePart::Offset => record.offset.to_string(),
+                TemplatePart::Timestamp => record.timestamp_ms.to_string(),
+                TemplatePart::Key => key.unescaped(),
+                TemplatePart::Value => value.unescaped(),
+                TemplatePart::Headers => {
+                    let pairs = headers(record)
+                        .map(|(name, value)| format!("{name}={}", value.unescaped()));
+                    Vec::from_iter(pairs).join(",")
+                }
+            };
+            if self.is_terminal {
+                output::escape(&text)
+            } else {
+                text
+            }
+        });
+        parts.collect()
+    }
+
     fn row(&self, record: &ConsumerRecord, key: &Rendered, value: &Rendered) -> String {
-        let line = |[partition, offset, time, key, value]: [&str; 5]| {
-            format!("{partition:9}  {offset:8}  {time:24}  {key:12}  {value}")
+        let line = |[topic, partition, offset, time, key, value]: [&str; 6]| {
+            let topic = self
+                .topic_width
+                .map(|width| format!("{topic:width$}  "))
+                .unwrap_or_default();
+            format!("{topic}{partition:9}  {offset:8}  {time:24}  {key:12}  {value}")
         };
         let mut text = String::new();
         if self.printed == 0 {
-            text = line(["PARTITION", "OFFSET", "TIME", "KEY", "VALUE\n"]);
+            text = line(["TOPIC", "PARTITION", "OFFSET", "TIME", "KEY", "VALUE\n"]);
         }
         let time = output::time(record.timestamp_ms).unwrap_or_else(|| "-".to_owned());
         text += &line([
+            &record.topic,
             &record.partition.to_string(),
             &record.offset.to_string(),
             &time,
@@ -242,10 +323,24 @@ fn fields(
     record: &ConsumerRecord,
     key: &Rendered,
     value: &Rendered,
-) -> [(&'static str, String); 11] {
-    let headers = headers(record).map(|(name, value)| {
-        json!({"name": name, "value": value.text, "encoding": value.encoding}).to_string()
+) -> impl Iterator<Item = (&'static str, String)> + use<> {
+    let headers = record.headers.iter().map(|(name, value)| {
+        let Rendered { text, encoding, .. } =
+            Rendered::without_schema(value.as_deref(), Encoding::Auto);
+        let mut header =
+            json!({"name": String::from_utf8_lossy(&name), "value": text, "encoding": encoding});
+        if str::from_utf8(&name).is_err() {
+            header["name_base64"] = STANDARD.encode(&name).into();
+        }
+        header.to_string()
     });
+    let message_types =
+        [("key_message_type", key), ("value_message_type", value)].map(|(name, part)| {
+            part.message_type
+                .as_ref()
+                .map(|message| (name, json!(message).to_string()))
+        });
+
     [
         ("topic", json!(record.topic).to_string()),
         ("partition", record.partition.to_string()),
@@ -262,6 +357,8 @@ fn fields(
             format!("[{}]", Vec::from_iter(headers).join(",")),
         ),
     ]
+    .into_iter()
+    .chain(message_types.into_iter().flatten())
     .map(|(name, json)| (name, escape_json(&json)))
 }
 

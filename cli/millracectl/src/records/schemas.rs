@@ -37,6 +37,8 @@ pub struct Decoded {
     /// The full name of the message, for Protobuf.
     pub message_type: Option<String>,
     pub json: Result<String, millrace_schema::Error>,
+    /// See [`millrace_schema::Displayed::wrappers`].
+    pub wrappers: Vec<usize>,
 }
 
 /// The registry, if there is one, and the schemas that were fetched from it.
@@ -129,11 +131,21 @@ impl Schemas {
             }
             self.cache.insert(key.clone(), schema);
         }
-        Ok(self.cache[&key].as_ref().map(|schema| Decoded {
-            schema_id,
-            format: schema.format(),
-            message_type: schema.message_name(payload),
-            json: schema.display(payload, &cost::unlimited()),
+        Ok(self.cache[&key].as_ref().map(|schema| {
+            let mut wrappers = Vec::new();
+            let json = schema
+                .display_with_wrappers(payload, &cost::unlimited())
+                .map(|shown| {
+                    wrappers = shown.wrappers;
+                    shown.json
+                });
+            Decoded {
+                schema_id,
+                format: schema.format(),
+                message_type: schema.message_name(payload),
+                json,
+                wrappers,
+            }
         }))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Kafka cannot read backwards, so `from=newest` reads a *window* before the end of each partition.
 //! Compaction and transactions leave offsets without a record. A partition that has yielded too few
-//! records therefore gets a larger window before the previous one, in a further pass.
+//! matches therefore gets a larger window before the previous one, in a further pass.
 //!
 //! **Invariant:** a partition is either scanned or reported as unavailable. In the latter case, the
 //! cursor keeps its start, so a scan that continues from the cursor does not skip its records.
@@ -15,6 +15,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+
+/// The first window is small, because the size of the records is not known yet.
+const MAX_FIRST_WINDOW: i64 = 20;
 
 /// Each further window is this many times as large as all earlier ones together.
 const WINDOW_GROWTH: i64 = 3;
@@ -43,6 +46,10 @@ pub struct Coverage {
     is_tail: bool,
     /// Where a later scan continues in each partition.
     cursor: BTreeMap<i32, Start>,
+    /// Where the scan began in each partition. With `from=newest`, that is the end.
+    pub origin: BTreeMap<i32, Start>,
+    /// Whether a partition without a lookback may have records before its origin.
+    has_skipped_offsets: bool,
     /// The offsets that remain in the current pass, for each unfinished partition.
     remaining: BTreeMap<TopicPartition, Range<i64>>,
     lookbacks: BTreeMap<TopicPartition, Lookback>,
@@ -78,6 +85,8 @@ impl Coverage {
             };
             coverage.unavailable.insert(tp.partition);
             coverage.cursor.insert(tp.partition, start);
+            coverage.origin.insert(tp.partition, start);
+            coverage.has_skipped_offsets |= start != Start::Offset(0);
             coverage.pending.extend(is_tail.then_some((tp, start)));
         }
         coverage
@@ -91,7 +100,7 @@ impl Coverage {
             Start::Offset(offset) => offset,
             Start::Time(_) => offsets.at_time.unwrap_or(log_end),
             // Each transaction marker takes an offset, too.
-            Start::BeforeEnd { records } => end - 2 * records,
+            Start::BeforeEnd { records } => end - (2 * records).min(MAX_FIRST_WINDOW),
         };
         let offset = offset.max(first).min(log_end);
         self.cursor.insert(tp.partition, Start::Offset(offset));
@@ -107,6 +116,10 @@ impl Coverage {
                 missing_records: records,
             };
             self.lookbacks.insert(tp.clone(), lookback);
+            self.origin.insert(tp.partition, Start::Offset(end));
+        } else {
+            self.origin.insert(tp.partition, Start::Offset(offset));
+            self.has_skipped_offsets |= offset > first;
         }
         if offset < end {
             self.total_offsets += end - offset;
@@ -122,7 +135,25 @@ impl Coverage {
         format_cursor(&self.cursor)
     }
 
-    /// Counts a scanned record toward the newest records of its partition.
+    /// Whether there may be records before the scanned ones.
+    pub fn has_older_offsets(&self) -> bool {
+        self.has_skipped_offsets
+            || self
+                .lookbacks
+                .values()
+                .any(|lookback| !lookback.unread.is_empty())
+    }
+
+    /// Gives no further window to the partitions for which the result has no more room.
+    pub fn end_lookbacks(&mut self, is_full: impl Fn(i32) -> bool) {
+        for (tp, lookback) in &mut self.lookbacks {
+            if is_full(tp.partition) {
+                lookback.missing_records = 0;
+            }
+        }
+    }
+
+    /// Counts a match toward the newest records of its partition.
     pub fn count_record(&mut self, tp: &TopicPartition) {
         if let Some(lookback) = self.lookbacks.get_mut(tp) {
             lookback.missing_records -= 1;
@@ -193,7 +224,7 @@ impl Coverage {
                 None => {
                     self.unavailable.insert(tp.partition);
                     self.remaining.remove(&tp);
-                    self.lookbacks.remove(&tp);
+                    self.has_skipped_offsets |= self.lookbacks.remove(&tp).is_some();
                 }
             }
         }
@@ -209,6 +240,27 @@ impl Coverage {
                 hidden_records: offsets.high_watermark - offsets.end,
             };
             self.open_transactions.insert(partition, transaction);
+        }
+    }
+}
+
+/// Makes each partition appear to end at its position in `ends`.
+pub fn apply_ends(
+    ends: BTreeMap<TopicPartition, Start>,
+    starts: &mut BTreeMap<TopicPartition, Start>,
+    offsets: &mut BTreeMap<TopicPartition, PartitionOffsets>,
+) {
+    for (tp, end) in ends {
+        if let Some(offsets) = offsets.get_mut(&tp) {
+            let end = match end {
+                Start::Offset(offset) => offset.max(offsets.first),
+                _ => offsets.at_time.unwrap_or(offsets.end),
+            };
+            offsets.end = offsets.end.min(end);
+            offsets.high_watermark = offsets.high_watermark.min(end);
+        } else if matches!(starts.get(&tp), Some(Start::BeforeEnd { .. })) {
+            // An unavailable partition keeps its position for the next page.
+            starts.insert(tp, end);
         }
     }
 }
@@ -258,6 +310,19 @@ mod tests {
             assert_eq!(windows, expected);
             assert_eq!(coverage.cursor(), "0:100,1:@777");
         }
+    }
+
+    #[test]
+    fn previous_page_ends_at_its_cursor_even_in_an_unavailable_partition() {
+        let both = |start| BTreeMap::from([(tp(0), start), (tp(1), start)]);
+        let mut starts = both(Start::BeforeEnd { records: 2 });
+        let mut offsets = offsets(0);
+        apply_ends(both(Start::Offset(50)), &mut starts, &mut offsets);
+
+        let coverage = Coverage::new(starts, &offsets, false, 777);
+        assert_eq!(coverage.remaining()[&tp(0)], 46..50);
+        assert_eq!(format_cursor(&coverage.origin), "0:50,1:50");
+        assert!(coverage.has_older_offsets() && coverage.open_transactions.is_empty());
     }
 
     #[test]

@@ -4,10 +4,8 @@
 //! selects its records, and `payload` renders them as text. In the other direction, `produce`
 //! encodes the JSON of a request and sends it. This file has the lookups of topics and offsets.
 //! `select` is the part of a scan that runs in the work pool. `offsets` finds the available
-//! partitions, `coverage` tracks their positions, and `condition` parses filters. `newest` holds
-//! the matches of `from=newest`.
+//! partitions, `coverage` tracks their positions, and `newest` holds the matches of `from=newest`.
 
-mod condition;
 mod coverage;
 mod filter;
 mod newest;

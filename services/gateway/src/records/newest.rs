@@ -120,6 +120,11 @@ impl<T> NewestMatches<T> {
         before_gap.count().max(1).min(self.places.len())
     }
 
+    /// Whether a partition has lost a candidate, so that its older matches would be ignored.
+    pub fn has_dropped(&self, partition: i32) -> bool {
+        self.dropped.contains_key(&partition)
+    }
+
     /// Whether the lack of room has left fewer matches than were requested and found.
     pub fn is_truncated(&self) -> bool {
         !self.dropped.is_empty() && self.count() < self.limit

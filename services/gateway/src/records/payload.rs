@@ -39,8 +39,8 @@ pub enum Encoding {
 /// A record whose key, value and headers are rendered as text.
 #[derive(Serialize, JsonSchema)]
 pub struct RecordView {
-    partition: i32,
-    offset: i64,
+    pub(super) partition: i32,
+    pub(super) offset: i64,
     timestamp_ms: i64,
     key: Option<Payload>,
     value: Option<Payload>,

@@ -12,12 +12,12 @@
 //! cannot continue a search for the newest records, so such a scan has no cursor unless it is
 //! complete.
 
-use super::coverage::{Coverage, OpenTransaction};
+use super::coverage::{Coverage, OpenTransaction, apply_ends};
 use super::filter::Filter;
 use super::newest::NewestMatches;
 use super::offsets::{ask_any_broker, look_up};
 use super::select::Selection;
-use super::start::{Origin, ScanQuery};
+use super::start::{Origin, ScanQuery, Start, format_cursor};
 use super::{Encoding, RecordView, consumer_config, find_topic};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
@@ -95,6 +95,14 @@ pub struct Progress {
     /// Pass this as the parameter `cursor` to continue after the scanned records. With
     /// `from=newest`, it is empty unless `reason` is `end`.
     pub cursor: String,
+    /// Pass this as `before`, with `from=newest`, for the previous page. It is absent if there are
+    /// no older records, or if `page_end` is absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    page_start: Option<String>,
+    /// Pass this as `cursor` for the next page. With `from=newest`, it is absent until the newest
+    /// matches of all available partitions are known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    page_end: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
 }
@@ -108,6 +116,10 @@ pub struct Scan {
     filter: Arc<Filter>,
     encoding: Encoding,
     limit: usize,
+    /// The bytes that remain of the parameter `max_bytes`.
+    room_bytes: usize,
+    /// The number of matches, including those that newer ones have displaced.
+    seen_matches: usize,
     topic: String,
     isolation: Isolation,
     coverage: Coverage,
@@ -150,7 +162,7 @@ impl Scan {
         kind: ScanKind,
     ) -> Result<Scan> {
         let limit = query.limit()?;
-        let filter = Filter::new(query)?;
+        let max_bytes = query.max_bytes.unwrap_or(usize::MAX).max(1);
         let is_tail = kind == ScanKind::Tail;
 
         let topic = ask_any_broker(&caller, || find_topic(caller.kafka(), topic)).await??;
@@ -167,17 +179,24 @@ impl Scan {
         } else {
             Origin::Earliest
         };
-        let has_filter = !filter.is_empty();
-        let starts = query.starts(&topic, origin, has_filter)?;
+        let mut starts = query.starts(&topic, origin)?;
+        let ends = query.ends(&starts)?;
         let isolation = query.isolation();
         let requests = (starts.iter())
-            .map(|(tp, start)| (tp.clone(), start.time_ms()))
+            .map(|(tp, start)| {
+                let time_ms = start.time_ms().or_else(|| ends.get(tp)?.time_ms());
+                (tp.clone(), time_ms)
+            })
             .collect();
         let now_ms = millrace_process::clock::now_ms();
-        let offsets = look_up(&caller, &topic.name, requests, isolation).await?;
+        let mut offsets = look_up(&caller, &topic.name, requests, isolation).await?;
+        apply_ends(ends, &mut starts, &mut offsets);
         let coverage = Coverage::new(starts, &offsets, is_tail, now_ms);
 
+        // The permit also bounds the number of compiled filters.
         let permit = admit(&caller).await?;
+        let filter = Filter::new(&caller, query).await?;
+
         let mut config = consumer_config();
         config.isolation = isolation;
         config.reset = OffsetReset::Earliest;
@@ -197,9 +216,11 @@ impl Scan {
             progress: Progress::default(),
             newest: query
                 .wants_newest()
-                .then(|| NewestMatches::new(limit, MAX_RESULT_BYTES)),
+                .then(|| NewestMatches::new(limit, max_bytes.min(MAX_RESULT_BYTES))),
             encoding: query.encoding.unwrap_or_default(),
             limit: if is_tail { usize::MAX } else { limit },
+            room_bytes: max_bytes,
+            seen_matches: 0,
             held_bytes: 0,
             memory: None,
             budget: WorkBudget::new(
@@ -223,7 +244,7 @@ impl Scan {
     pub fn progress(&self) -> Progress {
         let can_continue =
             self.newest.is_none() || matches!(self.progress.reason, Some(Reason::End));
-        Progress {
+        let mut progress = Progress {
             total_records: self.coverage.total_offsets,
             unavailable_partitions: self.coverage.unavailable.iter().copied().collect(),
             open_transactions: self.coverage.open_transactions.values().cloned().collect(),
@@ -233,7 +254,29 @@ impl Scan {
                 String::new()
             },
             ..self.progress.clone()
+        };
+
+        if self.newest.is_none() && self.kind != ScanKind::Tail {
+            let has_older = self.coverage.has_older_offsets();
+            progress.page_start = has_older.then(|| format_cursor(&self.coverage.origin));
+            progress.page_end = Some(progress.cursor.clone());
         }
+        progress
+    }
+
+    /// Notes the cursors on both sides of `matches`, the result of `from=newest`.
+    fn set_page_cursors(&mut self, matches: &[RecordView]) {
+        let mut start = self.coverage.origin.clone();
+        for record in matches.iter().rev() {
+            // A partition that failed midway may have a gap, so the previous page reads it again.
+            if !self.coverage.unavailable.contains(&record.partition) {
+                start.insert(record.partition, Start::Offset(record.offset));
+            }
+        }
+
+        let has_older = self.seen_matches > matches.len() || self.coverage.has_older_offsets();
+        self.progress.page_start = has_older.then(|| format_cursor(&start));
+        self.progress.page_end = Some(format_cursor(&self.coverage.origin));
     }
 
     /// Takes the reservation for the matches of the last step, to keep until they are sent.
@@ -278,12 +321,19 @@ impl Scan {
         }
         self.advance();
         self.probe().await;
+        if let Some(newest) = &self.newest {
+            self.coverage
+                .end_lookbacks(|partition| newest.has_dropped(partition));
+        }
         if self.coverage.look_further_back() {
             assign(&mut self.consumer, &self.coverage);
         }
         self.progress.reason = self.reason();
         if self.is_done() {
             matches.extend(self.newest.iter_mut().flat_map(NewestMatches::take));
+            if self.newest.is_some() && self.coverage.remaining().is_empty() {
+                self.set_page_cursors(&matches);
+            }
         } else if self.kind != ScanKind::Read && self.newest.is_none() {
             self.held_bytes = 0;
         }
@@ -314,12 +364,14 @@ impl Scan {
         self.consumer.unread(records.split_off(views.len()));
 
         for (record, view) in records.iter().zip(views) {
-            let tp = TopicPartition::new(record.topic.clone(), record.partition);
-            self.coverage.count_record(&tp);
             self.progress.scanned_records += 1;
             self.progress.scanned_bytes +=
                 (record.payload_bytes() + record.headers.size_bytes()) as u64;
             let Some(view) = view else { continue };
+            let tp = TopicPartition::new(record.topic.clone(), record.partition);
+            self.coverage.count_record(&tp);
+            self.seen_matches += 1;
+
             let size_bytes = view.size_bytes();
             if let Some(newest) = &mut self.newest {
                 let place = (record.timestamp_ms, record.partition, record.offset);
@@ -327,6 +379,7 @@ impl Scan {
             } else {
                 matches.push(view);
                 self.held_bytes += size_bytes;
+                self.room_bytes = self.room_bytes.saturating_sub(size_bytes);
                 self.progress.matched_records += 1;
             }
         }
@@ -347,6 +400,7 @@ impl Scan {
                 self.limit - self.progress.matched_records,
                 MAX_RESULT_BYTES
                     .saturating_sub(self.held_bytes)
+                    .min(self.room_bytes)
                     .min(MAX_STEP_BYTES),
             ),
         };
@@ -413,6 +467,7 @@ impl Scan {
         } else if self.is_full() && self.progress.matched_records >= self.limit {
             Some(Reason::Limit)
         } else if (is_read && self.is_full())
+            || self.room_bytes == 0
             || self.budget.remaining() == 0
             || self.progress.scanned_bytes >= config.max_scan_bytes
         {

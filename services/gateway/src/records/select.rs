@@ -13,8 +13,8 @@ use millrace_limits::WorkBudget;
 use millrace_schema::cost::MAX_OPERATION_UNITS;
 use std::sync::Arc;
 
-/// Lets a job's last record parse two schemas, and decode its key and its value.
-pub const MAX_JOB_UNITS: usize = JOB_UNITS + 4 * MAX_OPERATION_UNITS;
+/// Lets a job's last record parse two schemas, decode its key and its value, and run the filter.
+pub const MAX_JOB_UNITS: usize = JOB_UNITS + 5 * MAX_OPERATION_UNITS;
 
 /// The conditions of a scan, and the room that it has left for matches.
 pub struct Selection {

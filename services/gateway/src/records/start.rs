@@ -1,8 +1,8 @@
 //! The parameters of a scan, and the start that they select in each partition.
 //!
 //! A scan starts at its `cursor` if it has one, and otherwise at `timestamp`, `offset` or `from`.
-//! Kafka cannot read backwards, so `from=newest` starts shortly before the end or, when searching
-//! with a filter, at the beginning.
+//! Kafka cannot read backwards, so `from=newest` starts shortly before the end. The parameter
+//! `before` moves that end, which is how a client pages backwards.
 
 use super::{Encoding, find_partition};
 use crate::error::{ApiError, Result};
@@ -29,6 +29,10 @@ pub struct ScanQuery {
     timestamp: Option<u64>,
     /// Continues an earlier request, in place of its start position. Repeat its other parameters.
     pub cursor: Option<String>,
+    /// Ends at this cursor. With `from=newest` and a `page_start`, it selects the previous page.
+    before: Option<String>,
+    /// Ends the result at about this size. One record is returned even if it is larger.
+    pub max_bytes: Option<usize>,
     /// The most records to return. The default is 100. A tail has no limit.
     #[schemars(range(min = 1, max = 10_000))]
     limit: Option<usize>,
@@ -40,10 +44,8 @@ pub struct ScanQuery {
     pub key: Option<String>,
     /// The value contains this text.
     pub value: Option<String>,
-    /// `NAME`: the header exists. `NAME=TEXT`: its value contains the text.
-    pub header: Option<String>,
-    /// `a.b.0`: the value's JSON has this field. `a.b.0=TEXT`: the field equals the text.
-    pub field: Option<String>,
+    /// A condition in a subset of CEL, such as `value.total > 800 && headers.source == "web"`.
+    pub filter: Option<String>,
 }
 
 /// Where a scan starts: `earliest` at the first record, and `latest` after the last one. `newest`
@@ -102,9 +104,15 @@ impl ScanQuery {
                 "a tail cannot start at newest; read those records, and pass their cursor";
             return Err(ApiError::invalid("from", problem));
         }
-        if self.limit.is_some() {
-            let problem = "a tail has no limit; close the connection to end it";
-            return Err(ApiError::invalid("limit", problem));
+        for (name, is_given) in [
+            ("limit", self.limit.is_some()),
+            ("before", self.before.is_some()),
+            ("max_bytes", self.max_bytes.is_some()),
+        ] {
+            if is_given {
+                let problem = "a tail has no limit; close the connection to end it";
+                return Err(ApiError::invalid(name, problem));
+            }
         }
         Ok(())
     }
@@ -125,7 +133,6 @@ impl ScanQuery {
         &self,
         topic: &Topic,
         default: Origin,
-        has_filter: bool,
     ) -> Result<BTreeMap<TopicPartition, Start>> {
         let starts = [
             self.from.is_some(),
@@ -139,7 +146,11 @@ impl ScanQuery {
             ));
         }
 
-        let cursor = self.cursor.as_deref().map(parse_cursor).transpose()?;
+        let cursor = self
+            .cursor
+            .as_deref()
+            .map(|text| parse_cursor("cursor", text))
+            .transpose()?;
         for &id in cursor.iter().flat_map(BTreeMap::keys) {
             find_partition(topic, id)?;
         }
@@ -157,10 +168,10 @@ impl ScanQuery {
             (Some(time_ms), ..) => Start::Time(signed(time_ms)),
             (_, Some(offset), _) => Start::Offset(signed(offset)),
             (.., Origin::Latest) => Start::BeforeEnd { records: 0 },
-            (.., Origin::Newest) if !has_filter => Start::BeforeEnd {
+            (.., Origin::Newest) => Start::BeforeEnd {
                 records: self.limit()? as i64,
             },
-            (.., Origin::Newest | Origin::Earliest) => Start::Offset(0),
+            (.., Origin::Earliest) => Start::Offset(0),
         };
 
         let starts = ids.into_iter().map(|id| {
@@ -172,6 +183,31 @@ impl ScanQuery {
             Ok((TopicPartition::new(&*topic.name, id), start))
         });
         starts.collect()
+    }
+
+    /// Returns the end of each partition in `starts`, or nothing without the parameter `before`.
+    pub(super) fn ends(
+        &self,
+        starts: &BTreeMap<TopicPartition, Start>,
+    ) -> Result<BTreeMap<TopicPartition, Start>> {
+        let Some(before) = &self.before else {
+            return Ok(BTreeMap::new());
+        };
+        let cursor = parse_cursor("before", before)?;
+
+        let ends = starts.iter().map(|(tp, start)| {
+            // A partition that the cursor lacks was created later.
+            let end = cursor
+                .get(&tp.partition)
+                .copied()
+                .unwrap_or(Start::Offset(0));
+            if start.time_ms().is_some() && end.time_ms().is_some() && *start != end {
+                let problem = format!("{tp} was unavailable for this cursor; get a new one");
+                return Err(ApiError::invalid("before", problem));
+            }
+            Ok((tp.clone(), end))
+        });
+        ends.collect()
     }
 }
 
@@ -185,10 +221,10 @@ pub(super) fn format_cursor(starts: &BTreeMap<i32, Start>) -> String {
     Vec::from_iter(items).join(",")
 }
 
-fn parse_cursor(text: &str) -> Result<BTreeMap<i32, Start>> {
+fn parse_cursor(parameter: &str, text: &str) -> Result<BTreeMap<i32, Start>> {
     if text.is_empty() {
         let problem = "is empty; an incomplete read with from=newest cannot be continued";
-        return Err(ApiError::invalid("cursor", problem));
+        return Err(ApiError::invalid(parameter, problem));
     }
     let items = text.split(',').map(|item| {
         let (id, position) = item.split_once(':')?;
@@ -199,6 +235,6 @@ fn parse_cursor(text: &str) -> Result<BTreeMap<i32, Start>> {
         };
         Some((id.parse().ok()?, start))
     });
-    let error = || ApiError::invalid("cursor", "expected the cursor of an earlier response");
+    let error = || ApiError::invalid(parameter, "expected the cursor of an earlier response");
     items.collect::<Option<_>>().ok_or_else(error)
 }

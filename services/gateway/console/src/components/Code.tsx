@@ -2,10 +2,10 @@
 // become React elements, so a record's content is never interpreted as HTML.
 
 import { Copy } from "lucide-react";
-import { type ReactNode, useMemo } from "react";
+import { type ReactNode, useMemo, useState } from "react";
 import { toast } from "./toasts";
 
-/** Longer text is shown without colors, which take one element for each token. */
+/** Longer text is shown only on request, and without colors, because its layout is slow. */
 const MAX_HIGHLIGHTED_LENGTH = 50_000;
 
 // A preview may end inside a string.
@@ -42,7 +42,9 @@ export function highlight(text: string, language?: Language): ReactNode {
 
 export function Code(props: { label: string; text: string; language?: Language }) {
   const { label, text, language } = props;
-  const content = useMemo(() => highlight(text, language), [text, language]);
+  const [isExpanded, setExpanded] = useState(false);
+  const shown = isExpanded ? text : text.slice(0, MAX_HIGHLIGHTED_LENGTH);
+  const content = useMemo(() => highlight(shown, language), [shown, language]);
   const copy = () =>
     void navigator.clipboard.writeText(text).then(
       () => toast("Copied."),
@@ -53,6 +55,14 @@ export function Code(props: { label: string; text: string; language?: Language }
       <pre tabIndex={0} role="group" aria-label={label}>
         {content}
       </pre>
+      {shown.length < text.length && (
+        <p className="inline truncation">
+          <span className="muted">Only the beginning is shown.</span>
+          <button type="button" className="button" onClick={() => setExpanded(true)}>
+            Show all
+          </button>
+        </p>
+      )}
       {isSecureContext && (
         <button type="button" className="icon-button" aria-label="Copy" title="Copy" onClick={copy}>
           <Copy />

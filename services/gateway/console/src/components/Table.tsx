@@ -1,5 +1,5 @@
 import { ArrowDown, ArrowUp, ChevronLeft, ChevronRight, Search } from "lucide-react";
-import { Fragment, type ReactNode } from "react";
+import { Fragment, type MouseEvent, type ReactNode } from "react";
 import { count, UNKNOWN } from "../lib/format";
 import { useParameters } from "../lib/url";
 import { Empty } from "./states";
@@ -35,6 +35,8 @@ type Props<T> = {
   toolbar?: ReactNode;
   /** Content to show below a row. */
   details?: (row: T) => ReactNode;
+  /** A shortcut for the mouse. The row also needs a control for the keyboard. */
+  onRowClick?: (row: T) => void;
 };
 
 /** Filters, sorts and pages in the browser. Only one page of rows is ever in the document. */
@@ -91,7 +93,12 @@ export function Table<T>({ label, columns, prefix = "", hasFilter = true, ...pro
             <tbody>
               {visible.map((row) => (
                 <Fragment key={props.rowKey(row)}>
-                  <Row row={row} columns={columns} details={props.details?.(row)} />
+                  <Row
+                    row={row}
+                    columns={columns}
+                    details={props.details?.(row)}
+                    onClick={props.onRowClick}
+                  />
                 </Fragment>
               ))}
             </tbody>
@@ -143,10 +150,16 @@ function Heading<T>(props: { column: Column<T>; sort: string; onSort: (sort: str
   );
 }
 
-function Row<T>({ row, columns, details }: { row: T; columns: Column<T>[]; details: ReactNode }) {
+type RowProps<T> = { row: T; columns: Column<T>[]; details: ReactNode; onClick?: (row: T) => void };
+
+function Row<T>({ row, columns, details, onClick }: RowProps<T>) {
+  function click({ target }: MouseEvent) {
+    // A control handles its own click, and selecting text also ends with a click.
+    if (!(target as Element).closest("a, button") && !getSelection()?.toString()) onClick?.(row);
+  }
   return (
     <>
-      <tr>
+      <tr className={onClick && "clickable"} onClick={onClick && click}>
         {columns.map(({ title, kind, value, render }) => (
           <td key={title} className={kind}>
             {render ? render(row) : (value?.(row) ?? UNKNOWN)}

@@ -26,6 +26,6 @@ export function MissingRecords({ progress }: { progress: Progress }) {
   );
 }
 
-function partitionList(ids: number[]) {
+export function partitionList(ids: number[]) {
   return `${ids.length === 1 ? "partition" : "partitions"} ${ids.join(", ")}`;
 }

@@ -15,8 +15,7 @@ export const QUERY_DEFAULTS = {
   isolation: "read_committed",
   key: "",
   value: "",
-  header: "",
-  field: "",
+  filter: "",
   live: "",
 };
 type Query = typeof QUERY_DEFAULTS;
@@ -96,8 +95,12 @@ export function RecordQuery({ topic, values, onSubmit }: Props) {
       <div className="field-row">
         <Input label="Key contains" {...bind("key")} />
         <Input label="Value contains" {...bind("value")} />
-        <Input label="Header" placeholder="name or name=text" {...bind("header")} />
-        <Input label="JSON field" placeholder="customer.id=42" {...bind("field")} />
+        <Input
+          label="Filter"
+          className="expression"
+          placeholder='value.total > 800 && headers.source == "web"'
+          {...bind("filter")}
+        />
         <div className="actions">
           <button
             type="button"

@@ -43,6 +43,7 @@ export function RecordTable({ topic, records, order, empty, onCopy }: Props) {
       hasFilter={false}
       rows={isRanked ? records.toReversed() : records.toSorted((a, b) => a.offset - b.offset)}
       rowKey={recordId}
+      onRowClick={(record) => setOpen(open === recordId(record) ? "" : recordId(record))}
       defaultSort={order}
       empty={empty}
       details={(record) =>
@@ -72,7 +73,8 @@ export function RecordTable({ topic, records, order, empty, onCopy }: Props) {
 
 function FormatBadge({ record }: { record: RecordView }) {
   if (record.error) return <Badge tone="warn">Too large</Badge>;
-  return record.value && <EncodingBadge payload={record.value} />;
+  if (!record.value) return <Badge tone="neutral">Tombstone</Badge>;
+  return <EncodingBadge payload={record.value} />;
 }
 
 function Preview({ payload }: { payload: Payload | null }) {

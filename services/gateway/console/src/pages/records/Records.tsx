@@ -1,5 +1,5 @@
 // The record browser of a topic. `RecordQuery` writes the search to the URL, and each new search
-// mounts a new `Results`, which runs it with `useScan`.
+// mounts a new `Results`. Each page of those mounts a `ResultPage`, which reads it with `useScan`.
 
 import { useState } from "react";
 import type { RecordView, TopicDetails } from "../../api/generated";
@@ -8,12 +8,18 @@ import { CloseDialog } from "../../components/FormDialog";
 import { Card } from "../../components/layout";
 import { Empty, ErrorState, Loading, Notice } from "../../components/states";
 import { useParameters } from "../../lib/url";
+import { ExportButtons } from "./ExportButtons";
 import { MissingRecords } from "./MissingRecords";
+import { adjacentPage, type Page } from "./paging";
 import { ProduceDialog } from "./ProduceDialog";
 import { QUERY_DEFAULTS, RecordQuery } from "./RecordQuery";
 import { RecordTable } from "./RecordTable";
+import { ReplayButton } from "./ReplayDialog";
 import { ScanStatusBar } from "./ScanStatusBar";
 import { type ScanRequest, useScan } from "./useScan";
+
+/** A page of large records ends at this size, so that it loads quickly. */
+const MAX_PAGE_BYTES = 8 * 1024 * 1024;
 
 export function Records({ topic, produced }: { topic: TopicDetails; produced: number }) {
   const [url, update] = useParameters();
@@ -64,13 +70,33 @@ export function Records({ topic, produced }: { topic: TopicDetails; produced: nu
 
 type ResultsProps = { request: ScanRequest; onCopy: (record: RecordView) => void };
 
-function Results({ request, onCopy }: ResultsProps) {
-  const scan = useScan(request);
+function Results(props: ResultsProps) {
+  const [, update] = useParameters();
+  const [{ page, turns }, setState] = useState<{ page: Page; turns: number }>({
+    page: { position: {} },
+    turns: 0,
+  });
+  function turn(next: Page) {
+    update({ page: "", open: "" });
+    setState({ page: next, turns: turns + 1 });
+  }
+  return <ResultPage key={turns} page={page} onTurn={turn} {...props} />;
+}
+
+type PageProps = ResultsProps & { page: Page; onTurn: (page: Page) => void };
+
+function ResultPage({ request, page, onTurn, onCopy }: PageProps) {
+  const parameters: Record<string, string> = { ...request.parameters, ...page.position };
+  if (!request.isTail) parameters.max_bytes = String(MAX_PAGE_BYTES);
+  const pageRequest = { ...request, parameters };
+  const scan = useScan(pageRequest);
+
   if (hasStatus(scan.error, 422))
     return (
       <Card>
         <Notice tone="bad">
-          <strong>The search is not valid.</strong> {scan.error?.message}
+          <strong>The search is not valid.</strong>
+          <pre className="search-error">{scan.error?.message}</pre>
         </Notice>
       </Card>
     );
@@ -87,15 +113,32 @@ function Results({ request, onCopy }: ResultsProps) {
   ) : (
     <Empty title="No records found">Try another start position, or fewer filters.</Empty>
   );
+
+  const isDescending = request.isTail || request.parameters.from === "newest";
+  const isRanked = !request.isTail && parameters.from === "newest";
+  const directions = ["Older", "Newer"] as const;
+  const pager = (isDescending ? directions.toReversed() : directions).map((direction) => {
+    const next = adjacentPage(page, parameters, scan, direction);
+    return (
+      <button key={direction} className="button" disabled={!next} onClick={() => onTurn(next!)}>
+        {direction}
+      </button>
+    );
+  });
+
   return (
     <Card>
-      <ScanStatusBar scan={scan} request={request} />
+      <ScanStatusBar scan={scan} request={pageRequest}>
+        {!request.isTail && pager}
+        <ExportButtons request={request} records={scan.records} />
+        {!request.isTail && <ReplayButton request={request} />}
+      </ScanStatusBar>
       {scan.error && <Notice tone="bad">{scan.error.message}</Notice>}
       {scan.progress && <MissingRecords progress={scan.progress} />}
       <RecordTable
         topic={request.topic}
         records={scan.records}
-        order={request.isTail ? "-time" : request.parameters.from === "newest" ? "newest" : "time"}
+        order={!isDescending ? "time" : isRanked ? "newest" : "-time"}
         empty={empty}
         onCopy={onCopy}
       />

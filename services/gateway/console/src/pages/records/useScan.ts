@@ -66,17 +66,12 @@ export function useScan(request: ScanRequest): Scan {
     const timer = setInterval(() => publish("running"), RENDER_INTERVAL_MS);
 
     async function read() {
-      for await (const event of readEvents(start.url, abort.signal)) {
-        if (event.name === "record") buffer.add(event.data);
-        else if (event.name === "error") {
-          const body = JSON.parse(event.data) as ErrorBody;
-          throw ApiError.fromCode(body.error_code, body.message);
-        } else if (event.name === "progress" || event.name === "done") {
-          progress = JSON.parse(event.data) as Progress;
-          if (event.name === "done") return publish(progress.reason!);
-        }
+      for await (const event of readScan(start.url, abort.signal)) {
+        if (typeof event === "string") buffer.add(event);
+        // A resumed scan extends its page, which still starts at the same place.
+        else progress = { ...event, page_start: (start.progress ?? event).page_start };
       }
-      throw new ApiError(0, "The gateway closed the connection.");
+      publish(progress!.reason!);
     }
     read().catch((error: Error) => {
       checkSession(error);
@@ -99,7 +94,25 @@ export function useScan(request: ScanRequest): Scan {
   };
 }
 
-function scanUrl({ topic, isTail, parameters }: ScanRequest, cursor?: string) {
+/** Yields the JSON text of each record, and each report of progress. The last one has a reason. */
+export async function* readScan(
+  url: string,
+  signal: AbortSignal,
+): AsyncGenerator<string | Progress> {
+  for await (const event of readEvents(url, signal)) {
+    if (event.name === "record") yield event.data;
+    else if (event.name === "error") {
+      const body = JSON.parse(event.data) as ErrorBody;
+      throw ApiError.fromCode(body.error_code, body.message);
+    } else if (event.name === "progress" || event.name === "done") {
+      yield JSON.parse(event.data) as Progress;
+      if (event.name === "done") return;
+    }
+  }
+  throw new ApiError(0, "The gateway closed the connection.");
+}
+
+export function scanUrl({ topic, isTail, parameters }: ScanRequest, cursor?: string) {
   const { from, offset, timestamp, limit, ...rest } = parameters;
   const start = cursor ? { cursor } : isTail ? {} : { from, offset, timestamp };
   const endpoint = path`/api/topics/${topic}/${isTail ? "tail" : "search"}`;

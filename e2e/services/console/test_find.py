@@ -1,0 +1,87 @@
+"""Filtering, paging and exporting a search, also with large records and during an outage."""
+
+import json
+
+import pytest
+from harness.clients import create_topic
+from harness.faults import BROKER_DOWN
+from harness.gateway import BROKER_UNREACHABLE, create_user
+from harness.topic_data import write
+from playwright.sync_api import expect
+
+from .kafka_data import write_numbers
+from .test_record_pages import expect_offsets
+
+
+def exported_offsets(console):
+    return [json.loads(line)["offset"] for line in console.export("JSON lines").splitlines()]
+
+
+@pytest.mark.parametrize("user", ["admin", "restricted"])
+def test_filtered_search_is_paged_opened_and_exported(open_console, gateway, cluster, topic, user):
+    if user != "admin":
+        user = create_user(gateway, f"{topic}-user", ("TOPIC", topic, "READ"))
+    orders = [
+        {"value": json.dumps({"total": 100 * n}), "headers": {"source": "web" if n % 2 else "app"}}
+        for n in range(18)
+    ]
+    write(cluster, topic, orders)
+    console = open_console(gateway, user)
+    console.open(f"/topics/{topic}")
+    console.search({"Filter": 'value.total > 800 && headers.source == "web"', "Maximum results": 2})
+    expect_offsets(console, [17, 15])
+
+    for direction, pages in {"Older": [[13, 11], [9]], "Newer": [[13, 11], [17, 15]]}.items():
+        for offsets in pages:
+            console.button(direction).click()
+            expect_offsets(console, offsets)
+        expect(console.button(direction)).to_be_disabled()
+
+    console.column("records", "Value").first.click()
+    expect(console.code("Value")).to_contain_text("1700")
+    console.inspect("records-filtered")
+    assert exported_offsets(console) == [9, 11, 13, 15, 17]
+
+
+def test_export_continues_after_the_limit_of_a_request(console, cluster, topic):
+    write_numbers(cluster, topic, range(10_010))
+    console.open(f"/topics/{topic}?offset=5")
+    assert exported_offsets(console) == list(range(5, 10_010))
+
+
+def test_large_records_are_read_and_shown_in_part(console, cluster, topic):
+    write(cluster, topic, [json.dumps(["x" * 95] * 10_000)] * 30)
+    console.open(f"/topics/{topic}")
+    expect_offsets(console, range(29, 21, -1))
+    expect(console.main).to_contain_text("Scanned 20 ")
+
+    console.open_record(29)
+    expect(console.button("Show all")).to_be_visible()
+    assert len(console.main.text_content()) < 100_000
+    console.inspect("records-large")
+    console.button("Show all").click()
+    assert len(json.loads(console.code("Value").text_content())) == 10_000
+
+    console.button("Older").click()
+    expect_offsets(console, range(21, 13, -1))
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN, *BROKER_UNREACHABLE)
+def test_paging_and_export_name_an_offline_partition(start_cluster, start_gateway, open_console):
+    cluster = start_cluster(nodes=3)
+    create_topic(cluster, "orders", partitions=2, replica_assignment=[[1], [3]])
+    write(cluster, "orders", ["a", None, "c", "d"])
+    gateway = start_gateway(cluster, {"bootstrap.servers": cluster.nodes[1].address})
+    cluster.nodes[3].kill()
+
+    console = open_console(gateway, user=None)
+    console.open("/topics/orders?limit=2")
+    expect_offsets(console, [3, 2])
+    console.button("Older").click()
+    expect_offsets(console, [1, 0])
+    expect(console.column("records", "Format")).to_have_text(["Tombstone", "Text"])
+    expect(console.main).to_contain_text("The records of partition 1 are missing")
+
+    assert exported_offsets(console) == [0, 1, 2, 3]
+    expect(console.main).to_contain_text("The export is incomplete")
+    console.inspect("records-offline")

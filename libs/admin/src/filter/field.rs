@@ -1,0 +1,144 @@
+//! Reads the part of a record that a filter names.
+//!
+//! A path is followed in the JSON text, without building a tree. That needs little memory for a
+//! large record, and keeps all digits of its integers.
+
+use super::DecodedRecord;
+use super::scalar::Scalar;
+use millrace_limits::{BudgetExhausted, WorkBudget};
+use millrace_schema::Displayed;
+use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+/// The cost of decoding one header, in addition to its bytes.
+const HEADER_STEPS: usize = 32;
+
+#[derive(Clone, Debug)]
+pub enum Field {
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    /// The last header with this name.
+    Header(String),
+    /// A path of member names and array indexes. The empty path is the whole key.
+    Key(Vec<String>),
+    Value(Vec<String>),
+}
+
+impl Field {
+    /// Returns `None` if the record has no such field.
+    pub fn read<'a>(
+        &self,
+        decoded: &'a DecodedRecord,
+        budget: &WorkBudget,
+    ) -> Result<Option<Scalar<'a>>, BudgetExhausted> {
+        let DecodedRecord { record, key, value } = decoded;
+        Ok(match self {
+            Field::Topic => Some(Scalar::text(&record.topic)),
+            Field::Partition => Some(Scalar::Integer(record.partition.into())),
+            Field::Offset => Some(Scalar::Integer(record.offset.into())),
+            Field::Timestamp => Some(Scalar::Time(record.timestamp_ms)),
+            Field::Key(path) => read_payload(record.key.as_deref(), key.as_ref(), path, budget)?,
+            Field::Value(path) => {
+                read_payload(record.value.as_deref(), value.as_ref(), path, budget)?
+            }
+            Field::Header(wanted) => {
+                let headers = &record.headers;
+                budget.spend(headers.size_bytes() + HEADER_STEPS * headers.len())?;
+                let found = headers
+                    .iter()
+                    .filter(|(name, _)| name[..] == *wanted.as_bytes())
+                    .last();
+                found.map(|(_, value)| match value {
+                    Some(bytes) => {
+                        Scalar::Text(String::from_utf8_lossy(&bytes).into_owned().into())
+                    }
+                    None => Scalar::Null,
+                })
+            }
+        })
+    }
+}
+
+/// Reads a key or a value, or a field in it. The path may name or leave out a union's wrapper.
+fn read_payload<'a>(
+    bytes: Option<&'a [u8]>,
+    decoded: Option<&'a Displayed>,
+    path: &[String],
+    budget: &WorkBudget,
+) -> Result<Option<Scalar<'a>>, BudgetExhausted> {
+    let Some(bytes) = bytes else {
+        return Ok(path.is_empty().then_some(Scalar::Null));
+    };
+    budget.spend(decoded.map_or(bytes.len(), |decoded| decoded.json.len()))?;
+    let mut node = match decoded {
+        Some(decoded) => decoded.json.trim(),
+        None if path.is_empty() => return Ok(Some(Scalar::Text(String::from_utf8_lossy(bytes)))),
+        None => str::from_utf8(bytes).unwrap_or_default(),
+    };
+
+    // Each level scans its parent again.
+    for segment in path {
+        budget.spend(node.len())?;
+        let found = child(node, segment).or_else(|| child(inside_wrapper(node, decoded)?, segment));
+        let Some(found) = found else {
+            return Ok(None);
+        };
+        node = found;
+    }
+    Ok(Scalar::from_json(
+        inside_wrapper(node, decoded).unwrap_or(node),
+    ))
+}
+
+/// Returns the value in `node`, a part of the decoded JSON, if `node` is the wrapper of a union.
+fn inside_wrapper<'a>(node: &'a str, decoded: Option<&Displayed>) -> Option<&'a str> {
+    let Displayed { json, wrappers } = decoded?;
+    let position = node.as_ptr().addr() - json.as_ptr().addr();
+    wrappers.binary_search(&position).ok()?;
+    // The name of a type has no colon.
+    let (_, inner) = node.strip_suffix('}')?.split_once(':')?;
+    Some(inner)
+}
+
+fn child<'a>(json: &'a str, segment: &str) -> Option<&'a str> {
+    let mut parser = serde_json::Deserializer::from_str(json);
+    let found = parser.deserialize_any(Child(segment)).ok()?;
+    parser.end().ok()?;
+    found.map(RawValue::get)
+}
+
+/// Finds the member or the item with this key or index, without collecting the others.
+struct Child<'a>(&'a str);
+
+impl<'de> Visitor<'de> for Child<'_> {
+    type Value = Option<&'de RawValue>;
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
+        formatter.write_str("an object or an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self::Value, A::Error> {
+        let wanted = self.0.parse().ok();
+        let mut index = 0_usize;
+        let mut found = None;
+        while let Some(item) = items.next_element()? {
+            if wanted == Some(index) {
+                found = Some(item);
+            }
+            index += 1;
+        }
+        Ok(found)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
+        let mut found = None;
+        while let Some((key, value)) = members.next_entry::<String, _>()? {
+            if key == self.0 {
+                found = Some(value);
+            }
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,150 @@
+//! Selects records with a small subset of the Common Expression Language (CEL).
+//!
+//! ```text
+//! value.total > 800 && (headers.source == "web" || key.matches("^vip-"))
+//! ```
+//!
+//! `parser` builds a tree of conditions, `field` reads the parts of a record, and `scalar` compares
+//! them. As in CEL, a condition on a missing field is neither true nor false, and neither is its
+//! negation. A record matches only if the whole filter is true.
+//!
+//! **Invariant:** a filter has a limited size and depth, and all work that grows with a record is
+//! charged to a budget. An exhausted budget is an error, and never counts as a mismatch.
+
+mod field;
+mod parser;
+mod scalar;
+#[cfg(test)]
+mod tests;
+
+pub use parser::FilterError;
+
+use field::Field;
+use millrace_client::consumer::ConsumerRecord;
+use millrace_limits::{BudgetExhausted, Pattern, WorkBudget};
+use millrace_schema::Displayed;
+use scalar::{Comparison, Scalar};
+
+/// The fixed cost of a condition or a comparison, so that tiny records also use up a budget.
+const CONDITION_STEPS: usize = 16;
+
+/// A parsed filter. Parsing compiles its patterns, so a server parses in its work pool.
+#[derive(Clone, Debug)]
+pub struct Filter {
+    condition: Condition,
+    /// Whether the filter refers to the key, which otherwise need not be decoded.
+    pub reads_key: bool,
+    /// Whether the filter refers to the value.
+    pub reads_value: bool,
+}
+
+/// A record, with the JSON of its key and its value if they were decoded with a schema.
+pub struct DecodedRecord<'a> {
+    pub record: &'a ConsumerRecord,
+    pub key: Option<Displayed>,
+    pub value: Option<Displayed>,
+}
+
+#[derive(Clone, Debug)]
+enum Condition {
+    And(Vec<Condition>),
+    Or(Vec<Condition>),
+    Not(Box<Condition>),
+    Has(Field),
+    Compare(Operand, Comparison, Operand),
+    In(Operand, Vec<Scalar<'static>>),
+    Text(Operand, TextTest),
+}
+
+#[derive(Clone, Debug)]
+enum Operand {
+    Field(Field),
+    Literal(Scalar<'static>),
+}
+
+#[derive(Clone, Debug)]
+enum TextTest {
+    Contains(String),
+    StartsWith(String),
+    EndsWith(String),
+    Matches(Pattern),
+}
+
+impl Filter {
+    pub fn matches(
+        &self,
+        record: &DecodedRecord,
+        budget: &WorkBudget,
+    ) -> Result<bool, BudgetExhausted> {
+        Ok(self.condition.evaluate(record, budget)? == Some(true))
+    }
+}
+
+impl Condition {
+    /// Returns `None` if the result depends on a field that is missing or has an unsuitable type.
+    fn evaluate(
+        &self,
+        record: &DecodedRecord,
+        budget: &WorkBudget,
+    ) -> Result<Option<bool>, BudgetExhausted> {
+        budget.spend(CONDITION_STEPS)?;
+        Ok(match self {
+            Condition::And(terms) | Condition::Or(terms) => {
+                let decisive = matches!(self, Condition::Or(_));
+                let mut result = Some(!decisive);
+                for term in terms {
+                    match term.evaluate(record, budget)? {
+                        Some(holds) if holds == decisive => return Ok(Some(decisive)),
+                        Some(_) => {}
+                        None => result = None,
+                    }
+                }
+                result
+            }
+            Condition::Not(inner) => inner.evaluate(record, budget)?.map(|holds| !holds),
+            Condition::Has(field) => Some(field.read(record, budget)?.is_some()),
+
+            Condition::Compare(left, comparison, right) => {
+                let operands = left.read(record, budget)?.zip(right.read(record, budget)?);
+                operands.and_then(|(left, right)| comparison.holds(&left, &right))
+            }
+            Condition::In(operand, items) => {
+                let Some(value) = operand.read(record, budget)? else {
+                    return Ok(None);
+                };
+                budget.spend(items.len() * (CONDITION_STEPS + value.text_bytes()))?;
+                Some(
+                    items
+                        .iter()
+                        .any(|item| Comparison::Equal.holds(&value, item) == Some(true)),
+                )
+            }
+
+            Condition::Text(operand, test) => {
+                let Some(Scalar::Text(text)) = operand.read(record, budget)? else {
+                    return Ok(None);
+                };
+                Some(match test {
+                    TextTest::Contains(part) => text.contains(part.as_str()),
+                    TextTest::StartsWith(prefix) => text.starts_with(prefix.as_str()),
+                    TextTest::EndsWith(suffix) => text.ends_with(suffix.as_str()),
+                    TextTest::Matches(pattern) => pattern.matches(&text, budget)?,
+                })
+            }
+        })
+    }
+}
+
+impl Operand {
+    fn read<'a>(
+        &'a self,
+        record: &'a DecodedRecord,
+        budget: &WorkBudget,
+    ) -> Result<Option<Scalar<'a>>, BudgetExhausted> {
+        match self {
+            Operand::Field(field) => field.read(record, budget),
+            Operand::Literal(Scalar::Text(text)) => Ok(Some(Scalar::text(text))),
+            Operand::Literal(literal) => Ok(Some(literal.clone())),
+        }
+    }
+}

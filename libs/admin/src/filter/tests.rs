@@ -1,0 +1,140 @@
+use super::*;
+use millrace_client::wire::batch::TimestampType;
+use millrace_client::wire::record::Headers;
+use millrace_schema::{Format, Schema};
+
+const ORDER: &str = r#" {"total": 900.50, "id": 9007199254740993, "paid": true, "note": null,
+    "items": [{"sku": "\u00e9-1"}], "count": "12", "day": "1970-01-03"}"#;
+
+fn evaluate(
+    filter: &str,
+    value: Option<&str>,
+    decoded: Option<Displayed>,
+) -> Result<bool, BudgetExhausted> {
+    let headers = [("source", "app"), ("source", "web"), ("retry-count", "10")];
+    let record = ConsumerRecord {
+        topic: "orders".into(),
+        partition: 2,
+        offset: 7,
+        leader_epoch: 0,
+        timestamp_ms: 86_400_000,
+        timestamp_type: TimestampType::Create,
+        key: Some("vip-42".into()),
+        value: value.map(|value| value.to_owned().into()),
+        headers: Headers::from_iter(headers.map(|(name, value)| (name.into(), Some(value.into())))),
+        memory: None,
+    };
+    let record = DecodedRecord {
+        record: &record,
+        key: None,
+        value: decoded,
+    };
+    filter
+        .parse::<Filter>()
+        .expect(filter)
+        .matches(&record, &WorkBudget::new(10_000))
+}
+
+#[test]
+fn true_condition_matches_and_its_negation_does_not() {
+    for filter in [
+        "value.total > 800 && headers.source == \"web\"",
+        "value.total == 900.5 && value.total <= 1e3 && -1 < offset",
+        "value.id == 9007199254740993 && value.id != 9007199254740992",
+        "value.paid && value.note == null && has(value.note) && !has(value.items[1])",
+        "value.items[0]['sku'] == '\u{e9}-1' && value.items.contains('sku')",
+        "value.count > 9 && value.count < '9' && headers['retry-count'] > offset",
+        r"key.startsWith('vip') && key.endsWith('42') && key.matches(r'(?i)P-\d')",
+        "partition in [1, 2] && topic == 'orders'",
+        "timestamp == timestamp('1970-01-02T01:00:00+01:00') && timestamp == 86400000",
+        "timestamp >= '1970-01-02' && value.day > timestamp",
+        "offset == 7 || offset == 1 && offset == 2",
+        "value.missing > 1 || offset == 7",
+        "!(value.missing > 1 && offset == 8)",
+    ] {
+        assert_eq!(evaluate(filter, Some(ORDER), None), Ok(true), "{filter}");
+        let negated = format!("!({filter})");
+        assert_eq!(
+            evaluate(&negated, Some(ORDER), None),
+            Ok(false),
+            "{negated}"
+        );
+    }
+}
+
+#[test]
+fn condition_on_a_missing_field_is_neither_true_nor_false() {
+    for value in [Some(ORDER), Some("{\"a\":1} and text"), None] {
+        for filter in ["value.a == 1", "value.a != 1", "!(value.a == 1)"] {
+            assert_eq!(evaluate(filter, value, None), Ok(false), "{filter}");
+        }
+    }
+}
+
+#[test]
+fn text_is_no_tombstone() {
+    for value in [None, Some(""), Some("null")] {
+        assert_eq!(evaluate("value == null", value, None), Ok(value.is_none()));
+    }
+}
+
+#[test]
+fn path_may_leave_out_the_wrappers_of_unions_but_nothing_else() {
+    let text = r#"{"type": "record", "name": "R", "fields": [
+        {"name": "map", "type": {"type": "map", "values": "int"}},
+        {"name": "event", "type": [
+            {"type": "record", "name": "shop.Paid", "fields": [{"name": "id", "type": "int"}]},
+            {"type": "record", "name": "shop.Cancelled", "fields": [
+                {"name": "id", "type": ["int", "long"]}]}]}]}"#;
+    let schema = Schema::parse(Format::Avro, text, &[]).expect("a valid schema");
+    // {"map":{"long":5},"event":{"shop.Cancelled":{"id":{"long":7}}}}
+    let payload = b"\x02\x08long\x0a\0\x02\x02\x0e";
+
+    for (filter, expected) in [
+        ("value.event.id == 7", true),
+        ("value.event['shop.Cancelled'].id.long == 7", true),
+        ("value.event['shop.Paid'].id == 7", false),
+        ("value.event == 7", false),
+        ("value.map == 5", false),
+    ] {
+        let decoded = schema.display_with_wrappers(payload, &WorkBudget::new(1 << 20));
+        assert_eq!(
+            evaluate(filter, Some(""), decoded.ok()),
+            Ok(expected),
+            "{filter}"
+        );
+    }
+}
+
+#[test]
+fn paths_and_patterns_are_charged() {
+    let json = format!("[[[{}0]]]", "0,".repeat(1500));
+    assert_eq!(evaluate("has(value[0][0])", Some(&json), None), Ok(true));
+    for filter in ["has(value[0][0][0])", "value.matches('.{20}x')"] {
+        assert_eq!(evaluate(filter, Some(&json), None), Err(BudgetExhausted));
+    }
+}
+
+#[test]
+fn error_points_at_the_mistake() {
+    let nested = "(".repeat(100);
+    let long = " ".repeat(5000);
+    for (filter, column, advice) in [
+        ("total > 800", 1, "expected key, value"),
+        ("value.\u{e9} = 1", 9, "expected =="),
+        ("key == web", 8, "\n  key == web\n         ^"),
+        ("key == 'web", 8, "closing quote"),
+        ("'key' == 'web'", 1, "without quotes"),
+        ("offset > 1 and offset < 3", 12, "&&"),
+        ("headers.trace-id == 1", 14, "brackets"),
+        ("timestamp > 'noon'", 13, "a time"),
+        ("key.matches('(')", 13, "invalid pattern"),
+        ("!offset == 1", 2, "parentheses"),
+        (nested.as_str(), 34, "32 levels"),
+        (long.as_str(), 5001, "4096 bytes"),
+    ] {
+        let error = filter.parse::<Filter>().expect_err(filter);
+        assert_eq!(error.column, column, "{error}");
+        assert!(error.to_string().contains(advice), "{error}");
+    }
+}
