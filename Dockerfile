@@ -1,10 +1,11 @@
-# Builds the images from source. They contain no shell. See docs/contributing/releases.md.
+# Builds the images from source. Only dev has a shell. See docs/contributing/releases.md.
 #
 #   docker build --tag millrace/broker .                       the broker and the Kafka tools
 #   docker build --tag millrace/operator --target operator .   the Kubernetes operator
 #
 # The optional images are the targets gateway (REST API, console and schema registry), streams
 # (Apache Flink), connect (the native connectors) and connect-jvm (Apache Kafka Connect).
+# The target dev combines the broker and the gateway, for development and for Testcontainers.
 #
 # The targets NAME-prebuilt compile nothing and pull nothing. They copy
 # target/image, which tools/images.sh prepares from binaries that were built on the host.
@@ -96,6 +97,19 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/millrace/bin/millrace", "server"]
 CMD ["/etc/millrace/server.properties"]
 
+FROM broker-base AS dev-base
+LABEL org.opencontainers.image.title="Millrace for development" \
+      org.opencontainers.image.description="Broker, schema registry and console for tests" \
+      org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only AND GPL-3.0-or-later"
+ENV PATH=/opt/millrace/bin:/bin
+ENV KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+# Python's Testcontainers module writes a file here, which must not be in the log directory.
+WORKDIR /tmp
+EXPOSE 8081 8082
+# Testcontainers replaces the command with a shell, and keeps the entry point.
+ENTRYPOINT []
+CMD ["/etc/kafka/docker/run"]
+
 # --- Images from prebuilt binaries ---
 #
 # The brackets make the path a pattern, which may match nothing if another source exists.
@@ -117,6 +131,9 @@ COPY LICENSE target/image/[c]onnect /
 
 FROM connect-jvm-base AS connect-jvm-prebuilt
 COPY LICENSE target/image/[c]onnect-jvm /
+
+FROM dev-base AS dev-prebuilt
+COPY LICENSE target/image/[b]roker target/image/[g]ateway target/image/[d]ev /
 
 # --- Images from source ---
 
@@ -150,6 +167,10 @@ COPY --from=build /src/LICENSE /src/target/image/gateway /
 
 FROM connect-base AS connect
 COPY --from=build /src/LICENSE /src/target/image/connect /
+
+FROM dev-base AS dev
+COPY --from=build /src/LICENSE /src/target/image/broker /src/target/image/gateway \
+    /src/target/image/dev /
 
 FROM ${BUILDER} AS build-jvm
 WORKDIR /src

@@ -94,7 +94,7 @@ build-dist: dist-deps console ## Build everything with link-time optimization an
 docs: ## Build the documentation site into target/docs
 	tools/docs.sh build
 
-# The optional images are gateway, streams, connect and connect-jvm.
+# The optional images are dev, gateway, streams, connect and connect-jvm.
 IMAGES ?= broker operator
 
 .PHONY: image

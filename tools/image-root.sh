@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: image-root.sh [CONTEXT]
 #
-# Builds target/image/{broker,operator,gateway,connect}, the root file systems of the container
+# Builds target/image/{broker,operator,gateway,connect,dev}, the root file systems of the container
 # images. They contain the stripped binaries from `make build` (target/release, or the PROGRAMS
 # directory), their shared libraries, symlinks for the tools, the config, and this machine's CA
 # certificates. CONTEXT is the absolute path of the Docker build context, by default the repository.
@@ -15,24 +15,58 @@ fi
 release=${PROGRAMS:-${CARGO_TARGET_DIR:-target}/release}
 roots=${1:-.}/target/image
 
+# Copies each library and the dynamic loader to its original path below `root`. The vDSO has no path
+# and is provided by the kernel.
+copy_libraries() { # program
+    local library
+    ldd "$1" | grep -o '/[^ ]*' | while read -r library; do
+        install -D -m 755 "$(readlink -f "$library")" "$root$library"
+        # A quick build may link conda-forge's RocksDB, whose libraries have debug information.
+        [[ $library != */conda/* ]] || strip "$root$library"
+    done
+}
+
+# Collects the files that millrace/dev has in addition to those of the broker and the gateway.
+build_dev_root() {
+    local root=$roots/dev program path
+    for program in bash cat chmod cp cut env grep head hostname ls mkdir rm sed sleep tail; do
+        if ! path=$(type -P "$program"); then
+            echo "image: this machine has no $program, which millrace/dev needs: install it" >&2
+            exit 1
+        fi
+        install -D "$path" "$root/bin/$program"
+        copy_libraries "$path"
+    done
+    mkdir -p "$root/usr"
+    ln -s ../bin "$root/usr/bin"
+    ln -s bash "$root/bin/sh"
+
+    # Testcontainers' modules run the start scripts of Apache's and Confluent's images.
+    local confluent=$root/etc/confluent/docker
+    install -D tools/dev-image-start.sh "$root/etc/kafka/docker/run"
+    mkdir -p "$confluent"
+    ln -s ../../kafka/docker/run "$confluent/run"
+    ln -s run "$confluent/launch"
+
+    # Python's module also runs these steps, which Millrace does not need.
+    for path in "$confluent"/{bash-config,configure} "$root/bin/zookeeper-server-start"; do
+        echo '#!/bin/sh' >"$path"
+        chmod 755 "$path"
+    done
+}
+
 build_root() { # image program...: sets `root` and `bin`
     root=$roots/$1 bin=$roots/$1/opt/millrace/bin
     shift
     mkdir -p "$bin" "$root/etc"
-    local program library
+    local program
     for program in "$@"; do
         if [[ ! -x $release/$program ]]; then
             echo "image: $release/$program is missing: run make build" >&2
             exit 1
         fi
         strip -o "$bin/$program" "$release/$program"
-        # Copy each library and the dynamic loader to its original path. The vDSO has no path and is
-        # provided by the kernel.
-        ldd "$release/$program" | grep -o '/[^ ]*' | while read -r library; do
-            install -D -m 755 "$(readlink -f "$library")" "$root$library"
-            # A quick build may link conda-forge's RocksDB, whose libraries have debug information.
-            [[ $library != */conda/* ]] || strip "$root$library"
-        done
+        copy_libraries "$release/$program"
     done
     echo 'millrace:x:10001:10001::/var/lib/millrace:/nonexistent' >"$root/etc/passwd"
     echo 'millrace:x:10001:' >"$root/etc/group"
@@ -70,4 +104,5 @@ fi
 for image in broker gateway connect; do
     install -D -m 644 "$bundle" "$roots/$image/etc/ssl/certs/ca-certificates.crt"
 done
+build_dev_root
 du -sm "$roots"/*

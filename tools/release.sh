@@ -13,7 +13,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 ARCHITECTURES=(amd64 arm64)
-IMAGES=(broker operator gateway streams connect connect-jvm)
+CHART_IMAGES=(broker operator gateway streams connect connect-jvm)
+IMAGES=("${CHART_IMAGES[@]}" dev)
 version=$(tools/version.sh)
 out=${OUT:-target/artifacts}
 scratch=$(mktemp -d)
@@ -70,6 +71,7 @@ build() {
     docker run --rm --network none --entrypoint kafka-topics.sh "$(image_for broker)" --version
     docker run --rm --network none "$(image_for operator)" --help >/dev/null
     docker run --rm --network none "$(image_for gateway)" --help >/dev/null
+    docker run --rm --network none "$(image_for dev)" sh -c 'millrace-gateway --version'
     PROGRAMS=$scratch/bin OUT=$out tools/packages.sh
 }
 
@@ -86,7 +88,7 @@ package() {
     cp -r --parents charts/millrace tools/manifests.sh "$scratch"
     sed -i "s|^  repository: millrace/|  repository: $registry/millrace/|" "$values"
     expect "the number of image repositories in values.yaml" \
-        "$(grep -cF "repository: $registry/millrace/" "$values")" ${#IMAGES[@]}
+        "$(grep -cF "repository: $registry/millrace/" "$values")" ${#CHART_IMAGES[@]}
     helm package "$scratch/charts/millrace" --destination "$out"
     "$scratch/tools/manifests.sh" - | sed '/^#/s|manifests/install|install|' >"$out/install.yaml"
     (cd "$out" && sha256sum install.yaml millrace*[-_]"$version"[-_.]* >SHA256SUMS)

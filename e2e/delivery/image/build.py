@@ -30,8 +30,9 @@ def built_images(*names):
                 shutil.copy(REPOSITORY / file, context)
             environment = os.environ | {"PROGRAMS": str(Millrace().programs)}
             execute(REPOSITORY / "tools" / "image-root.sh", context, env=environment)
-            # Docker's legacy builder would also build the operator's stage, and leave it behind.
-            shutil.rmtree(context / ROOTS / "operator")
+            # Docker's legacy builder would also build unused stages, and leave them behind.
+            for unused in {"operator", "connect"} - set(names):
+                shutil.rmtree(context / ROOTS / unused)
             for name in names:
                 if not (context / ROOTS / name).exists():
                     execute(REPOSITORY / "tools" / "jvm-image-root.sh", name)

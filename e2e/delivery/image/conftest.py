@@ -1,4 +1,4 @@
-"""Builds the broker image from the binaries under test."""
+"""Builds the broker and dev images from the binaries under test."""
 
 import pytest
 
@@ -6,6 +6,17 @@ from .build import built_images
 
 
 @pytest.fixture(scope="session")
-def image():
-    with built_images("broker") as tag:
-        yield f"millrace/broker:{tag}"
+def image_tag():
+    # Docker's legacy builder builds the gateway's stage anyway. With a tag, it is also removed.
+    with built_images("broker", "gateway", "dev") as tag:
+        yield tag
+
+
+@pytest.fixture(scope="session")
+def image(image_tag):
+    return f"millrace/broker:{image_tag}"
+
+
+@pytest.fixture(scope="session")
+def dev_image(image_tag):
+    return f"millrace/dev:{image_tag}"
