@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from harness.protocol import batch, zigzag
 from services.gateway.rest_proxy import Instance, media_type, post_records
 
-from .attacker import costly_pattern
+from .attacker import LONG_TOPICS, costly_pattern
 from .broker_attacks import GZIP, MIB
 
 # The attacker's second address, so that this attack does not close the connections of its others.
@@ -52,10 +52,32 @@ def topic_pattern(attacker):
     )
 
 
+def topic_pages(attacker):
+    """Keeps reading the pages of its topic, and asking for what only an administrator may."""
+    topic = f"/api/topics/{attacker.topic}"
+    reads = [f"{topic}/{part}" for part in ("traffic", "groups", "settings", "moves")]
+    reads += ["/api/cluster/settings", "/api/brokers/1/settings"]
+    requests = [("GET", path) for path in reads]
+    requests += [("POST", f"{topic}/moves", {"replication_factor": 65_535})]
+    requests += [("DELETE", f"{topic}/moves")]
+
+    statuses = attacker.repeat(lambda: [attacker.rest.request(*each).status for each in requests])
+    assert statuses[:2] == [200, 200] and statuses[-4:] == [403] * 4, statuses
+
+
 def schema_pattern(attacker):
     pattern = "(?i:" + r"\p{Any}{0}" * 400 + ")"
     schema = {"allOf": [{"pattern": pattern + str(number)} for number in range(8)]}
     attacker.repeat(register, attacker, "key", schema, "JSON").assert_error(422, mentions="pattern")
+
+
+def record_filter(attacker):
+    """Searches with a pattern that keeps hundreds of states active for each byte of a record."""
+    offset = attacker.produce(1, batch([b"a" * 500_000], int(time.time() * 1000)))
+    path = f"/api/topics/{attacker.topic}/search"
+    query = {"partition": 0, "offset": offset, "limit": 1, "filter": "value.matches('a{900}b')"}
+    response = attacker.repeat(lambda: attacker.rest.request("GET", path, **query))
+    assert b"too expensive to search" in response.content, response.content[-500:]
 
 
 def empty_headers(attacker):
@@ -85,6 +107,35 @@ def avro_defaults(attacker):
         )
     )
     response.assert_error(422, mentions="too much work")
+
+
+def connector_settings(attacker):
+    """Submits large connectors, which would read another tenant's topics as the worker."""
+    config = {"name": "leak", "connector.class": "FileStreamSink", "topics.regex": "alice.*"}
+    body = {"config": config | {f"padding.{number}": "x" * 100 for number in range(2000)}}
+    attacker.rest.request("GET", "/api/connect/main/plugins").assert_error(403)
+    attacker.rest.request("POST", "/api/connect/main/connectors", body).assert_error(403)
+    response = attacker.repeat(attacker.rest.request, "POST", "/api/connect/main/validate", body)
+    response.assert_error(403)
+
+
+def repeated_replay(attacker):
+    """Previews a replay of a large record, as many times as one request allows."""
+    offset = attacker.produce(1, batch([bytes(MIB // 2)], int(time.time() * 1000)))
+    body = {"partition": 0, "offsets": [offset] * 1000, "to": attacker.topic, "dry_run": True}
+    path = f"/api/topics/{attacker.topic}/replay"
+    response = attacker.repeat(attacker.rest.request, "POST", path, body)
+    assert response.status == 200, response.content[:500]
+    assert response.json["topics"][attacker.topic] <= 8
+
+
+def huge_example(attacker):
+    """The smallest record of this schema has a gigabyte."""
+    topic = LONG_TOPICS[0]
+    body = {"schema": json.dumps({"type": "fixed", "name": "Huge", "size": 10**9})}
+    attacker.rest.call("POST", f"/api/registry/subjects/{topic}-key/versions", body)
+    path = f"/api/topics/{topic}/example?key=true"
+    attacker.repeat(attacker.rest.request, "GET", path).assert_error(422, mentions="too much work")
 
 
 def large_subscriptions(attacker):
