@@ -6,7 +6,7 @@ use crate::Name;
 use crate::timers::Timer;
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, BTreeMap};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClassicGroupState {
@@ -47,7 +47,7 @@ pub struct ClassicGroup {
     pub(super) leader: Option<Name>,
     pub(super) members: BTreeMap<Name, Member>,
     /// Maps the instance ID of each static member to its member ID (KIP-345).
-    pub(super) instances: HashMap<Name, Name>,
+    pub(super) instances: BTreeMap<Name, Name>,
     /// Member IDs that were issued to clients that have not yet rejoined with them (KIP-394).
     /// Each maps to its owner.
     pub(super) pending_joins: BTreeMap<Name, Name>,
@@ -85,7 +85,7 @@ impl ClassicGroup {
             protocol: None,
             leader: None,
             members: BTreeMap::new(),
-            instances: HashMap::new(),
+            instances: BTreeMap::new(),
             pending_joins: BTreeMap::new(),
             pending_syncs: BTreeSet::new(),
             initial_rebalance: None,

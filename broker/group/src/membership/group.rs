@@ -5,7 +5,7 @@ use super::{PartitionsBy, Protocol};
 use crate::consumer::JOIN_EPOCH;
 use crate::{GroupRejection, Name};
 use millrace_wire::ErrorCode;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeMap};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupState {
@@ -45,10 +45,10 @@ pub struct ReconciledGroup<P: Protocol> {
     pub(crate) catalog_version: u64,
     pub(crate) members: BTreeMap<Name, Member<P::Key>>,
     /// Maps the instance ID of each static member to its member ID.
-    pub(crate) instances: HashMap<Name, Name>,
+    pub(crate) instances: BTreeMap<Name, Name>,
     pub(crate) target: TargetAssignment<P::Key>,
     /// The current owner of each partition. A member owns a partition until it confirms revocation.
-    pub(crate) owners: HashMap<(P::Key, i32), Name>,
+    pub(crate) owners: BTreeMap<(P::Key, i32), Name>,
     pub(crate) protocol: P,
 }
 
@@ -74,13 +74,13 @@ impl<P: Protocol> ReconciledGroup<P> {
             metadata_hash: 0,
             catalog_version: 0,
             members: BTreeMap::new(),
-            instances: HashMap::new(),
+            instances: BTreeMap::new(),
             target: TargetAssignment {
                 epoch: 0,
                 computed_at_ms: 0,
                 members: BTreeMap::new(),
             },
-            owners: HashMap::new(),
+            owners: BTreeMap::new(),
             protocol: P::default(),
         }
     }
