@@ -86,7 +86,7 @@ impl Coverage {
             coverage.unavailable.insert(tp.partition);
             coverage.cursor.insert(tp.partition, start);
             coverage.origin.insert(tp.partition, start);
-            coverage.has_skipped_offsets |= start != Start::Offset(0);
+            coverage.has_skipped_offsets |= !matches!(start, Start::Offset(..=0) | Start::Resume(0));
             coverage.pending.extend(is_tail.then_some((tp, start)));
         }
         coverage
@@ -262,7 +262,7 @@ pub fn apply_ends(
     for (tp, end) in ends {
         if let Some(offsets) = offsets.get_mut(&tp) {
             let end = match end {
-                Start::Offset(offset) => offset.max(offsets.first),
+                Start::Offset(offset) | Start::Resume(offset) => offset.max(offsets.first),
                 _ => offsets.at_time.unwrap_or(offsets.end),
             };
             offsets.end = offsets.end.min(end);
