@@ -6,7 +6,7 @@ use crate::Name;
 use crate::timers::Timer;
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
-use std::collections::{BTreeMap, BTreeSet, BTreeMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClassicGroupState {

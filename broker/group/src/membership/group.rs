@@ -5,7 +5,7 @@ use super::{PartitionsBy, Protocol};
 use crate::consumer::JOIN_EPOCH;
 use crate::{GroupRejection, Name};
 use millrace_wire::ErrorCode;
-use std::collections::{BTreeMap, BTreeMap};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupState {
@@ -48,6 +48,7 @@ pub struct ReconciledGroup<P: Protocol> {
     pub(crate) instances: BTreeMap<Name, Name>,
     pub(crate) target: TargetAssignment<P::Key>,
     /// The current owner of each partition. A member owns a partition until it confirms revocation.
+    /// A hash map would keep its capacity after the members that were charged for it have left.
     pub(crate) owners: BTreeMap<(P::Key, i32), Name>,
     pub(crate) protocol: P,
 }

@@ -83,7 +83,7 @@ impl<'a> Scalar<'a> {
     }
 
     pub fn compare(&self, other: &Scalar) -> Option<Ordering> {
-        use Scalar::{Bool, Float, Integer, Null, Text, Time};
+        use Scalar::{Bool, Integer, Null, Text, Time};
         match (self, other) {
             (Null, Null) => Some(Ordering::Equal),
             (Bool(left), Bool(right)) => Some(left.cmp(right)),
