@@ -148,7 +148,7 @@ WORKDIR /src
 # Install the compilers in a layer that survives changes to the source code.
 COPY rust-toolchain.toml ./
 COPY tools/deps.sh tools/toolchain.sh tools/
-RUN tools/deps.sh && tools/deps.sh kerberos
+RUN tools/deps.sh && tools/deps.sh kerberos && tools/deps.sh python
 COPY . .
 COPY --from=console /src/services/gateway/console/dist services/gateway/console/dist
 # The cargo profile: dist, release or dev.
@@ -175,7 +175,7 @@ COPY --from=build /src/LICENSE /src/target/image/broker /src/target/image/gatewa
 FROM ${BUILDER} AS build-jvm
 WORKDIR /src
 COPY . .
-RUN tools/jvm-image-root.sh streams && tools/jvm-image-root.sh connect-jvm
+RUN tools/deps.sh python && tools/jvm-image-root.sh streams && tools/jvm-image-root.sh connect-jvm
 
 FROM streams-base AS streams
 COPY --from=build-jvm /src/LICENSE /src/target/image/streams /

@@ -105,4 +105,10 @@ for image in broker gateway connect; do
     install -D -m 644 "$bundle" "$roots/$image/etc/ssl/certs/ca-certificates.crt"
 done
 build_dev_root
+
+docs=usr/share/doc/millrace
+for image in broker operator gateway connect; do
+    tools/sbom.py "millrace/$image" "$roots/$image/$docs" "$roots/$image"
+done
+tools/sbom.py millrace/dev "$roots/dev/$docs" "$roots"/{broker,gateway,dev}
 du -sm "$roots"/*

@@ -4,8 +4,8 @@
 # Builds and publishes a release. Files go to target/artifacts, or to OUT. See docs/contributing/releases.md.
 #
 #   check [TAG]  checks that the chart, the Dockerfile and TAG match the version in Cargo.toml
-#   build        builds the images, the tarballs and the .deb for this machine's architecture, from
-#                source or from the binaries in PROGRAMS
+#   build        builds the images, their SBOMs, the tarballs and the .deb for this machine's
+#                architecture, from source or from the binaries in PROGRAMS
 #   push         pushes this architecture's images
 #   package      writes the chart, install.yaml and SHA256SUMS
 #   publish      pushes the multi-architecture images and the chart, and creates the GitHub release
@@ -62,12 +62,21 @@ build() {
         docker build --target "$name${PROGRAMS:+-prebuilt}" ${BUILDER:+--build-arg BUILDER} \
             ${NODE_BUILDER:+--build-arg NODE_BUILDER} --tag "$(image_for "$name")" .
     done
-    # The packages have the same binaries as the images.
-    for name in broker operator gateway connect; do
+
+    mkdir -p "$out"
+    for name in "${IMAGES[@]}"; do
         container=$(docker create "$(image_for "$name")")
-        docker cp "$container:/opt/millrace/bin" "$scratch"
+        docker cp "$container:/usr/share/doc/millrace/sbom.cdx.json" \
+            "$out/millrace-$name-$version-linux-$(architecture).cdx.json"
+        # The packages have the same binaries as the images.
+        case $name in
+        broker | operator | gateway | connect)
+            docker cp "$container:/opt/millrace/bin" "$scratch"
+            ;;
+        esac
         docker rm --volumes "$container" >/dev/null
     done
+
     docker run --rm --network none --entrypoint kafka-topics.sh "$(image_for broker)" --version
     docker run --rm --network none "$(image_for operator)" --help >/dev/null
     docker run --rm --network none "$(image_for gateway)" --help >/dev/null
@@ -99,6 +108,7 @@ publish() {
     ensure_helm
     for architecture in "${ARCHITECTURES[@]}"; do
         for file in {millrace,millracectl}"-$version-linux-$architecture.tar.gz" \
+            "millrace-broker-$version-linux-$architecture.cdx.json" \
             "millrace_${version}_$architecture.deb"; do
             grep -qF "$file" "$out/SHA256SUMS" ||
                 fail "$out/SHA256SUMS lacks $file: run build on $architecture, then package"

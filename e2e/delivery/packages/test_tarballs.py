@@ -1,6 +1,6 @@
 """The tarballs work on a machine without the repository."""
 
-from harness.installed import REPOSITORY
+from harness.installed import REPOSITORY, execute
 
 
 def test_tarballs_work_as_the_guide_says(machine):
@@ -8,6 +8,15 @@ def test_tarballs_work_as_the_guide_says(machine):
     assert '"orders"' in machine.follow_guide("Install only millracectl")
     machine.run("millrace/bin/kafka-server-stop.sh")
     machine.wait_for("""grep '"stopped"' millrace/logs/kafkaServer.out""")
+
+
+def test_packages_contain_an_sbom_and_the_licenses(artifacts):
+    listings = [execute("tar", "-tf", path) for path in artifacts.glob("*.tar.gz")]
+    listings += [execute("dpkg-deb", "--contents", path) for path in artifacts.glob("*.deb")]
+    assert len(listings) == 3
+    for listing in listings:
+        assert "/sbom.cdx.json" in listing
+        assert "/THIRD-PARTY-LICENSES.txt" in listing
 
 
 def test_every_script_finds_its_program(machine):
