@@ -237,6 +237,10 @@ zstd)
 dpkg)
     command -v dpkg-shlibdeps >/dev/null || ensure_packages "Debian's packaging tools" dpkg-dev
     ;;
+arm64)
+    { command -v aarch64-linux-gnu-g++ && command -v qemu-aarch64; } >/dev/null ||
+        ensure_packages "g++ and qemu-user for ARM64" g++-aarch64-linux-gnu qemu-user
+    ;;
 nspawn)
     { command -v systemd-nspawn && command -v curl && command -v ss; } >/dev/null ||
         ensure_packages "systemd-nspawn, curl and ss" systemd-container curl iproute2
@@ -248,5 +252,5 @@ shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, zstd, dpkg, nspawn, shells or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, zstd, dpkg, arm64, nspawn, shells or shell-lints" ;;
 esac
