@@ -16,7 +16,8 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: "0"
-  REGISTRY: ghcr.io/${{ github.repository_owner }}
+  # Where the images and the chart are published. Only ghcr.io ever receives the workflow's token.
+  REGISTRY: ${{ vars.REGISTRY || format('ghcr.io/{0}', github.repository_owner) }}
 
 jobs:
   test:
@@ -56,6 +57,12 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      # The licenses for the tarballs and the .deb are collected on the runner.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          package-manager-cache: false
+      - run: make deps console
       - run: tools/release.sh build
       # The dependencies are computed on the runner, whose libraries are newer.
       - name: Check that the .deb installs on the oldest supported Debian
@@ -64,9 +71,12 @@ jobs:
             'apt-get update; apt-get install --yes /artifacts/*.deb; millrace --version'
       - name: Push the images
         env:
-          GH_TOKEN: ${{ github.token }}
+          LOGIN: ${{ secrets.REGISTRY_USERNAME || github.actor }}
+          PASSWORD: >-
+            ${{ secrets.REGISTRY_PASSWORD
+            || startsWith(env.REGISTRY, 'ghcr.io/') && github.token || '' }}
         run: |
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker login "${REGISTRY%%/*}" --username "$LOGIN" --password-stdin <<<"$PASSWORD"
           tools/release.sh push
       - uses: actions/upload-artifact@v6
         with:
@@ -103,7 +113,11 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
+          LOGIN: ${{ secrets.REGISTRY_USERNAME || github.actor }}
+          PASSWORD: >-
+            ${{ secrets.REGISTRY_PASSWORD
+            || startsWith(env.REGISTRY, 'ghcr.io/') && github.token || '' }}
         run: |
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker login "${REGISTRY%%/*}" --username "$LOGIN" --password-stdin <<<"$PASSWORD"
+          helm registry login "${REGISTRY%%/*}" --username "$LOGIN" --password-stdin <<<"$PASSWORD"
           tools/release.sh publish
