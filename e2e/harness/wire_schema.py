@@ -8,11 +8,12 @@ from .installed import REPOSITORY
 
 
 def checked_in_messages():
-    """Returns the requests and responses in the structure of Kafka's JSON schemas."""
-    (path,) = (REPOSITORY / "libs" / "wire" / "schema").glob("kafka-*.txt")
+    """Returns Kafka's and Millrace's messages in the structure of Kafka's JSON schemas."""
+    directory = REPOSITORY / "libs" / "wire" / "schema"
+    paths = [*directory.glob("kafka-*.txt"), directory / "extensions.txt"]
     # `parents` holds the latest message, struct or field at each depth of indentation.
     messages, parents = [], []
-    for line in path.read_text().splitlines():
+    for line in "".join(path.read_text() for path in paths).splitlines():
         depth = (len(line) - len(line.lstrip())) // 2
         match line.split():
             case [] | ["#", *_]:
