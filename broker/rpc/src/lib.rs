@@ -50,8 +50,8 @@
 //! **Evolving the protocol:** a hello consists of tagged fields. Unknown fields are skipped, as are
 //! any bytes after the nonces, so a release can add to either without a new version. A new frame
 //! kind may only be sent to peers that declare it, by a hello field or by a new version. A new
-//! layout needs a new version. Until the first release, only the latest version is supported.
-//! Afterward, a release must also support the version of its predecessor, for rolling upgrades.
+//! layout needs a new version. A release must also support the version of its predecessor, for
+//! rolling upgrades.
 //!
 //! # Guarantees
 //!

@@ -8,9 +8,9 @@ pub struct Feature {
     pub max: i16,
 }
 
-/// The levels of `millrace.version`. After the first release, a new metadata record or partition
-/// command needs a new level, and is written only once the cluster has finalized that level. The
-/// meaning of a released level never changes.
+/// The levels of `millrace.version`. A new metadata record or partition command needs a new level,
+/// and is written only once the cluster has finalized that level. The meaning of a released level
+/// never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MillraceVersion {
     /// The records and commands that every release can read.

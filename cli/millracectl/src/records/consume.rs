@@ -20,8 +20,8 @@ use millrace_admin::outage;
 use millrace_admin::source::RecordSource;
 use millrace_client::admin::CommittedOffset;
 use millrace_client::consumer::{
-    Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, Isolation, OffsetReset, StartPosition,
-    TopicSubscription,
+    Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, Isolation, OffsetReset,
+    StartPosition, TopicSubscription,
 };
 use millrace_client::{Client, Topic, TopicPartition};
 use millrace_process::{Shutdown, clock};

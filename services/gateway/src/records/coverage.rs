@@ -86,7 +86,8 @@ impl Coverage {
             coverage.unavailable.insert(tp.partition);
             coverage.cursor.insert(tp.partition, start);
             coverage.origin.insert(tp.partition, start);
-            coverage.has_skipped_offsets |= !matches!(start, Start::Offset(..=0) | Start::Resume(0));
+            coverage.has_skipped_offsets |=
+                !matches!(start, Start::Offset(..=0) | Start::Resume(0));
             coverage.pending.extend(is_tail.then_some((tp, start)));
         }
         coverage
