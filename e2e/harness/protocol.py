@@ -259,6 +259,12 @@ class Protocol:
 
 
 @functools.cache
+def checked_in_protocol():
+    """Returns a codec that needs neither Java nor Maven."""
+    return Protocol()
+
+
+@functools.cache
 def kafka_protocol(version=KAFKA_VERSION):
     """Returns the codec for a version of Apache Kafka."""
     return Protocol(kafka_jars(version) / f"kafka-clients-{version}.jar")

@@ -2,7 +2,7 @@
 
 import random
 
-from .protocol import Connection, batch, kafka_protocol
+from .protocol import Connection, batch, checked_in_protocol
 
 TIMEOUT_S = 10
 GROUP_KEY, TRANSACTION_KEY = 0, 1
@@ -21,7 +21,9 @@ class WireClient:
 
     def __init__(self, bootstrap, timeout_s=TIMEOUT_S):
         self._timeout_s = timeout_s
-        self.protocol, self.bootstrap, self.addresses = kafka_protocol(), bootstrap.split(","), {}
+        self.protocol = checked_in_protocol()
+        self.bootstrap = bootstrap.split(",")
+        self.addresses = {}
 
     def forget_addresses(self):
         self.addresses.clear()
