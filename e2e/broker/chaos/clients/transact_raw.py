@@ -222,6 +222,7 @@ while not stopping.is_set():
             if not producer.run_transaction(f"{NAME}.{next(numbers)}"):
                 abandoned += 1
                 break
+            journal.flush()
             if producer.indefinite_results and not IS_V2:
                 break
     except RequestFailed as failure:
