@@ -1,4 +1,4 @@
-"""Samples the broker's resource usage from /proc and from its metrics."""
+"""Samples a server's resource usage from /proc, and a broker's also from its metrics."""
 
 import os
 import re
@@ -14,6 +14,9 @@ MIB = 1 << 20
 PRODUCED = "millrace_topic_produced_records_total"
 # Count only topics that exist for the whole test, because deleting a topic removes its counter.
 LONG_LIVED_TOPICS = 'topic="soak-'
+# Growth is a leak if it exceeds both this fraction and the resource's absolute allowance.
+GROWTH_FRACTION = 0.1
+GROWTH_ALLOWANCE = {"rss_anon_mib": 32, "open_files": 64, "threads": 4, "disk_mib": 512}
 
 
 def disk_mib(node):
@@ -36,40 +39,21 @@ def scrape(node):
     return sums
 
 
-class Samples:
+class ProcessSamples:
     """A table with a row for each call of `take`, which is also written to a CSV file."""
 
-    def __init__(self, node, workload, path):
-        self.rows = []
-        self._node, self._workload, self._path = node, workload, path
-        self._process = Path(f"/proc/{node.process.pid}")
-        self._started = self._sampled_at = time.monotonic()
-        self._totals = self._read_totals(scrape(node))
+    def __init__(self, server, path):
+        self.rows, self._path = [], path
+        self._process = Path(f"/proc/{server.process.pid}")
+        self._started = time.monotonic()
 
     def take(self):
-        metrics, now = scrape(self._node), time.monotonic()
-        totals, elapsed_s = self._read_totals(metrics), now - self._sampled_at
-        status = dict(re.findall(r"(\w+):\s+(\d+)", (self._process / "status").read_text()))
-        row = {
-            "second": now - self._started,
-            "rss_anon_mib": int(status["RssAnon"]) / 1024,
-            "rss_mib": int(status["VmRSS"]) / 1024,
-            "open_files": len(os.listdir(self._process / "fd")),
-            "threads": int(status["Threads"]),
-            "disk_mib": disk_mib(self._node),
-            **{f"{name}_per_s": (totals[name] - self._totals[name]) / elapsed_s for name in totals},
-            "topics": metrics["millrace_topics"],
-            "partitions": metrics["millrace_partitions"],
-            "connections": metrics["millrace_connections"],
-            "log_mib": metrics["millrace_log_size_bytes"] / MIB,
-            "families_mib": metrics["millrace_column_family_size_bytes"] / MIB,
-        }
+        row = self._measure()
         with self._path.open("a") as file:
             if not self.rows:
                 print(*row, sep=",", file=file)
             print(*(round(value, 2) for value in row.values()), sep=",", file=file)
         self.rows.append(row)
-        self._sampled_at, self._totals = now, totals
 
     def column(self, name):
         return [row[name] for row in self.rows]
@@ -79,9 +63,49 @@ class Samples:
         return [median(values[n * count // 4 : (n + 1) * count // 4]) for n in range(4)]
 
     def print_summary(self):
-        print("The median of each quarter of the run:")
+        print(f"The median of each quarter of {self._path.name}:")
         for name in self.rows[0]:
             print(f"{name:>18}", *(f"{value:12.2f}" for value in self.quarter_medians(name)))
+
+    def assert_flat(self, name):
+        _, second, _, last = self.quarter_medians(name)
+        allowed = max(second * GROWTH_FRACTION, GROWTH_ALLOWANCE[name])
+        assert last - second <= allowed, f"{name} grew from {second:.0f} to {last:.0f}"
+
+    def _measure(self):
+        status = dict(re.findall(r"(\w+):\s+(\d+)", (self._process / "status").read_text()))
+        return {
+            "second": time.monotonic() - self._started,
+            "rss_anon_mib": int(status["RssAnon"]) / 1024,
+            "rss_mib": int(status["VmRSS"]) / 1024,
+            "open_files": len(os.listdir(self._process / "fd")),
+            "threads": int(status["Threads"]),
+        }
+
+
+class Samples(ProcessSamples):
+    """Adds a broker's metrics and the rates of its workload."""
+
+    def __init__(self, node, workload, path):
+        super().__init__(node, path)
+        self._node, self._workload = node, workload
+        self._sampled_at, self._totals = self._started, self._read_totals(scrape(node))
+
+    def _measure(self):
+        metrics, now = scrape(self._node), time.monotonic()
+        totals, elapsed_s = self._read_totals(metrics), now - self._sampled_at
+        row = super()._measure() | {
+            "accounted_mib": metrics["millrace_memory_used_bytes"] / MIB,
+            "disk_mib": disk_mib(self._node),
+            **{f"{name}_per_s": (totals[name] - self._totals[name]) / elapsed_s for name in totals},
+            "topics": metrics["millrace_topics"],
+            "partitions": metrics["millrace_partitions"],
+            "connections": metrics["millrace_connections"],
+            "log_mib": metrics["millrace_log_size_bytes"] / MIB,
+            "families_mib": metrics["millrace_column_family_size_bytes"] / MIB,
+        }
+        self._sampled_at, self._totals = now, totals
+        return row
 
     def _read_totals(self, metrics):
         # Fields 14 and 15 are the CPU times. Split after the name, which may contain spaces.

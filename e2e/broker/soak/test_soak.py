@@ -8,7 +8,9 @@ import pytest
 from harness.client_pool import ClientPool
 
 from .clients import compacted
-from .run import EMPTY_DISK_MIB, STEADY_STATE_S, SoakRun
+from .heap_profile import profiler_environment
+from .run import EMPTY_DISK_MIB, SoakRun
+from .samples import GROWTH_ALLOWANCE
 from .workload import ASSIGNORS, DELETED, JAVA, PRODUCERS
 
 # Retention, compaction and expiration run often, dead group members are detected quickly, and the
@@ -29,9 +31,6 @@ SETTINGS = {
 # The two topics with retention keep at most 64 MiB per partition. The limit also allows for the
 # shared log, for data awaiting deletion, and for leftovers from the peak measurement.
 MAX_DISK_MIB = 5120
-# Growth is a leak if it exceeds both this fraction and the resource's absolute allowance.
-GROWTH_FRACTION = 0.1
-GROWTH_ALLOWANCE = {"rss_anon_mib": 32, "open_files": 64, "threads": 4, "disk_mib": 512}
 STALL_MS = 5000
 SHUTDOWN_TIMEOUT_S = 30
 
@@ -42,19 +41,18 @@ pytestmark = pytest.mark.millrace_only("the run reads Millrace's metrics")
 def run(start_module_cluster, is_long):
     seconds = int(os.environ.get("SOAK_SECONDS", 3600 if is_long else 45))
     cluster = start_module_cluster(settings=SETTINGS)
+    if environment := profiler_environment():
+        node = cluster.nodes[1]
+        node.stop()
+        node.environment |= environment
+        node.start()
+
     with ClientPool(cluster.directory / "clients") as pool:
         run = SoakRun(cluster, pool, seconds)
         run.choose_rate()
         run.sustain_load()
         run.read_final_state()
         run.delete_everything()
-    return run
-
-
-@pytest.fixture
-def long_run(run):
-    if run.is_brief:
-        pytest.skip(f"needs a run of {STEADY_STATE_S} s: set LONG=1 or SOAK_SECONDS")
     return run
 
 
@@ -115,8 +113,7 @@ def test_compaction_removes_most_records(long_run):
 
 @pytest.mark.parametrize("resource", GROWTH_ALLOWANCE)
 def test_usage_is_flat_from_the_second_quarter_to_the_last(long_run, resource):
-    _, second, _, last = long_run.samples.quarter_medians(resource)
-    assert last - second <= max(second * GROWTH_FRACTION, GROWTH_ALLOWANCE[resource])
+    long_run.samples.assert_flat(resource)
 
 
 def test_records_pass_through_indexed_runs(run):
