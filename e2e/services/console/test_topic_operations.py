@@ -51,6 +51,7 @@ def test_replicas_change_with_progress(start_cluster, start_gateway, open_consol
     console.open(settings)
     console.change(f"Edit {THROTTLE}", "Save", {"Value": "1B"})
     expect(console.button(f"Reset {THROTTLE}")).to_be_visible()
+    expect(console.page.get_by_text("it reverts changes made here")).to_be_visible()
     console.inspect("cluster-settings")
 
     console.open(partitions)

@@ -62,8 +62,9 @@ def test_failed_connector_is_described_and_restarted(ctl, cluster, worker, topic
 def test_plugin_describes_and_validates_settings(ctl, worker, topic):
     assert row(ctl.json("connector plugins FileStreamSink"), name="format", default="text")
     config = {"name": "checked", "connector.class": "FileStreamSink", "topics": topic}
+    ctl.run("connector validate -f -", json.dumps(config))
+
     command = "connector validate -f -"
-    ctl.run(command, json.dumps(config))
     assert "format: " in ctl.error_of(command, json.dumps(config | {"format": "xml"}))
     assert "401" in ctl.error_of(f"{command} --connect-url {worker.url}", json.dumps(config))
     assert worker.call("GET", "/connectors") == []

@@ -18,8 +18,9 @@ def test_settings_have_units_defaults_and_descriptions(ctl, topic):
         return row(ctl.json(f"topic settings {topic} retention"), name="retention.ms")
 
     ctl.confirm(f"topic alter {topic} -c retention.ms=48h")
-    wait_until("the retention has changed", lambda: retention()["value"] == "2d")
-    assert row([retention()], default="7d", unit="milliseconds")["description"]
+    wait_until("the retention has changed", lambda: retention()["value"] == "172800000")
+    assert row([retention()], default="604800000", unit="milliseconds")["description"]
+    assert {"2d", "7d"} <= set(ctl.run(f"topic settings {topic} retention.ms").stdout.split())
     assert row(ctl.json(f"topic describe {topic}")["config"], value="172800000")
     assert "milliseconds" in ctl.run(f"topic alter {topic} -c retention.ms=1GB", code=2).stderr
 
@@ -66,8 +67,8 @@ def test_replicas_and_broker_settings_change(new_ctl, start_cluster):
         )
 
     ctl.confirm("broker alter 2 -c log.retention.ms=30d")
-    ctl.run(f"cluster alter -c {THROTTLE}=1B")
-    assert row(ctl.json("broker settings 2"), name="log.retention.ms", value="30d")
+    assert "spec.config" in ctl.run(f"cluster alter -c {THROTTLE}=1B").stderr
+    assert row(ctl.json("broker settings 2"), name="log.retention.ms", value="2592000000")
     wait_until("moves stall", lambda: row(ctl.json(f"cluster settings {THROTTLE}"))["value"] == "1")
 
     assert "expected 1 to 3" in ctl.error_of("topic alter orders --replicas 4 --yes")
@@ -88,6 +89,7 @@ def test_replicas_and_broker_settings_change(new_ctl, start_cluster):
     ctl.run("topic alter orders -c min.insync.replicas=2")
     assert "min.insync.replicas=2" in ctl.error_of("topic alter orders --replicas 1")
     ctl.run("topic alter orders -c min.insync.replicas=1")
+    assert "one failed broker" in ctl.error_of("topic alter orders --replicas 1")
     ctl.confirm("topic alter orders --replicas 1")
     wait_for_replicas(2)
     assert sorted(read_from_start(cluster, "orders", 1, len(records))) == records

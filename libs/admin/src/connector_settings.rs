@@ -105,7 +105,8 @@ pub fn prepare_edit(
     let mut body = json!(config);
     for (name, value) in config {
         if changes.contains(name) {
-            if value == MASK {
+            // The replacement of a transform such as MaskField may well contain asterisks.
+            if value == MASK || (value.contains(MASK) && !name.ends_with(".replacement")) {
                 return Err(EditError::Masked(name.clone()));
             }
         } else if value == MASK
@@ -211,6 +212,14 @@ mod tests {
             edit(&stored, "topics", MASK),
             Err(EditError::Masked("topics".into()))
         );
+    }
+
+    #[test]
+    fn mask_is_not_stored_as_part_of_a_value() {
+        let stored = json!({"tokens": "a"});
+        let result = edit(&stored, "tokens", "********,b");
+        assert_eq!(result, Err(EditError::Masked("tokens".into())));
+        assert!(edit(&stored, "transforms.a.replacement", "********1234").is_ok());
     }
 
     #[test]

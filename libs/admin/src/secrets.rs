@@ -33,6 +33,20 @@ const SECRET_WORDS: [&str; 19] = [
     "webhook",
 ];
 
+/// The endings of the settings that name topics or tables, such as `topics=password-resets`.
+const NAME_LISTS: [&str; 10] = [
+    "topic",
+    "topics",
+    "topic.name",
+    "topic.prefix",
+    "topics.regex",
+    "tables",
+    "table.whitelist",
+    "table.blacklist",
+    ".include.list",
+    ".exclude.list",
+];
+
 /// Limits the time for masking. A longer message is cut, and one for more secrets is hidden whole.
 const MAX_MESSAGE_BYTES: usize = 32 * 1024;
 const MAX_SECRETS: usize = 256;
@@ -54,7 +68,11 @@ static CREDENTIAL: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 fn is_secret(name: &str, value: &str) -> bool {
-    let setting = format!("{name}={value}").to_ascii_lowercase();
+    let is_name_list =
+        NAME_LISTS.iter().any(|ending| name.ends_with(ending)) && !value.contains(['=', ':', '/']);
+    let searched = if is_name_list { "" } else { value };
+    let setting = format!("{name}={searched}").to_ascii_lowercase();
+
     let has_user_info =
         (value.contains("://") || value.starts_with("jdbc:")) && value.contains('@');
     let is_login = name.ends_with(".auth") && !name.ends_with("ssl.client.auth");
@@ -165,6 +183,14 @@ mod tests {
             "key.converter",
             "org.apache.kafka.connect.json.JsonConverter"
         ));
+    }
+
+    #[test]
+    fn names_of_topics_and_tables_are_not_secret() {
+        assert!(!is_secret("topics", "orders,password-resets"));
+        assert!(!is_secret("table.include.list", "public.tokens"));
+        assert!(is_secret("topic", "https://host/webhook/x"));
+        assert!(is_secret("secret.topic", "x"));
     }
 
     #[test]

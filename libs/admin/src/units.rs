@@ -7,11 +7,11 @@ use millrace_client::Error;
 /// Suffixes with their sizes in milliseconds or bytes. Output uses the first that fits exactly.
 type Suffixes = &'static [(&'static str, i64)];
 
+/// There is no `m`: a retention that was meant in months would delete records after minutes.
 const TIME: Suffixes = &[
     ("d", 86_400_000),
     ("h", 3_600_000),
     ("min", 60_000),
-    ("m", 60_000),
     ("s", 1000),
     ("ms", 1),
 ];
@@ -102,6 +102,7 @@ mod tests {
     fn suffix_is_converted_to_the_unit_of_the_setting_and_back() {
         for (setting, readable, plain) in [
             ("retention.ms", "7d", "604800000"),
+            ("retention.ms", "6min", "360000"),
             ("log.retention.hours", "2d", "48"),
             ("retention.bytes", "1GiB", "1073741824"),
             ("leader.replication.throttled.rate", "5MB", "5000000"),
@@ -121,7 +122,15 @@ mod tests {
 
     #[test]
     fn inexact_or_ambiguous_value_is_rejected() {
-        for value in ["90m", "60M", "1GiB", "1.5d", "1d2h", "999999999999999d"] {
+        for value in [
+            "90min",
+            "60m",
+            "60M",
+            "1GiB",
+            "1.5d",
+            "1d2h",
+            "999999999999999d",
+        ] {
             assert!(to_plain("log.retention.hours", value).is_err(), "{value}");
         }
     }

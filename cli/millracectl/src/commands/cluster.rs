@@ -25,6 +25,8 @@ pub enum Command {
     /// Show the settings for all brokers. Without a value here, each broker uses its own.
     Settings(configs::Search),
     /// Change settings for all brokers. A value from `broker alter` takes precedence.
+    ///
+    /// The Kubernetes operator reverts these changes. If it manages the cluster, use `spec.config`.
     Alter(configs::Changes),
 }
 

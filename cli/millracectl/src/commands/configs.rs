@@ -1,7 +1,7 @@
 //! The `settings` and `alter` commands that topics, brokers and the cluster have in common.
 
 use crate::input;
-use crate::output::{self, fields};
+use crate::output::{self, Format, fields};
 use crate::session::Session;
 use anyhow::Result;
 use clap::Args;
@@ -70,12 +70,20 @@ pub async fn show(
     let mut found = settings::describe(kafka, resource).await?;
     found.retain(|setting| setting.name.contains(&text));
 
+    // Scripts get plain numbers in the stated unit.
+    let is_table = session.output == Format::Table;
     let rows = found.iter().map(|setting| {
         let value = setting
             .readable_value
             .as_deref()
+            .filter(|_| is_table)
             .or(setting.value.as_deref())
             .map(|value| hide_setting(&setting.name, value));
+        let plain_default = setting
+            .default_value
+            .as_deref()
+            .filter(|_| !is_table)
+            .and_then(|default| units::to_plain(&setting.name, default).ok());
         let note = setting
             .ignored_reason
             .as_ref()
@@ -83,7 +91,7 @@ pub async fn show(
         fields! {
             name: setting.name,
             value: if setting.is_sensitive { Some(MASK) } else { value },
-            default: setting.default_value,
+            default: plain_default.as_ref().or(setting.default_value.as_ref()),
             unit: setting.unit,
             source: setting.source,
             description: note.as_deref().or(setting.description),
@@ -102,6 +110,12 @@ pub async fn alter_brokers(
     let resource = settings::broker_resource(id);
     let changes = to_changes(&options.config, &options.unset);
     kafka.alter_configs(&resource, &changes, true).await?;
+    if id.is_none() {
+        output::note(
+            "If the Kubernetes operator manages this cluster, it reverts this change within about \
+             ten minutes. Change spec.config of the cluster's resource instead.",
+        );
+    }
     if changes
         .iter()
         .any(|change| affects_retention(change.name()))

@@ -6,7 +6,7 @@ use crate::output::{self, to_value};
 use crate::session::Session;
 use anyhow::{Result, ensure};
 use clap::Args;
-use millrace_admin::reassignment::{self, MovingPartition, ReplicaChange};
+use millrace_admin::reassignment::{self, FAULT_TOLERANT_REPLICAS, MovingPartition, ReplicaChange};
 
 #[derive(Args)]
 pub struct MoveOptions {
@@ -47,6 +47,14 @@ pub async fn reassign(
 
     let preview = to_value(&planned);
     session.preview(&preview);
+    if let ReplicaChange::ReplicationFactor(factor) = change
+        && usize::from(*factor) < FAULT_TOLERANT_REPLICAS
+    {
+        output::note(format!(
+            "warning: a partition needs a majority of its replicas; with fewer than \
+             {FAULT_TOLERANT_REPLICAS}, one failed broker makes it unavailable"
+        ));
+    }
     session.confirm(&format!("change these replicas of topic {name}"))?;
 
     // Brokers can fail, and the balancer can move replicas, while the question is open.

@@ -8,7 +8,7 @@ mod moving;
 
 pub use moving::{MovingPartition, progress, wait};
 
-use crate::drain;
+use crate::{drain, topics};
 use millrace_client::admin::placement::{self, BrokerRacks};
 use millrace_client::admin::{BrokerState, ConfigResource};
 use millrace_client::wire::ErrorCode;
@@ -16,6 +16,9 @@ use millrace_client::{Client, Error, Topic, TopicPartition};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The fewest replicas of which a majority remains when one broker fails.
+pub const FAULT_TOLERANT_REPLICAS: usize = 3;
 
 /// A requested change to a topic's replicas.
 #[derive(Deserialize, JsonSchema)]
@@ -100,16 +103,28 @@ fn resize(
         )));
     }
 
-    let current = Vec::from_iter(
+    let mut current = Vec::from_iter(
         topic
             .partitions
             .iter()
             .map(|partition| partition.replicas.clone()),
     );
+    let shrinks = current.iter().any(|replicas| factor < replicas.len());
+    if shrinks && factor < FAULT_TOLERANT_REPLICAS && topics::is_internal(topic) {
+        return Err(invalid(&format!(
+            "one failed broker would make the internal topic {} unavailable; keep at least \
+             {FAULT_TOLERANT_REPLICAS} replicas",
+            topic.name
+        )));
+    }
     if !placement::is_affordable(&current, racks.len(), factor) {
         return Err(invalid(
             "too many replicas would change; use kafka-reassign-partitions.sh",
         ));
+    }
+
+    for replicas in &mut current {
+        drop_inactive(replicas, factor, racks, cordoned);
     }
     let targets = placement::with_replication_factor(&current, racks, cordoned, factor)
         .ok_or_else(|| invalid("too few brokers accept replicas; uncordon or add a broker"))?;
@@ -133,6 +148,18 @@ fn resize(
         });
     }
     Ok(planned)
+}
+
+/// Removes surplus replicas from the brokers that are down, and then from the cordoned ones.
+fn drop_inactive(replicas: &mut Vec<i32>, factor: usize, racks: &BrokerRacks, cordoned: &[i32]) {
+    while replicas.len() > factor {
+        let down = replicas.iter().position(|id| !racks.contains_key(id));
+        let inactive = down.or_else(|| replicas.iter().rposition(|id| cordoned.contains(id)));
+        let Some(index) = inactive else {
+            return;
+        };
+        replicas.remove(index);
+    }
 }
 
 fn relocate(
@@ -269,6 +296,28 @@ mod tests {
     fn shrinking_never_relies_on_a_replica_that_is_out_of_sync() {
         assert!(resize(&topic(&[1, 2, 3], &[1, 2]), 1, &racks(), &[]).is_ok());
         assert!(resize(&topic(&[1, 2, 3], &[2, 3]), 1, &racks(), &[]).is_err());
+    }
+
+    #[test]
+    fn shrinking_drops_down_brokers_and_then_cordoned_ones() {
+        for (replicas, expected) in [([4, 2, 1], [2, 1]), ([4, 9, 1], [4, 1])] {
+            let planned = resize(&topic(&replicas, &replicas), 2, &racks(), &[4]).expect("a plan");
+            assert_eq!(planned[0].new_replicas, expected);
+        }
+    }
+
+    #[test]
+    fn internal_topic_does_not_shrink_below_three_replicas() {
+        let is_allowed = |replicas: &[i32], factor: usize| {
+            let internal = Topic {
+                name: "_schemas".to_owned(),
+                ..topic(replicas, replicas)
+            };
+            resize(&internal, factor, &racks(), &[]).is_ok()
+        };
+        assert!(!is_allowed(&[1, 2, 3], 2));
+        assert!(is_allowed(&[1, 2, 3, 4], 3));
+        assert!(is_allowed(&[1], 2));
     }
 
     #[test]

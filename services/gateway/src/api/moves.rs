@@ -37,7 +37,9 @@ async fn start(
 ) -> Result<Json<Vec<PlannedReplicas>>> {
     // The brokers check this too, but only after the gateway has spent time on the placement.
     caller.require_on_cluster(AclOperation::Alter).await?;
-    let topic = find_topic(caller.kafka(), path.text("topic")).await?;
+    let mut topic = find_topic(caller.kafka(), path.text("topic")).await?;
+    topic.is_internal |= crate::registry::stores_schemas(&caller.gateway, &topic.name);
+
     let planned = reassignment::plan(caller.kafka(), &topic, &change).await?;
     reassignment::start(caller.kafka(), &topic.name, &planned).await?;
     Ok(Json(planned))

@@ -3,7 +3,7 @@ import { useApi } from "../../api/queries";
 import { useClusterUrl } from "../../api/session";
 import { ConfigTable } from "../../components/ConfigTable";
 import { Card, Page, Tabs } from "../../components/layout";
-import { Loaded } from "../../components/states";
+import { Loaded, Notice } from "../../components/states";
 import { BrokerTable } from "./BrokerTable";
 
 export function BrokersPage() {
@@ -32,6 +32,10 @@ function ClusterSettings() {
         These settings apply to all brokers, unless they are changed on a broker's own page. Without
         a value here, each broker uses its configuration file.
       </p>
+      <Notice tone="warn">
+        If the Kubernetes operator manages this cluster, it reverts changes made here within about
+        ten minutes. Change spec.config of the cluster's resource instead.
+      </Notice>
       <ConfigTable
         listUrl="/api/cluster/settings"
         url={url}
