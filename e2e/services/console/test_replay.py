@@ -47,13 +47,27 @@ def test_stopped_replay_reports_what_was_written(console, cluster, topic):
     assert len(held) == 1
 
 
+def test_rejected_record_is_named(console, cluster, topic):
+    create_topic(cluster, copy := f"{topic}-copy", 6, {"max.message.bytes": "2000"})
+    write(cluster, topic, ["x" * 5000])
+    console.open(f"/topics/{topic}")
+    fields = {"Topic": copy, "Keep partitions instead of selecting them by key": True}
+    console.attempt("Replay", "Preview", fields)
+    console.button("Replay", console.dialog).click()
+    console.expect_error("stopped after offset 0 of")
+    console.expect_error("acknowledged except offset 0 of")
+
+
 def test_original_is_read_as_the_caller(open_console, gateway, cluster, topic, tmp_path):
     write(cluster, topic, [{"key": "job", "value": b"\xff", "headers": [("trace", b"1")]}])
     letters = reject_all(tmp_path, cluster, topic, copies=False)
     create_acls(cluster, acl("reader", "TOPIC", letters, "READ"))
     console = open_console(gateway, "reader")
     console.open(f"/topics/{letters}")
-    console.attempt("Replay", "Preview")
+    console.attempt("Replay", "Preview", {"Source topics": "other"})
+    console.expect_error("not among the given sources")
+    console.fill({"Source topics": f"other, {topic}"}, console.dialog)
+    console.button("Preview").click()
     console.expect_error("no payload")
     console.inspect("replay-refused")
 

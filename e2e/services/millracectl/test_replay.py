@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 
 import pytest
 from harness import wait_until
@@ -72,6 +73,29 @@ def test_missing_registry_is_not_silent(ctl, cluster, topic):
     assert "--schema-registry-url" in ctl.error_of(f"produce {topic}", '{"id": 1}')
     assert "--schema-registry-url" in ctl.run(f"consume {topic} --until end").stderr
 
+    command, line = f"produce {topic} --input json", '{"value": {"id": 3}}'
+    assert "--schema-registry-url" in ctl.error_of(command, line)
+    ctl.run(command, ctl.run(f"consume {topic} --until end --raw").stdout)
+    ctl.run(f"{command} --value-schema none", line)
+
+
+def test_range_is_exact(ctl, cluster, topic, copy):
+    start_ms = int(time.time() * 1000) - 60_000
+    write(cluster, topic, [{"value": "x", "timestamp": start_ms + step} for step in range(5)])
+    command = f"replay {topic} --to {copy} --yes"
+    assert ctl.json(f"{command} --from {start_ms + 1} --until {start_ms + 3}")["written"] == 2
+
+    ctl.run(f"topic trim {topic} --before 3 --yes")
+    assert "before offset 3 have been deleted" in ctl.error_of(f"{command} --from 1")
+
+
+def test_rejected_records_are_named(ctl, cluster, topic):
+    create_topic(cluster, small := f"{topic}-small", 6, {"max.message.bytes": "2000"})
+    write(cluster, topic, ["a", "x" * 5000, "b", "x" * 5000])
+    error = ctl.error_of(f"replay {topic} --to {small} --keep-partitions --yes")
+    assert re.search("stopped at the end; .* except offset 1 of .*, offset 3 of", error)
+    assert [message.value() for message in messages(cluster, small)] == [b"a", b"b"]
+
 
 def test_search_is_previewed_and_replayed(ctl, cluster, topic, copy):
     write(cluster, topic, RECORDS)
@@ -84,7 +108,7 @@ def test_search_is_previewed_and_replayed(ctl, cluster, topic, copy):
     originals = contents(cluster, topic)
     assert contents(cluster, copy) == originals[:2] + originals[3:]
     assert ctl.json(f"replay {topic} --to {topic} --yes")["written"] == 4
-    assert "name its source" in ctl.error_of(f"replay {topic} --to-source --yes")
+    assert "name its source" in ctl.error_of(f"replay {topic} --to-source {copy} --yes")
 
 
 @pytest.mark.parametrize("copies", [True, False])
@@ -92,7 +116,7 @@ def test_dead_letters_return_as_the_caller(ctl, cluster, topic, user, tmp_path, 
     write(cluster, topic, RECORDS)
     originals = contents(cluster, topic)
     letters = reject_all(tmp_path, cluster, topic, copies)
-    command = f"replay {letters} --to-source --yes {user}"
+    command = f"replay {letters} --to-source {topic} --yes {user}"
 
     create_acls(cluster, acl(topic, "TOPIC", letters, "READ"))
     assert "nothing was written" in ctl.error_of(command)
@@ -123,7 +147,7 @@ def test_dead_letter_of_a_connector_returns(ctl, cluster, worker, topic, copy, t
     worker.wait_until("the dead letter is written", lambda: messages(cluster, copy))
     ctl.run(f"connector delete {topic} --yes")
 
-    ctl.run(f"replay {copy} --to-source --yes")
+    ctl.run(f"replay {copy} --to-source {topic} --yes")
     original, replayed = contents(cluster, topic)
     assert replayed == original
 

@@ -420,7 +420,7 @@ fn describe_missing(partitions: &BTreeSet<TopicPartition>) -> String {
 }
 
 /// Reads a large number as a Unix time in milliseconds, unless the offsets are that large too.
-fn detect_time(position: Position, max_end: i64) -> Result<Position> {
+pub(super) fn detect_time(position: Position, max_end: i64) -> Result<Position> {
     match position {
         Position::Offset(time_ms) if time_ms >= MIN_TIME_MS && max_end < MIN_TIME_MS => {
             ensure!(

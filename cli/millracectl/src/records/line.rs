@@ -69,6 +69,7 @@ struct Part<'a> {
     message_type: Option<&'a str>,
     /// The value of `--key-schema` or `--value-schema`.
     choice: &'a str,
+    needs_registry: bool,
 }
 
 /// Returns whether a line is a whole record as `consume` prints it, and so probably not a value.
@@ -83,6 +84,8 @@ pub struct JsonParser {
     schemas: Schemas,
     /// The encoders by subject, and by the schema ID that a line names.
     encoders: HashMap<(String, Option<i32>), Option<Encoder>>,
+    /// Whether the topic's values seem to have a schema, and the user has not chosen one.
+    pub values_need_registry: bool,
 }
 
 impl JsonParser {
@@ -90,6 +93,7 @@ impl JsonParser {
         JsonParser {
             schemas,
             encoders: HashMap::new(),
+            values_need_registry: false,
         }
     }
 
@@ -107,6 +111,7 @@ impl JsonParser {
             schema_id: line.key_schema_id,
             message_type: line.key_message_type.as_deref(),
             choice: &options.key_schema,
+            needs_registry: false,
         };
         let value = Part {
             subject: format!("{}-value", options.topic),
@@ -118,6 +123,7 @@ impl JsonParser {
                 .as_deref()
                 .or(line.value_message_type.as_deref()),
             choice: &options.value_schema,
+            needs_registry: self.values_need_registry,
         };
         let headers = line
             .headers
@@ -174,6 +180,11 @@ impl JsonParser {
             return encoder.encode(json.as_bytes(), part.message_type).map(Some);
         }
 
+        ensure!(
+            !part.needs_registry || self.schemas.has_registry(),
+            "the topic's records seem to have a schema, but no registry is available; give \
+             --schema-registry-url, or --value-schema none to write the values as they are"
+        );
         let is_plain = matches!(part.encoding, None | Some(Encoding::Text | Encoding::Json));
         ensure!(
             is_plain || part.choice == "none",

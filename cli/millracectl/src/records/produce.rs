@@ -246,10 +246,16 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
     let schemas = Schemas::new(session.settings()?)?;
     let has_registry = schemas.has_registry();
     let mut parser = LineParser::new(options, schemas).await?;
-    if parser.is_schema_unknown {
+    let has_framed_values = async {
         let sample = tokio::time::timeout(SAMPLE_TIMEOUT, recent_schema_id(&kafka, &partitions));
+        sample.await.ok().flatten().is_some()
+    };
+    if let Some(json) = &mut parser.json {
+        json.values_need_registry =
+            parser.options.value_schema == "auto" && has_framed_values.await;
+    } else if parser.is_schema_unknown {
         ensure!(
-            sample.await.ok().flatten().is_none(),
+            !has_framed_values.await,
             "the records of {name} seem to have a schema, but no registry is available; give \
              --schema-registry-url, or --value-schema none to write the lines as they are"
         );

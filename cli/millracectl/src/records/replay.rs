@@ -5,7 +5,7 @@
 //! the ranges are fixed, a replay never reads its own output.
 
 use super::schemas::Schemas;
-use super::{filter, produce};
+use super::{consume, filter, produce};
 use crate::commands::topic;
 use crate::output::{self, Value, fields};
 use crate::session::Session;
@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{ArgGroup, Args};
 use millrace_admin::filter::Filter;
 use millrace_admin::offsets::{self, Position};
-use millrace_admin::replay::{RecordReader, Target};
+use millrace_admin::replay::{RecordReader, Target, Unacknowledged};
 use millrace_client::admin::AclOperation;
 use millrace_client::consumer::{ConsumerConfig, Isolation};
 use millrace_client::producer::{Delivery, Producer, ProducerRecord};
@@ -23,6 +23,7 @@ use millrace_process::Shutdown;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Arguments;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const MAX_PENDING_RECORDS: usize = 1000;
@@ -32,17 +33,21 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 #[command(group(ArgGroup::new("target").required(true)))]
 #[command(after_help = "Examples:
   millracectl replay orders --to orders-retry --from 2h --filter 'value.total > 800'
-  millracectl replay dlq.emails --to-source --dry-run")]
+  millracectl replay dlq.emails --to-source emails --dry-run")]
 pub struct Options {
     /// The topic to read.
     #[arg(add = completion::topics())]
     topic: String,
-    /// Write to this topic. Each record's key selects the partition.
+    /// Write to this topic. Unless it is the topic to read, the key selects the partition.
     #[arg(long, value_name = "TOPIC", group = "target", add = completion::topics())]
     to: Option<String>,
-    /// Send the dead letters of a share group or a connector back to their partitions.
-    #[arg(long, group = "target")]
-    to_source: bool,
+    /// With --to, write each record to the partition number that it came from.
+    #[arg(long)]
+    keep_partitions: bool,
+    /// Send dead letters back to their partitions in these topics, separated by commas.
+    #[arg(long, value_name = "TOPIC", group = "target", value_delimiter = ',')]
+    #[arg(add = completion::topics())]
+    to_source: Vec<String>,
     /// Only the records that match, as in `consume`.
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<Filter>,
@@ -81,8 +86,11 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
     let ranges = find_ranges(&kafka, &options).await?;
     let mut replay = Replay {
         target: match options.to {
-            Some(topic) if !options.to_source => Target::Topic(topic.into()),
-            _ => Target::Source,
+            Some(topic) => Target::Topic {
+                name: topic.into(),
+                keeps_partitions: options.keep_partitions,
+            },
+            None => Target::Source(Arc::new(BTreeSet::from_iter(options.to_source))),
         },
         filter: options.filter,
         schemas: Schemas::new(session.settings()?)?,
@@ -141,13 +149,25 @@ async fn find_ranges(kafka: &Client, options: &Options) -> Result<Ranges> {
     let source = topic::find(kafka, &options.topic).await?;
     let partitions = topic::select(&source, &options.partitions)?;
     let resolve = |position, isolation| offsets::resolve(kafka, &partitions, position, isolation);
-    let starts = resolve(options.from, Isolation::ReadUncommitted).await?;
-    let ends = resolve(options.until, Isolation::ReadUncommitted).await?;
+    let log_ends = resolve(Position::End, Isolation::ReadUncommitted).await?;
+    let max_end = log_ends.values().copied().max().unwrap_or(0);
+    let from = consume::detect_time(options.from, max_end)?;
+    let until = consume::detect_time(options.until, max_end)?;
+
+    let starts = resolve(from, Isolation::ReadUncommitted).await?;
+    let ends = resolve(until, Isolation::ReadUncommitted).await?;
     let stable = resolve(Position::End, Isolation::ReadCommitted).await?;
-    topic::reject_offset_past_end(options.from, &starts)?;
+    topic::reject_offset_past_end(from, &starts)?;
 
     let mut ranges = Ranges::new();
     for (tp, start) in starts {
+        if let Position::Offset(offset) = from {
+            ensure!(
+                start <= offset,
+                "--from {offset}: the records of {tp} before offset {start} have been deleted; \
+                 give a later offset, or `start`"
+            );
+        }
         let (&end, &stable) = ends
             .get(&tp)
             .zip(stable.get(&tp))
@@ -193,15 +213,18 @@ impl Replay {
             };
 
             // Queued records are awaited even after Ctrl-C, so that the count is exact.
-            let mut delivered: Result<()> = Ok(());
-            for (position, delivery) in pending {
-                let result = delivery.wait().await.map(|_| ()).with_context(|| {
-                    format!("{position} was not acknowledged, but later records may be")
-                });
-                self.written += u64::from(result.is_ok());
+            let mut delivered = Ok(());
+            let mut failed = Unacknowledged::default();
+            for (tp, offset, delivery) in pending {
+                let result = delivery.wait().await.map(|_| ());
+                if result.is_ok() {
+                    self.written += 1;
+                } else {
+                    failed.add(tp, offset);
+                }
                 delivered = delivered.and(result);
             }
-            delivered?;
+            delivered.with_context(|| format!("{}; {failed}", self.stopped()))?;
             queued.with_context(|| self.stopped())?;
 
             let written = self.written;
@@ -214,14 +237,15 @@ impl Replay {
     async fn queue(
         &mut self,
         producer: &Producer,
-        pending: &mut Vec<(String, Delivery)>,
+        pending: &mut Vec<(TopicPartition, i64, Delivery)>,
     ) -> Result<()> {
         let started_at = Instant::now();
         while pending.len() < MAX_PENDING_RECORDS
             && started_at.elapsed() < PROGRESS_INTERVAL
             && let Some(record) = self.peek().await?
+            && let Some((tp, range)) = self.remaining.front().cloned()
         {
-            pending.push((self.position(), producer.send(record).await?));
+            pending.push((tp, range.start, producer.send(record).await?));
             self.advance();
         }
         Ok(())

@@ -6,7 +6,8 @@
 //! without the write, so it finds the records that cannot be replayed.
 //!
 //! **Invariant:** a replayed record has the exact key and value of the original. A dead letter
-//! without a payload never becomes a tombstone.
+//! without a payload never becomes a tombstone. Any producer can forge a dead letter, so a replay
+//! reads and writes only topics that its caller has named.
 
 mod reader;
 #[cfg(test)]
@@ -17,6 +18,8 @@ pub use reader::RecordReader;
 use millrace_client::TopicPartition;
 use millrace_client::consumer::ConsumerRecord;
 use millrace_client::producer::ProducerRecord;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -37,6 +40,16 @@ pub enum ReplayError {
          it out with a filter, or replay it to a named topic"
     )]
     NoOrigin,
+    #[error(
+        "its headers name the topic {0:?}, which is not among the given sources; add that topic if \
+         you expect its dead letters here, or leave the record out with a filter"
+    )]
+    UnexpectedSource(Arc<str>),
+    #[error(
+        "it is a dead letter without a payload; replay it to its source, or leave it out with a \
+         filter"
+    )]
+    NoPayload,
     #[error("{0} has no committed record at offset {1}; it may have been deleted")]
     Missing(TopicPartition, i64),
     #[error("offset {1} of {0} is newer than the dead letter; the topic may have been recreated")]
@@ -54,10 +67,14 @@ pub enum ReplayError {
 /// The destination of a replay.
 #[derive(Clone)]
 pub enum Target {
-    /// One topic, in which each record's key selects the partition.
-    Topic(Arc<str>),
-    /// The partition that each dead letter came from.
-    Source,
+    /// One topic. The key selects the partition, unless `keeps_partitions` is set or the record
+    /// comes from the same topic.
+    Topic {
+        name: Arc<str>,
+        keeps_partitions: bool,
+    },
+    /// The partition that each dead letter came from, which must belong to one of these topics.
+    Source(Arc<BTreeSet<String>>),
 }
 
 /// The record to write, or the position from which to read it.
@@ -74,8 +91,29 @@ impl Target {
     /// Decides what to write for a record. The time is proportional to the size of its headers.
     pub fn plan(&self, record: ConsumerRecord) -> Result<Plan, ReplayError> {
         match self {
-            Target::Topic(topic) => Ok(Plan::Write(copy(record, topic.clone(), None))),
-            Target::Source => plan_dead_letter(record).ok_or(ReplayError::NoOrigin),
+            Target::Topic {
+                name,
+                keeps_partitions,
+            } => {
+                if lacks_payload(&record) {
+                    return Err(ReplayError::NoPayload);
+                }
+                // The original producer may hash keys differently, as librdkafka does.
+                let stays = *keeps_partitions || *name == record.topic;
+                let partition = stays.then_some(record.partition);
+                Ok(Plan::Write(copy(record, name.clone(), partition)))
+            }
+            Target::Source(allowed) => {
+                let plan = plan_dead_letter(record).ok_or(ReplayError::NoOrigin)?;
+                let topic: &str = match &plan {
+                    Plan::Write(record) => &record.topic,
+                    Plan::ReadOriginal { source, .. } => &source.topic,
+                };
+                if !allowed.contains(topic) {
+                    return Err(ReplayError::UnexpectedSource(topic.into()));
+                }
+                Ok(plan)
+            }
         }
     }
 }
@@ -109,14 +147,56 @@ impl Plan {
     }
 }
 
-fn plan_dead_letter(mut letter: ConsumerRecord) -> Option<Plan> {
+/// The positions of the records whose writes failed. Later records may already have been sent, so
+/// the user needs all of these positions to continue without duplicates.
+#[derive(Default)]
+pub struct Unacknowledged(BTreeMap<TopicPartition, Vec<i64>>);
+
+impl Unacknowledged {
+    pub fn add(&mut self, tp: TopicPartition, offset: i64) {
+        self.0.entry(tp).or_default().push(offset);
+    }
+}
+
+impl fmt::Display for Unacknowledged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut runs = Vec::new();
+        for (tp, offsets) in &self.0 {
+            for run in offsets.chunk_by(|left, right| left + 1 == *right) {
+                runs.push(match run {
+                    [first, .., last] => format!("offsets {first} to {last} of {tp}"),
+                    _ => format!("offset {} of {tp}", run[0]),
+                });
+            }
+        }
+        write!(
+            f,
+            "every record up to there was acknowledged except {}",
+            runs.join(", ")
+        )
+    }
+}
+
+fn latest_failure_prefix(letter: &ConsumerRecord) -> Option<&'static str> {
     // Each failure appends its headers, so the last ones describe the latest failure.
     let prefixes = letter.headers.iter().filter_map(|(name, _)| {
         [SHARE_PREFIX, CONNECT_PREFIX]
             .into_iter()
             .find(|prefix| name.starts_with(prefix.as_bytes()))
     });
-    let prefix = prefixes.last()?;
+    prefixes.last()
+}
+
+/// Connect always copies the record into its dead letter, but a share group only on request.
+fn lacks_payload(record: &ConsumerRecord) -> bool {
+    record.key.is_none()
+        && record.value.is_none()
+        && latest_failure_prefix(record) == Some(SHARE_PREFIX)
+}
+
+fn plan_dead_letter(mut letter: ConsumerRecord) -> Option<Plan> {
+    let prefix = latest_failure_prefix(&letter)?;
+    let needs_original = lacks_payload(&letter);
     let topic: String = last_header(&letter, prefix, "topic")?;
     let partition: i32 = last_header(&letter, prefix, "partition")?;
     let offset: i64 = last_header(&letter, prefix, "offset")?;
@@ -128,8 +208,7 @@ fn plan_dead_letter(mut letter: ConsumerRecord) -> Option<Plan> {
         .collect();
     letter.headers = own_headers;
 
-    // Connect always copies the record, but a share group does so only on request.
-    if prefix == SHARE_PREFIX && letter.key.is_none() && letter.value.is_none() {
+    if needs_original {
         return Some(Plan::ReadOriginal {
             source: TopicPartition::new(topic, partition),
             offset,

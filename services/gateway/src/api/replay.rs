@@ -9,7 +9,7 @@ use crate::error::{ApiError, Result};
 use crate::http::{Body, Name, PathParams};
 use crate::records::{Destination, consumer_config, find_partition, find_topic};
 use axum::Json;
-use millrace_admin::replay::{RecordReader, ReplayError, Target};
+use millrace_admin::replay::{RecordReader, ReplayError, Target, Unacknowledged};
 use millrace_client::TopicPartition;
 use millrace_client::producer::Delivery;
 use schemars::JsonSchema;
@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const MAX_OFFSETS: usize = 1000;
+const MAX_SOURCES: usize = 1000;
 
 /// A request starts no further record after this time, or after this many bytes.
 const MAX_TIME: Duration = Duration::from_secs(1);
@@ -33,9 +34,12 @@ pub struct ReplayRequest {
     offsets: Vec<i64>,
     /// The topic to write to.
     to: Option<Name>,
-    /// In place of `to`, sends each dead letter to the partition that its headers name.
+    /// With `to`, keeps each record's partition number. A replay into the same topic always does.
     #[serde(default)]
-    to_source: bool,
+    keep_partitions: bool,
+    /// In place of `to`, sends each dead letter to the partition that its headers name, which must
+    /// belong to one of these topics.
+    to_source: Option<Vec<Name>>,
     /// Checks the records and the permissions, and writes nothing.
     #[serde(default)]
     dry_run: bool,
@@ -74,8 +78,18 @@ pub async fn replay(
     Body(request): Body<ReplayRequest>,
 ) -> Result<Json<ReplayResult>> {
     let target = match (request.to, request.to_source) {
-        (Some(Name(topic)), false) => Target::Topic(topic.into()),
-        (None, true) => Target::Source,
+        (Some(Name(topic)), None) => Target::Topic {
+            name: topic.into(),
+            keeps_partitions: request.keep_partitions,
+        },
+        (None, Some(topics)) if topics.len() > MAX_SOURCES => {
+            let problem = format!("expected at most {MAX_SOURCES} topics");
+            return Err(ApiError::invalid("to_source", problem));
+        }
+        (None, Some(topics)) => {
+            let names = topics.into_iter().map(|Name(topic)| topic);
+            Target::Source(Arc::new(names.collect()))
+        }
         _ => return Err(ApiError::invalid("to", "give either to or to_source")),
     };
     if request.offsets.len() > MAX_OFFSETS {
@@ -171,16 +185,23 @@ impl Replay {
     async fn finish(mut self, failure: Option<ApiError>) -> Result<ReplayResult> {
         let mut topics = BTreeMap::<String, usize>::new();
         let mut undelivered: Option<ApiError> = None;
+        let mut failed = Unacknowledged::default();
+        let last_offset = self.queued.last().map_or(0, |record| record.source_offset);
         for record in std::mem::take(&mut self.queued) {
             if let Some(delivery) = record.delivery
                 && let Err(error) = self.destinations[&record.topic].wait(Ok(delivery)).await
             {
-                undelivered.get_or_insert_with(|| self.locate(error, record.source_offset));
+                undelivered.get_or_insert(error);
+                failed.add(self.source.clone(), record.source_offset);
                 continue;
             }
             *topics.entry(record.topic.to_string()).or_default() += 1;
         }
 
+        let undelivered = undelivered.map(|error| {
+            let stopped = format!("stopped after offset {last_offset} of {}", self.source);
+            error.map_message(|cause| format!("{stopped}; {failed}: {cause}"))
+        });
         match undelivered.or(failure) {
             Some(error) if self.is_dry_run || topics.is_empty() => Err(error),
             error => Ok(ReplayResult {
@@ -203,9 +224,11 @@ impl From<ReplayError> for ApiError {
             ReplayError::Original(cause) => ApiError::from(*cause).map_message(|_| message),
             ReplayError::Read(_, cause) => ApiError::from(*cause).map_message(|_| message),
             ReplayError::Timeout(_) => ApiError::Unavailable(message),
-            ReplayError::NoOrigin | ReplayError::Missing(..) | ReplayError::Replaced(..) => {
-                ApiError::InvalidField(message)
-            }
+            ReplayError::NoOrigin
+            | ReplayError::UnexpectedSource(_)
+            | ReplayError::NoPayload
+            | ReplayError::Missing(..)
+            | ReplayError::Replaced(..) => ApiError::InvalidField(message),
         }
     }
 }

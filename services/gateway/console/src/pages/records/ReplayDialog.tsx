@@ -4,7 +4,7 @@ import { useMutation } from "@tanstack/react-query";
 import { Repeat } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { ChangeButton } from "../../components/ChangeButton";
-import { Input, Select } from "../../components/fields";
+import { Checkbox, Input, Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
 import { ProgressBar } from "../../components/indicators";
 import { Notice } from "../../components/states";
@@ -32,6 +32,9 @@ function ReplayDialog({ request }: { request: ScanRequest }) {
     request.topic.startsWith("dlq.") ? "source" : "topic",
   );
   const [to, setTo] = useState("");
+  const [keepsPartitions, setKeepsPartitions] = useState(false);
+  const isToSource = destination === "source";
+  const isSameTopic = to.trim() === request.topic;
   const [progress, setProgress] = useState<ReplayProgress>();
   const running = useRef<AbortController>(null);
   useEffect(() => () => running.current?.abort(), []);
@@ -44,7 +47,9 @@ function ReplayDialog({ request }: { request: ScanRequest }) {
 
   const preview = useMutation({
     mutationFn: () => {
-      const target = destination === "source" ? { to_source: true as const } : { to: to.trim() };
+      const target = isToSource
+        ? { to_source: to.split(/[\s,]+/).filter(Boolean) }
+        : { to: to.trim(), keep_partitions: keepsPartitions };
       return previewReplay(request, target, start("Searched", 0), setProgress);
     },
     onSettled: () => setProgress(undefined),
@@ -87,7 +92,7 @@ function ReplayDialog({ request }: { request: ScanRequest }) {
         <button
           type="button"
           className="button"
-          disabled={destination === "topic" && !to.trim()}
+          disabled={!to.trim()}
           onClick={() => (isBusy ? running.current?.abort(new Error("stopped")) : preview.mutate())}
         >
           {isBusy ? "Stop" : "Preview"}
@@ -105,14 +110,27 @@ function ReplayDialog({ request }: { request: ScanRequest }) {
           preview.reset();
         }}
       />
-      {destination === "topic" && (
-        <Input
-          label="Topic"
-          hint="Keys, values and headers are copied exactly. The key selects the partition."
-          disabled={isBusy}
-          value={to}
+      <Input
+        label={isToSource ? "Source topics" : "Topic"}
+        hint={
+          isToSource
+            ? "Separated by commas. A dead letter that names another topic is refused."
+            : "Keys, values and headers are copied exactly."
+        }
+        disabled={isBusy}
+        value={to}
+        onChange={({ target }) => {
+          setTo(target.value);
+          preview.reset();
+        }}
+      />
+      {!isToSource && (
+        <Checkbox
+          label="Keep partitions instead of selecting them by key"
+          disabled={isBusy || isSameTopic}
+          checked={keepsPartitions || isSameTopic}
           onChange={({ target }) => {
-            setTo(target.value);
+            setKeepsPartitions(target.checked);
             preview.reset();
           }}
         />

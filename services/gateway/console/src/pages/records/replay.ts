@@ -11,7 +11,7 @@ import { wholeSearch } from "./wholeSearch";
 const MAX_RECORDS = 100_000;
 const MAX_OFFSETS_PER_REQUEST = 1000;
 
-export type Target = { to: string } | { to_source: true };
+export type Target = { to: string; keep_partitions: boolean } | { to_source: string[] };
 export type Preview = { target: Target; positions: RecordPosition[]; topics: Map<string, number> };
 export type ReplayProgress = { label: string; value: number; max: number };
 
