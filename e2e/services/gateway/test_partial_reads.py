@@ -183,6 +183,20 @@ def test_cursor_before_the_log_start_is_an_error(rest, cluster, topic):
 
     for start in ({}, {"offset": 1}, {"cursor": "0:-1"}):
         assert values(rest.get(f"{path}/records", **start)["records"]) == ["c"]
+    assert rest.get(f"{path}/records", cursor=cursor, before=cursor)["reason"] == "end"
+
+
+def test_cursor_past_the_end_is_an_error(rest, cluster, topic):
+    write(cluster, topic, list("abc"))
+    for endpoint in ("records", "tail"):
+        response = rest.request("GET", f"/api/topics/{topic}/{endpoint}?cursor=0:4")
+        response.assert_error(400, 40002, "ends at 3")
+
+
+def test_filter_returns_an_undecodable_record_with_an_error(rest, cluster, topic):
+    write(cluster, topic, ['{"n":2}', b"\0\x7f\0\0\0\x02"])
+    [found] = rest.get(f"/api/topics/{topic}/records", filter="value.n == 1")["records"]
+    assert found["offset"] == 1 and "cannot decode" in found["error"]
 
 
 def test_tail_follows_new_partitions(rest, cluster, topic):

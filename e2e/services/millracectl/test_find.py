@@ -38,6 +38,20 @@ def test_filter_decodes_avro_and_a_group_commits_skipped_records(ctl, cluster, t
     assert (found["value"], committed(cluster, topic, topic)) == ({"n": 2}, 2)
 
 
+def test_undecodable_record_fails_a_filter(ctl, cluster, topic):
+    write(cluster, topic, ['{"n":2}', b"\0\x7f\0\0\0\x02", '{"n":1}'])
+    command = f"consume {topic} --values --filter 'value.n == 1'"
+    result = ctl.run(f"{command} --until end", code=1)
+    assert result.stdout == '{"n":1}\n' and "decode the record at offset 1" in result.stderr
+
+    ctl.run(f"{command} --group {topic}", code=1)
+    assert committed(cluster, topic, topic) == 1
+
+
+def test_time_in_seconds_is_rejected(ctl, topic):
+    assert "in milliseconds" in ctl.error_of(f"consume {topic} --until 1700000000")
+
+
 def test_mistakes_are_pointed_out(new_ctl):
     assert "  key = 1\n      ^" in new_ctl.run("consume a --filter 'key = 1'", code=2).stderr
     assert "%x is unknown" in new_ctl.run("consume a --format %x", code=2).stderr

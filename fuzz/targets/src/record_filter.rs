@@ -44,10 +44,10 @@ pub fn run(input: &[u8]) -> bool {
     };
 
     let matches = |filter: &Filter| filter.matches(&record, &WorkBudget::new(MATCH_STEPS));
-    if matches(&filter) == Ok(true)
+    if matches(&filter) == Ok(Some(true))
         && let Ok(negation) = format!("!({source})").parse::<Filter>()
     {
-        assert_ne!(matches(&negation), Ok(true), "{source:?}");
+        assert_ne!(matches(&negation), Ok(Some(true)), "{source:?}");
     }
     true
 }

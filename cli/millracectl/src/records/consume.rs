@@ -7,6 +7,7 @@
 //! filter rejected. With `--until`, the command succeeds only if it has reached the end offset in
 //! every partition, or `--count`.
 
+use super::filter::{self, Undecodable};
 use super::printer::{PrintOptions, Printer};
 use super::schemas::Schemas;
 use crate::commands::topic;
@@ -37,6 +38,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const READ_TO_CHECK_RATIO: u32 = 3;
 /// The smallest number that may be a Unix time in milliseconds. It lies in the year 2001.
 const MIN_TIME_MS: i64 = 1_000_000_000_000;
+const MIN_TIME_SECONDS: i64 = MIN_TIME_MS / 1000;
 
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -300,12 +302,29 @@ impl Reader {
                     .as_ref()
                     .is_none_or(|ends| ends.get(&tp) > Some(&record.offset))
                 {
-                    let printed = print_if_match(printer, self.filter.as_ref(), record).await;
+                    let printed = self.print_if_match(printer, record).await;
                     printed.inspect_err(|_| self.source.rewind(&records[index..]))?;
                 }
             }
         }
         Ok(())
+    }
+
+    async fn print_if_match(&self, printer: &mut Printer, record: &ConsumerRecord) -> Result<()> {
+        let Some(expression) = &self.filter else {
+            return printer.print(record).await;
+        };
+        match filter::matches(expression, record, &mut printer.schemas).await {
+            Ok(true) => printer.print(record).await,
+            Ok(false) => Ok(()),
+            // A group stops instead, because it would commit the offset of a possible match.
+            Err(error) if error.is::<Undecodable>() && self.group.is_none() => {
+                output::note(format!("warning: {error}"));
+                printer.undecoded += 1;
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Stops fetching the partitions that have reached their end. Returns whether all have.
@@ -388,19 +407,6 @@ impl Reader {
     }
 }
 
-async fn print_if_match(
-    printer: &mut Printer,
-    filter: Option<&Filter>,
-    record: &ConsumerRecord,
-) -> Result<()> {
-    if let Some(filter) = filter
-        && !super::filter::matches(filter, record, &mut printer.schemas).await?
-    {
-        return Ok(());
-    }
-    printer.print(record).await
-}
-
 /// Extends the assignment of a consumer without a group. A partition that `starts` lacks is read
 /// from its beginning.
 fn add_partitions(source: &mut RecordSource, added: &[TopicPartition], starts: &Offsets) {
@@ -429,6 +435,12 @@ pub(super) fn detect_time(position: Position, max_end: i64) -> Result<Position> 
                  end"
             );
             Ok(Position::Time(time_ms))
+        }
+        Position::Offset(number) if number >= MIN_TIME_SECONDS && max_end < MIN_TIME_SECONDS => {
+            bail!(
+                "{number} looks like a time in seconds, and the longest partition ends at offset \
+                 {max_end}; give a lower offset, or a time in milliseconds"
+            )
         }
         _ => Ok(position),
     }

@@ -1,11 +1,27 @@
 //! Applies `--filter` to a record, after decoding the parts that the filter refers to.
 
 use super::schemas::Schemas;
-use crate::output;
 use anyhow::{Context as _, Result};
 use millrace_admin::filter::{DecodedRecord, Filter};
 use millrace_client::consumer::ConsumerRecord;
 use millrace_schema::{Displayed, cost};
+
+/// The error for a record that may or may not match, with the place of that record.
+#[derive(Debug)]
+pub struct Undecodable(String);
+
+impl std::fmt::Display for Undecodable {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
+        write!(
+            formatter,
+            "the filter cannot decode the record at {}: its schema is unknown or does not fit; \
+             check --schema-registry-url, or exclude that offset in the filter",
+            self.0
+        )
+    }
+}
+
+impl std::error::Error for Undecodable {}
 
 /// The work has no budget, because it runs on the user's own machine and is linear in the record.
 pub async fn matches(
@@ -20,7 +36,15 @@ pub async fn matches(
         key: decode(record, "key", key, schemas).await?,
         value: decode(record, "value", value, schemas).await?,
     };
-    Ok(filter.matches(&decoded, &cost::unlimited())?)
+
+    let is_match = filter.matches(&decoded, &cost::unlimited())?;
+    is_match.ok_or_else(|| {
+        let place = format!(
+            "offset {} of {}-{}",
+            record.offset, record.topic, record.partition
+        );
+        anyhow::Error::new(Undecodable(place))
+    })
 }
 
 async fn decode(
@@ -42,12 +66,6 @@ async fn decode(
     let Some(decoded) = decoded.with_context(problem)? else {
         return Ok(None);
     };
-    // Without a subject, the bytes are probably an integer that only looks like a schema ID.
-    if let Err(error) = &decoded.json
-        && schemas.has_subject(&subject).await?
-    {
-        output::note(format!("warning: {}: {error}", problem()));
-    }
     let wrappers = decoded.wrappers;
     Ok(decoded.json.ok().map(|json| Displayed { json, wrappers }))
 }

@@ -6,7 +6,7 @@
 use super::DecodedRecord;
 use super::scalar::Scalar;
 use millrace_limits::{BudgetExhausted, WorkBudget};
-use millrace_schema::Displayed;
+use millrace_schema::{Displayed, framing};
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -27,6 +27,15 @@ pub enum Field {
 }
 
 impl Field {
+    /// Whether the field would be inside a key or a value that could not be decoded.
+    pub fn is_hidden(&self, record: &DecodedRecord) -> bool {
+        match self {
+            Field::Key(path) => !path.is_empty() && record.has_undecodable_key(),
+            Field::Value(path) => !path.is_empty() && record.has_undecodable_value(),
+            _ => false,
+        }
+    }
+
     /// Returns `None` if the record has no such field.
     pub fn read<'a>(
         &self,
@@ -61,6 +70,11 @@ impl Field {
     }
 }
 
+/// Whether the bytes start with a schema ID, but were not decoded.
+pub fn is_undecodable(bytes: Option<&[u8]>, decoded: Option<&Displayed>) -> bool {
+    decoded.is_none() && bytes.and_then(framing::split).is_some_and(|(id, _)| id > 0)
+}
+
 /// Reads a key or a value, or a field in it. The path may name or leave out a union's wrapper.
 fn read_payload<'a>(
     bytes: Option<&'a [u8]>,
@@ -68,6 +82,9 @@ fn read_payload<'a>(
     path: &[String],
     budget: &WorkBudget,
 ) -> Result<Option<Scalar<'a>>, BudgetExhausted> {
+    if is_undecodable(bytes, decoded) {
+        return Ok(path.is_empty().then_some(Scalar::Undecodable));
+    }
     let Some(bytes) = bytes else {
         return Ok(path.is_empty().then_some(Scalar::Null));
     };

@@ -19,7 +19,7 @@ mod tests;
 
 pub use parser::FilterError;
 
-use field::Field;
+use field::{Field, is_undecodable};
 use millrace_client::consumer::ConsumerRecord;
 use millrace_limits::{BudgetExhausted, Pattern, WorkBudget};
 use millrace_schema::Displayed;
@@ -70,13 +70,27 @@ enum TextTest {
     Matches(Pattern),
 }
 
+impl DecodedRecord<'_> {
+    fn has_undecodable_key(&self) -> bool {
+        is_undecodable(self.record.key.as_deref(), self.key.as_ref())
+    }
+
+    fn has_undecodable_value(&self) -> bool {
+        is_undecodable(self.record.value.as_deref(), self.value.as_ref())
+    }
+}
+
 impl Filter {
+    /// Returns `None` if the result may depend on a key or a value that could not be decoded.
     pub fn matches(
         &self,
         record: &DecodedRecord,
         budget: &WorkBudget,
-    ) -> Result<bool, BudgetExhausted> {
-        Ok(self.condition.evaluate(record, budget)? == Some(true))
+    ) -> Result<Option<bool>, BudgetExhausted> {
+        let lacks_input = (self.reads_key && record.has_undecodable_key())
+            || (self.reads_value && record.has_undecodable_value());
+        let result = self.condition.evaluate(record, budget)?;
+        Ok(result.or((!lacks_input).then_some(false)))
     }
 }
 
@@ -102,6 +116,7 @@ impl Condition {
                 result
             }
             Condition::Not(inner) => inner.evaluate(record, budget)?.map(|holds| !holds),
+            Condition::Has(field) if field.is_hidden(record) => None,
             Condition::Has(field) => Some(field.read(record, budget)?.is_some()),
 
             Condition::Compare(left, comparison, right) => {
@@ -109,10 +124,12 @@ impl Condition {
                 operands.and_then(|(left, right)| comparison.holds(&left, &right))
             }
             Condition::In(operand, items) => {
-                let Some(value) = operand.read(record, budget)? else {
-                    return Ok(None);
+                let value = match operand.read(record, budget)? {
+                    None | Some(Scalar::Undecodable) => return Ok(None),
+                    Some(value) => value,
                 };
                 budget.spend(items.len() * (CONDITION_STEPS + value.text_bytes()))?;
+                budget.spend(items.iter().map(Scalar::text_bytes).sum::<usize>())?;
                 Some(
                     items
                         .iter()
@@ -121,7 +138,7 @@ impl Condition {
             }
 
             Condition::Text(operand, test) => {
-                let Some(Scalar::Text(text)) = operand.read(record, budget)? else {
+                let Some(text) = operand.read(record, budget)?.and_then(Scalar::into_text) else {
                     return Ok(None);
                 };
                 Some(match test {
@@ -143,7 +160,10 @@ impl Operand {
     ) -> Result<Option<Scalar<'a>>, BudgetExhausted> {
         match self {
             Operand::Field(field) => field.read(record, budget),
-            Operand::Literal(Scalar::Text(text)) => Ok(Some(Scalar::text(text))),
+            Operand::Literal(Scalar::Text(text)) => {
+                budget.spend(text.len())?;
+                Ok(Some(Scalar::text(text)))
+            }
             Operand::Literal(literal) => Ok(Some(literal.clone())),
         }
     }

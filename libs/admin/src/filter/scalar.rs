@@ -15,6 +15,8 @@ pub enum Scalar<'a> {
     /// A Unix time in milliseconds.
     Time(i64),
     Text(Cow<'a, str>),
+    /// A whole key or value that could not be decoded. It is only known not to be null.
+    Undecodable,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +32,12 @@ pub enum Comparison {
 impl Comparison {
     /// Values of unrelated types are unequal. They have no order, for which this returns `None`.
     pub fn holds(self, left: &Scalar, right: &Scalar) -> Option<bool> {
+        if let (Scalar::Undecodable, other) | (other, Scalar::Undecodable) = (left, right)
+            && !matches!(other, Scalar::Null)
+        {
+            return None;
+        }
+
         let order = left.compare(right);
         Some(match self {
             Comparison::Equal => order == Some(Ordering::Equal),
@@ -55,10 +63,12 @@ impl<'a> Scalar<'a> {
         float.is_finite().then_some(Scalar::Float(float))
     }
 
-    /// Parses a time with its zone, or a date in UTC.
+    /// Parses a time or a date. Without a zone, it is in UTC.
     pub fn time(text: &str) -> Option<Self> {
         let parse = |text: &str| text.parse::<jiff::Timestamp>().ok();
-        let time = parse(text).or_else(|| parse(&format!("{text}T00:00Z")))?;
+        let time = parse(text)
+            .or_else(|| parse(&format!("{text}Z")))
+            .or_else(|| parse(&format!("{text}T00:00Z")))?;
         Some(Scalar::Time(time.as_millisecond()))
     }
 
@@ -72,6 +82,18 @@ impl<'a> Scalar<'a> {
                 serde_json::from_str::<String>(json).ok()?.into(),
             )),
             _ => Scalar::number(json),
+        }
+    }
+
+    /// Returns the text that functions such as `startsWith` test.
+    pub fn into_text(self) -> Option<Cow<'a, str>> {
+        match self {
+            Scalar::Null | Scalar::Undecodable => None,
+            Scalar::Bool(holds) => Some(holds.to_string().into()),
+            Scalar::Integer(integer) => Some(integer.to_string().into()),
+            Scalar::Float(float) => Some(float.to_string().into()),
+            Scalar::Time(time_ms) => Some(time_ms.to_string().into()),
+            Scalar::Text(text) => Some(text),
         }
     }
 

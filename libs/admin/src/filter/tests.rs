@@ -4,13 +4,21 @@ use millrace_client::wire::record::Headers;
 use millrace_schema::{Format, Schema};
 
 const ORDER: &str = r#" {"total": 900.50, "id": 9007199254740993, "paid": true, "note": null,
-    "items": [{"sku": "\u00e9-1"}], "count": "12", "day": "1970-01-03"}"#;
+    "items": [{"sku": "\u00e9-1"}], "count": "12", "day": "1970-01-03", "at": "1970-01-02T00:00:00"}"#;
 
 fn evaluate(
     filter: &str,
     value: Option<&str>,
     decoded: Option<Displayed>,
 ) -> Result<bool, BudgetExhausted> {
+    Ok(try_evaluate(filter, value, decoded)?.expect("a decodable record"))
+}
+
+fn try_evaluate(
+    filter: &str,
+    value: Option<&str>,
+    decoded: Option<Displayed>,
+) -> Result<Option<bool>, BudgetExhausted> {
     let headers = [("source", "app"), ("source", "web"), ("retry-count", "10")];
     let record = ConsumerRecord {
         topic: "orders".into(),
@@ -48,6 +56,8 @@ fn true_condition_matches_and_its_negation_does_not() {
         "partition in [1, 2] && topic == 'orders'",
         "timestamp == timestamp('1970-01-02T01:00:00+01:00') && timestamp == 86400000",
         "timestamp >= '1970-01-02' && value.day > timestamp",
+        "value.at == timestamp && timestamp < timestamp('1970-01-02 00:00:00.5')",
+        "value.id.endsWith('993') && value.total.startsWith('900.5')",
         "offset == 7 || offset == 1 && offset == 2",
         "value.missing > 1 || offset == 7",
         "!(value.missing > 1 && offset == 8)",
@@ -68,6 +78,23 @@ fn condition_on_a_missing_field_is_neither_true_nor_false() {
         for filter in ["value.a == 1", "value.a != 1", "!(value.a == 1)"] {
             assert_eq!(evaluate(filter, value, None), Ok(false), "{filter}");
         }
+    }
+}
+
+#[test]
+fn undecodable_value_is_no_mismatch() {
+    for (filter, expected) in [
+        ("value.n == 1", None),
+        ("!has(value.n)", None),
+        ("value != 'a'", None),
+        ("value in ['a']", None),
+        ("value.contains('a')", None),
+        ("value == null", Some(false)),
+        ("value.n == 1 && offset != 7", Some(false)),
+        ("headers.missing == 1", Some(false)),
+    ] {
+        let result = try_evaluate(filter, Some("\0\0\0\0\x09\x02"), None);
+        assert_eq!(result, Ok(expected), "{filter}");
     }
 }
 

@@ -10,6 +10,7 @@
 
 use super::offsets::{OffsetRequests, PartitionOffsets};
 use super::start::{Start, format_cursor};
+use crate::error::{ApiError, Result};
 use millrace_client::TopicPartition;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -99,13 +100,16 @@ impl Coverage {
         let log_end = offsets.high_watermark.max(end);
         let offset = match start {
             Start::Offset(offset) => offset.max(first),
-            // The fetch fails if this offset was deleted.
+            // The fetch fails if this offset does not exist.
             Start::Resume(offset) => offset,
             Start::Time(_) => offsets.at_time.unwrap_or(log_end).max(first),
             // Each transaction marker takes an offset, too.
             Start::BeforeEnd { records } => (end - (2 * records).min(MAX_FIRST_WINDOW)).max(first),
         };
-        let offset = offset.min(log_end);
+        let offset = match start {
+            Start::Resume(_) => offset,
+            _ => offset.min(log_end),
+        };
         self.cursor.insert(tp.partition, Start::Offset(offset));
         self.note_transaction(tp.partition, offsets);
         if self.is_tail {
@@ -254,6 +258,25 @@ impl Coverage {
     }
 }
 
+/// Fails if a cursor lies beyond the end of a partition, where a search would fetch nothing.
+pub fn check_cursor(
+    starts: &BTreeMap<TopicPartition, Start>,
+    offsets: &BTreeMap<TopicPartition, PartitionOffsets>,
+) -> Result<()> {
+    for (tp, offsets) in offsets {
+        let log_end = offsets.high_watermark.max(offsets.end);
+        if let Some(&Start::Resume(offset)) = starts.get(tp)
+            && offset > log_end
+        {
+            return Err(ApiError::RejectedByKafka(format!(
+                "offset {offset} does not exist in {tp}, which ends at {log_end}; the topic may \
+                 have been recreated or truncated, so start again without the cursor"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Makes each partition appear to end at its position in `ends`.
 pub fn apply_ends(
     ends: BTreeMap<TopicPartition, Start>,
@@ -262,7 +285,10 @@ pub fn apply_ends(
 ) {
     for (tp, end) in ends {
         if let Some(offsets) = offsets.get_mut(&tp) {
+            let is_resumed = matches!(starts.get(&tp), Some(Start::Resume(_)));
             let end = match end {
+                // A later end would make a finished partition appear to have lost unread records.
+                Start::Offset(offset) | Start::Resume(offset) if is_resumed => offset,
                 Start::Offset(offset) | Start::Resume(offset) => offset.max(offsets.first),
                 _ => offsets.at_time.unwrap_or(offsets.end),
             };

@@ -35,17 +35,18 @@ impl Filter {
         })
     }
 
-    /// Fails if the record is too expensive to examine.
+    /// Fails if the record is too expensive to examine. Returns `None` if the expression needs a
+    /// key or a value that cannot be decoded.
     pub fn matches(
         &self,
         record: &ConsumerRecord,
         decoder: &Decoder,
-    ) -> Result<bool, BudgetExhausted> {
+    ) -> Result<Option<bool>, BudgetExhausted> {
         let expression = self.expression.as_ref();
         let reads_key = self.key.is_some() || expression.is_some_and(|filter| filter.reads_key);
         let key = decode("key", record.key.as_deref().filter(|_| reads_key), decoder)?;
         if !contains(record.key.as_deref(), key.as_ref(), self.key.as_ref()) {
-            return Ok(false);
+            return Ok(Some(false));
         }
 
         let reads_value =
@@ -56,11 +57,11 @@ impl Filter {
             decoder,
         )?;
         if !contains(record.value.as_deref(), value.as_ref(), self.value.as_ref()) {
-            return Ok(false);
+            return Ok(Some(false));
         }
 
         let Some(expression) = expression else {
-            return Ok(true);
+            return Ok(Some(true));
         };
         // Each record gets the same limit, so that one expensive record does not fail the next.
         let budget = WorkBudget::new(MAX_OPERATION_UNITS);

@@ -12,7 +12,7 @@
 //! cannot continue a search for the newest records, so such a scan has no cursor unless it is
 //! complete.
 
-use super::coverage::{Coverage, OpenTransaction, apply_ends};
+use super::coverage::{Coverage, OpenTransaction, apply_ends, check_cursor};
 use super::filter::Filter;
 use super::newest::NewestMatches;
 use super::offsets::{ask_any_broker, look_up};
@@ -191,6 +191,7 @@ impl Scan {
             .collect();
         let now_ms = millrace_process::clock::now_ms();
         let mut offsets = look_up(&caller, &topic.name, requests, isolation).await?;
+        check_cursor(&starts, &offsets)?;
         apply_ends(ends, &mut starts, &mut offsets);
         let coverage = Coverage::new(starts, &offsets, is_tail, now_ms);
 
@@ -200,7 +201,7 @@ impl Scan {
 
         let mut config = consumer_config();
         config.isolation = isolation;
-        config.reset = if is_tail || query.cursor.is_some() {
+        config.reset = if is_tail || query.forbids_gaps() {
             OffsetReset::None
         } else {
             OffsetReset::Earliest

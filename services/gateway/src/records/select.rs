@@ -1,6 +1,6 @@
 //! Filters and renders polled records, as one job of the work pool.
 //!
-//! A record that is too expensive to filter is returned with an error, because it may be a match.
+//! A record that the filter cannot examine is returned with an error, because it may be a match.
 
 use super::filter::Filter;
 use super::payload::Decoder;
@@ -61,10 +61,12 @@ impl Selection {
 
     fn select(&self, record: &ConsumerRecord, decoder: &Decoder) -> Option<RecordView> {
         let is_match = self.filter.matches(record, decoder);
-        let mut view =
-            (is_match != Ok(false)).then(|| RecordView::new(record, self.encoding, decoder))?;
+        let mut view = (is_match != Ok(Some(false)))
+            .then(|| RecordView::new(record, self.encoding, decoder))?;
         if is_match.is_err() {
             view.report("the record is too expensive to search, and may not match");
+        } else if is_match == Ok(None) {
+            view.report("the filter cannot decode the record, which may not match");
         }
         Some(view)
     }

@@ -132,6 +132,11 @@ impl ScanQuery {
         self.from == Some(Origin::Newest) && self.cursor.is_none()
     }
 
+    /// Whether the scan fails if records are deleted ahead of it.
+    pub(super) fn forbids_gaps(&self) -> bool {
+        self.cursor.is_some() || (self.before.is_some() && !self.wants_newest())
+    }
+
     /// Returns the partitions to scan, each with its start.
     pub(super) fn starts(
         &self,
@@ -244,4 +249,19 @@ fn parse_cursor(parameter: &str, text: &str) -> Result<BTreeMap<i32, Start>> {
     });
     let error = || ApiError::invalid(parameter, "expected the cursor of an earlier response");
     items.collect::<Option<_>>().ok_or_else(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn forward_scan_with_an_end_forbids_gaps() {
+        for (from, expected) in [("earliest", true), ("newest", false)] {
+            let parameters = json!({"from": from, "before": "0:5"});
+            let query: ScanQuery = serde_json::from_value(parameters).expect("a valid query");
+            assert_eq!(query.forbids_gaps(), expected, "{from}");
+        }
+    }
 }

@@ -72,7 +72,7 @@ export function RecordTable({ topic, records, order, empty, onCopy }: Props) {
 }
 
 function FormatBadge({ record }: { record: RecordView }) {
-  if (record.error) return <Badge tone="warn">Too large</Badge>;
+  if (record.error) return <Badge tone="warn">Unreadable</Badge>;
   if (!record.value) return <Badge tone="neutral">Tombstone</Badge>;
   return <EncodingBadge payload={record.value} />;
 }

@@ -19,7 +19,7 @@ export function ScanStatusBar({ scan, request, children }: Props) {
   const isCutShort = status === "bytes" || status === "time";
   const hasNextPage = (isCutShort || status === "limit") && Boolean(progress?.page_end);
   const labels = isTail
-    ? { stop: "Pause", resume: "Resume" }
+    ? { stop: "Pause", resume: scan.mustRestart ? "Start again" : "Resume" }
     : { stop: "Cancel", resume: canContinue(request) ? "Continue" : "Start again" };
   const summary = [
     `${plural(records.length, "record")}.`,

@@ -10,7 +10,7 @@ afterEach(() => {
 });
 
 /** Starts a search against a fake gateway. `send` and `close` act on the latest connection. */
-function search(from: string) {
+function search(from: string, isTail = false) {
   vi.useFakeTimers();
   const connections: { url: unknown; signal?: AbortSignal | null }[] = [];
   let stream: ReadableStreamDefaultController;
@@ -20,7 +20,7 @@ function search(from: string) {
     return Promise.resolve({ ok: true, body } as Response);
   });
   const advance = () => act(() => vi.advanceTimersByTimeAsync(1000));
-  const hook = renderHook(() => useScan({ topic: "orders", isTail: false, parameters: { from } }));
+  const hook = renderHook(() => useScan({ topic: "orders", isTail, parameters: { from } }));
   function send(name: string, data: object) {
     stream.enqueue(new TextEncoder().encode(`event: ${name}\ndata: ${JSON.stringify(data)}\n\n`));
     return advance();
@@ -77,4 +77,16 @@ test("leaving the page cancels the search", () => {
   const { connections, unmount } = search("earliest");
   unmount();
   expect(connections[0]?.signal?.aborted).toBe(true);
+});
+
+test("a tail whose records were deleted starts again without its cursor", async () => {
+  const { result, connections, send } = search("latest", true);
+  await send("record", { partition: 0, offset: 5 });
+  await send("progress", { cursor: "0:6" });
+  await send("error", { error_code: 40002, message: "offset 6 does not exist" });
+
+  act(result.current.resume);
+  await send("record", { partition: 0, offset: 0 });
+  expect(connections[1]?.url).toBe(connections[0]?.url);
+  expect(result.current).toMatchObject({ status: "running", records: [{ offset: 0 }] });
 });

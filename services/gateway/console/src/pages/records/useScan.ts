@@ -5,7 +5,7 @@
 import { useEffect, useEffectEvent, useState } from "react";
 import { readEvents } from "../../api/events";
 import type { ApiError as ErrorBody, Reason, RecordPage, RecordView } from "../../api/generated";
-import { ApiError, path, query } from "../../api/http";
+import { ApiError, hasStatus, path, query } from "../../api/http";
 import { checkSession } from "../../api/queries";
 import { RecordBuffer } from "./RecordBuffer";
 
@@ -28,6 +28,8 @@ export type Scan = Outcome & {
   records: RecordView[];
   dropped: number;
   stop: () => void;
+  /** Whether a tail's position no longer exists, so that `resume` starts a new tail. */
+  mustRestart: boolean;
   /** Continues after what was scanned, and keeps the records found so far. */
   resume: () => void;
 };
@@ -39,9 +41,8 @@ export function canContinue({ isTail, parameters }: ScanRequest) {
 
 /** Runs a search or a tail while the component is mounted. Another request needs a new `key`. */
 export function useScan(request: ScanRequest): Scan {
-  const [buffer] = useState(
-    () => new RecordBuffer(request.isTail ? MAX_TAIL_RECORDS : MAX_SEARCH_RECORDS),
-  );
+  const newBuffer = () => new RecordBuffer(request.isTail ? MAX_TAIL_RECORDS : MAX_SEARCH_RECORDS);
+  const [buffer, setBuffer] = useState(newBuffer);
   const [records, setRecords] = useState<RecordView[]>([]);
   const [outcome, setOutcome] = useState<Outcome>({ status: "running" });
   const isRunning = outcome.status === "running";
@@ -85,12 +86,23 @@ export function useScan(request: ScanRequest): Scan {
     };
   }, [isRunning, buffer]);
 
+  const mustRestart = request.isTail && hasStatus(outcome.error, 400);
+  function resume() {
+    if (!mustRestart) return setOutcome(({ progress }) => ({ status: "running", progress }));
+
+    // The old records would conceal the gap, and a recreated topic reuses their offsets.
+    setBuffer(newBuffer());
+    setRecords([]);
+    setOutcome({ status: "running" });
+  }
+
   return {
     ...outcome,
     records,
     dropped: buffer.dropped,
     stop: () => setOutcome(({ progress }) => ({ status: "stopped", progress })),
-    resume: () => setOutcome(({ progress }) => ({ status: "running", progress })),
+    mustRestart,
+    resume,
   };
 }
 
