@@ -44,7 +44,7 @@ def test_overview_shows_the_progress_of_a_drain(start_cluster, start_gateway, op
     with admin.background_drain(cluster.nodes[3]):
         expect(console.main).to_contain_text("Broker 3 is draining2 of 2 replicas left")
         expect(console.rows("brokers", "Broker 3")).to_contain_text("Draining")
-        expect(console.column("moves", "Removing").first).to_have_text("3")
+        expect(console.column("moves", "From brokers").first).to_have_text("3")
         release_moves(admin)
         expect(console.column("brokers", "Replicas")).to_have_text(["3", "3", "0"])
 

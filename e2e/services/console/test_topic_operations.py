@@ -2,8 +2,10 @@
 
 import re
 
+import pytest
 from broker.elasticity.slow_moves import PAUSED, STALLABLE, THROTTLE, fill
 from harness.clients import create_topic
+from harness.faults import MOVE_CANCELLED
 from harness.security import SecuredCluster, acl, create_acls
 from harness.topic_data import commit, write
 from playwright.sync_api import expect
@@ -41,6 +43,7 @@ def test_usage_and_changes_follow_the_acls(console, open_console, gateway, clust
         reader.inspect(f"replicas-{submit.lower()}-denied")
 
 
+@pytest.mark.expect_warnings(*MOVE_CANCELLED)
 def test_replicas_change_with_progress(start_cluster, start_gateway, open_console):
     cluster = start_cluster(SecuredCluster, nodes=3, settings=PAUSED)
     create_topic(cluster, "orders", 1, STALLABLE, replica_assignment=[[1]])
@@ -56,7 +59,7 @@ def test_replicas_change_with_progress(start_cluster, start_gateway, open_consol
 
     console.open(partitions)
     console.change("Move partition 0", "Move", {"Brokers": "2"})
-    expect(console.column("moves", "Adding")).to_have_text(["2"])
+    expect(console.column("moves", "To brokers")).to_have_text(["2"])
     expect(console.table("moves").get_by_role("progressbar")).to_be_visible()
     console.inspect("topic-moves")
     console.button("Cancel moves").click()

@@ -68,6 +68,11 @@ static CREDENTIAL: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 fn is_secret(name: &str, value: &str) -> bool {
+    // Lists of connectors show both, and an edit needs them.
+    if matches!(name, "name" | "connector.class") {
+        return false;
+    }
+
     let is_name_list =
         NAME_LISTS.iter().any(|ending| name.ends_with(ending)) && !value.contains(['=', ':', '/']);
     let searched = if is_name_list { "" } else { value };

@@ -41,7 +41,7 @@ export function OutageBanner() {
   return (
     <Banner problems={data.problems}>
       {data.quorum !== "lost" && `The metadata quorum is ${data.quorum}. `}
-      Learned from broker {data.source_broker} {age}. Sizes, lags, and the lists of groups and
+      Learned from broker {data.source_broker}, {age}. Sizes, lags, and the lists of groups and
       transactions cover only the brokers that are up.
     </Banner>
   );

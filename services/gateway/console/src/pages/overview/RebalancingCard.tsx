@@ -45,8 +45,8 @@ export function RebalancingCard({ rebalancing }: { rebalancing: Rebalancing }) {
           },
           numberColumn("Partition", (move) => move.partition, String),
           { title: "Replicas", value: (move) => list(move.replicas) },
-          { title: "Adding", value: (move) => list(move.adding) },
-          { title: "Removing", value: (move) => list(move.removing) },
+          { title: "To brokers", value: (move) => list(move.adding) },
+          { title: "From brokers", value: (move) => list(move.removing) },
         ]}
       />
     </Card>

@@ -23,8 +23,8 @@ const PROGRESS_INTERVAL_MS = 2000;
 
 const COLUMNS: Column<MovingPartition>[] = [
   { title: "Partition", value: (move) => move.partition },
-  { title: "Adding", value: (move) => move.adding.join(", ") || UNKNOWN },
-  { title: "Removing", value: (move) => move.removing.join(", ") || UNKNOWN },
+  { title: "To brokers", value: (move) => move.adding.join(", ") || UNKNOWN },
+  { title: "From brokers", value: (move) => move.removing.join(", ") || UNKNOWN },
   {
     title: "Copied",
     render: ({ partition, copied_percent: percent }) =>
