@@ -3,9 +3,11 @@
 import re
 from urllib.parse import urlsplit
 
+import pytest
 from broker.elasticity.slow_moves import PAUSED, STALLABLE, THROTTLE, fill
 from harness import wait_until
 from harness.clients import create_topic, read_from_start
+from harness.faults import MOVE_CANCELLED
 from harness.security import SecuredCluster, acl, create_acls, password
 from harness.topic_data import commit, write
 
@@ -54,6 +56,7 @@ def test_usage_and_changes_follow_the_acls(ctl, cluster, topic, name):
         assert re.search("authoriz|permission", ctl.error_of(f"{command} --yes"), re.I)
 
 
+@pytest.mark.expect_warnings(*MOVE_CANCELLED)
 def test_replicas_and_broker_settings_change(new_ctl, start_cluster):
     cluster = start_cluster(SecuredCluster, nodes=3, settings=PAUSED)
     ctl = new_ctl.log_in(cluster)

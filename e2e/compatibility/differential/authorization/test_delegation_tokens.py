@@ -63,7 +63,10 @@ def test_token_rights(broker):
     )
 
     options = {"view": portable, "allowed": succeeded}
-    yield from matrix.cases(CREATE, "for the caller", {}, ANYONE, **options)
+    for case in matrix.cases(CREATE, "for the caller", {}, ANYONE, **options):
+        # Kafka derives the SCRAM credentials of each token after its response, and falls behind.
+        matrix.admin.wait_for_metadata()
+        yield case
     yield from matrix.cases(
         CREATE, "for another user", owned_by(owner), "User:CreateTokens", only=[3], **options
     )
