@@ -201,8 +201,11 @@ def test_reads_decode_and_search_by_field(rest, gateway, cluster, topic, form):
     assert json.loads(valid["data"]) == ORDER
     assert truncated["error"] and truncated["encoding"] in ("base64", "text")
     assert unknown["encoding"] in ("base64", "text")
+
+    # A record that cannot be decoded might match, so it is returned with an error.
     found = rest.get(path, filter="value.item == 'tea'")["records"]
-    assert [record["offset"] for record in found] == [1]
+    has_error = {record["offset"]: bool(record.get("error")) for record in found}
+    assert has_error == {1: False, 2: True, 3: True}
 
 
 def test_producing_registers_no_schema_without_the_right_to_write(

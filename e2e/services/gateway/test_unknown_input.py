@@ -24,10 +24,10 @@ def test_every_operation_names_unknown_input(rest, cluster, place):
     for method, path in operations(rest, cluster):
         print(method, path)
         if place == "query":
-            response = rest.request(method, path, dry_run=True)
+            response = rest.request(method, path, simulate=True)
         else:
-            response = rest.request(method, path, {"dry_run": True})
-        response.assert_error(422, mentions="dry_run")
+            response = rest.request(method, path, {"simulate": True})
+        response.assert_error(422, mentions="simulate")
         checked += 1
     assert checked > 80
 
