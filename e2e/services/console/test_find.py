@@ -85,3 +85,13 @@ def test_paging_and_export_name_an_offline_partition(start_cluster, start_gatewa
     assert exported_offsets(console) == [0, 1, 2, 3]
     expect(console.main).to_contain_text("The export is incomplete")
     console.inspect("records-offline")
+
+
+def test_export_reports_its_unreadable_records(console, cluster, topic):
+    write(cluster, topic, ['{"n":1}', b"\0\x7f\0\0\0\x02", '{"n":2}'])
+    console.open(f"/topics/{topic}")
+    console.search({"Filter": "value.n == 1"})
+    expect(console.rows("records")).to_have_count(2)
+
+    console.export("JSON lines")
+    expect(console.main).to_contain_text("The export includes 1 unreadable record")

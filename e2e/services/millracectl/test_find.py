@@ -38,6 +38,13 @@ def test_filter_decodes_avro_and_a_group_commits_skipped_records(ctl, cluster, t
     assert (found["value"], committed(cluster, topic, topic)) == ({"n": 2}, 2)
 
 
+def test_filter_decodes_a_key_with_the_schema_of_another_topic(ctl, cluster, topic, registry):
+    schema_id = ctl.json(f"schema register {topic}-source-key -f - --type avro", '"long"')["id"]
+    write(cluster, topic, [{"key": schema_id.to_bytes(5) + b"\x0e", "value": "seven"}])
+    result = ctl.run(f"consume {topic} --values --filter 'key == 7' --until end")
+    assert result.stdout == "seven\n"
+
+
 def test_undecodable_record_fails_a_filter(ctl, cluster, topic):
     write(cluster, topic, ['{"n":2}', b"\0\x7f\0\0\0\x02", '{"n":1}'])
     command = f"consume {topic} --values --filter 'value.n == 1'"

@@ -62,7 +62,9 @@ async fn decode(
         )
     };
 
-    let decoded = schemas.decode(&subject, bytes, part == "key").await;
+    // A topic of dead letters has keys with a schema, but no subject of its own.
+    let needs_subject = false;
+    let decoded = schemas.decode(&subject, bytes, needs_subject).await;
     let Some(decoded) = decoded.with_context(problem)? else {
         return Ok(None);
     };

@@ -90,11 +90,46 @@ impl Filter {
         let lacks_input = (self.reads_key && record.has_undecodable_key())
             || (self.reads_value && record.has_undecodable_value());
         let result = self.condition.evaluate(record, budget)?;
-        Ok(result.or((!lacks_input).then_some(false)))
+        if result.is_none() && lacks_input && self.condition.may_be(true, record, budget)? {
+            return Ok(None);
+        }
+        Ok(Some(result == Some(true)))
     }
 }
 
 impl Condition {
+    /// Whether the result could be `wanted` if the record's key and value could be decoded.
+    fn may_be(
+        &self,
+        wanted: bool,
+        record: &DecodedRecord,
+        budget: &WorkBudget,
+    ) -> Result<bool, BudgetExhausted> {
+        let lacks_input = match self {
+            Condition::And(terms) | Condition::Or(terms) => {
+                let one_suffices = matches!(self, Condition::Or(_)) == wanted;
+                for term in terms {
+                    if term.may_be(wanted, record, budget)? == one_suffices {
+                        return Ok(one_suffices);
+                    }
+                }
+                return Ok(!one_suffices);
+            }
+            Condition::Not(inner) => return inner.may_be(!wanted, record, budget),
+
+            Condition::Has(field) => field.is_hidden(record),
+            Condition::Compare(left, _, right) => {
+                left.is_undecodable(record) || right.is_undecodable(record)
+            }
+            Condition::In(operand, _) | Condition::Text(operand, _) => {
+                operand.is_undecodable(record)
+            }
+        };
+
+        let result = self.evaluate(record, budget)?;
+        Ok(result.map_or(lacks_input, |holds| holds == wanted))
+    }
+
     /// Returns `None` if the result depends on a field that is missing or has an unsuitable type.
     fn evaluate(
         &self,
@@ -153,6 +188,14 @@ impl Condition {
 }
 
 impl Operand {
+    fn is_undecodable(&self, record: &DecodedRecord) -> bool {
+        match self {
+            Operand::Field(Field::Key(_)) => record.has_undecodable_key(),
+            Operand::Field(Field::Value(_)) => record.has_undecodable_value(),
+            _ => false,
+        }
+    }
+
     fn read<'a>(
         &'a self,
         record: &'a DecodedRecord,

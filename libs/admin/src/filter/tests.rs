@@ -92,6 +92,9 @@ fn undecodable_value_is_no_mismatch() {
         ("value == null", Some(false)),
         ("value.n == 1 && offset != 7", Some(false)),
         ("headers.missing == 1", Some(false)),
+        ("headers.missing == 1 && value.n == 1", Some(false)),
+        ("headers.missing == 1 || value.n == 1", None),
+        ("!(headers.missing == 1 && value.n == 1)", None),
     ] {
         let result = try_evaluate(filter, Some("\0\0\0\0\x09\x02"), None);
         assert_eq!(result, Ok(expected), "{filter}");

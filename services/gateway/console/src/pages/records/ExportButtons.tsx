@@ -39,6 +39,7 @@ export function ExportButtons({
 
     try {
       let size = 0;
+      let unreadable = 0;
       const source = request.isTail ? records : wholeSearch(request, controller.signal, report);
       for await (const record of source) {
         const line = format.line(record);
@@ -48,8 +49,14 @@ export function ExportButtons({
           throw new Error(`The limit is ${limit}. Narrow the search, or use millracectl consume.`);
         }
         lines.push(line);
+        if (record.error) unreadable += 1;
       }
+
       save(request.topic);
+      if (unreadable) {
+        const count = plural(unreadable, "unreadable record");
+        setProblem(`The export includes ${count}, which may not match the search.`);
+      }
     } catch (error) {
       if (controller.signal.aborted) return;
       if (lines.length) save(`${request.topic}-incomplete`);
