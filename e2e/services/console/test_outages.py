@@ -115,7 +115,7 @@ def expect_overview(console, up, states):
 
 def test_pages_with_a_dead_broker_and_its_partition_offline(console, cluster):
     cluster.nodes[3].kill()
-    texts = ("Broker 3 at .* is unreachable", "quorum is available", f"from broker 1 {AGE}")
+    texts = ("Broker 3 at .* is unreachable", "quorum is available", f"from broker 1, {AGE}")
     assert visit_every_page(console, *texts) <= {"/topics/orders"}
 
     expect_overview(console, 2, ["Active", "Active", "Down"])
@@ -136,7 +136,7 @@ def test_pages_with_the_quorum_lost(console, cluster):
     cluster.nodes[2].kill()
     with cluster.nodes[1].hanging():
         texts = ("quorum is lost", "Broker 1 at .* is unreachable", "Broker 2 at .* is unreachable")
-        failed = visit_every_page(console, *texts, f"from broker 3 {AGE}")
+        failed = visit_every_page(console, *texts, f"from broker 3, {AGE}")
         assert failed <= {"/groups/billing", "/transactions/checkout", "/topics/orders"}
 
         expect_overview(console, 1, ["Down", "Down", "Up"])
