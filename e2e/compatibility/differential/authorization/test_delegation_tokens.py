@@ -62,11 +62,13 @@ def test_token_rights(broker):
         allowed=lambda response: response["Tokens"],
     )
 
-    options = {"view": portable, "allowed": succeeded}
-    for case in matrix.cases(CREATE, "for the caller", {}, ANYONE, **options):
+    def own_token(_version, _client):
         # Kafka derives the SCRAM credentials of each token after its response, and falls behind.
         matrix.admin.wait_for_metadata()
-        yield case
+        return {}
+
+    options = {"view": portable, "allowed": succeeded}
+    yield from matrix.cases(CREATE, "for the caller", own_token, ANYONE, **options)
     yield from matrix.cases(
         CREATE, "for another user", owned_by(owner), "User:CreateTokens", only=[3], **options
     )
