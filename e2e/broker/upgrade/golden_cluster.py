@@ -15,7 +15,7 @@ from pathlib import Path
 from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 from harness import Cluster
 from harness.clients import TIMEOUT_S
-from harness.protocol import Connection, Protocol
+from harness.protocol import Connection, checked_in_protocol
 from harness.security import jaas_config
 from harness.topic_data import open_consumer
 
@@ -74,7 +74,7 @@ class GoldenCluster(Cluster):
         self.id = cluster_id
         self.node = self.nodes[1]
         self.format_options = ["--ignore-formatted"]
-        self._protocol = Protocol()
+        self._protocol = checked_in_protocol()
         if prepare:
             prepare(self.node)
 

@@ -129,6 +129,7 @@ pub(super) async fn list(
     let mut groups = ask_coordinators((kafka, health), "__consumer_offsets", gaps, list).await?;
     groups.sort_by(|left, right| left.name.cmp(&right.name));
     groups.dedup_by(|left, right| left.name == right.name);
+
     let fetched: Vec<_> = stream::iter(&groups)
         .map(async |group| {
             // The group may have been deleted since it was listed.
@@ -146,6 +147,7 @@ pub(super) async fn list(
         .buffered(CONCURRENT_GROUPS)
         .collect()
         .await;
+
     let topics = fetched
         .iter()
         .flatten()
@@ -153,6 +155,7 @@ pub(super) async fn list(
         .flat_map(GroupProgress::topics)
         .collect();
     let ranges = LogRanges::fetch(kafka, health, topics, None).await?;
+
     let rows = groups.iter().zip(fetched).filter_map(|(group, progress)| {
         let progress = gaps.take(&group.name, progress).flatten();
         if topic.is_some() && progress.as_ref().is_none_or(GroupProgress::is_empty) {

@@ -151,7 +151,7 @@ impl Coverage {
                 .any(|lookback| !lookback.unread.is_empty())
     }
 
-    /// Gives no further window to the partitions for which the result has no more room.
+    /// Stops reading backwards in each partition whose older records would not fit in the result.
     pub fn end_lookbacks(&mut self, is_full: impl Fn(i32) -> bool) {
         for (tp, lookback) in &mut self.lookbacks {
             if is_full(tp.partition) {
