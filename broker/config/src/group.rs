@@ -1,24 +1,16 @@
 //! Per-group settings, validated against the broker's bounds.
 
 use super::broker::BrokerConfig;
-use super::overrides::{ConfigChange, Overrides};
-use super::setting::Support;
+use super::overrides::{ConfigChange, OverrideError, Overrides};
 use super::share_group::{AUTO_OFFSET_RESET, DEAD_LETTER_TOPIC_CONFIG, ShareOffsetReset};
-use super::value::{InvalidValue, Value};
+use super::value::Value;
 use super::{table, topic_name};
 
 /// A rejected change of group settings. All variants map to `INVALID_CONFIG`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupConfigError {
-    #[error("Unknown group config {name}")]
-    Unknown { name: String },
     #[error(transparent)]
-    Invalid(#[from] InvalidValue),
-    #[error("{operation} works only on list settings, and {name} is not a list")]
-    NotAList {
-        operation: &'static str,
-        name: String,
-    },
+    Override(#[from] OverrideError),
     #[error("{name} is out of range: this broker allows {min} to {max}")]
     OutOfRange {
         name: &'static str,
@@ -186,40 +178,10 @@ impl GroupSettings {
 
     fn change(&mut self, name: &str, change: &ConfigChange) -> Result<(), GroupConfigError> {
         let row = table::group_setting(name);
-        let (operation, text, is_append) = match change {
-            // Like Kafka, silently ignore the deletion of an unknown name.
-            ConfigChange::Delete => {
-                self.0.delete(name);
-                return Ok(());
-            }
-            ConfigChange::Set(text) => {
-                let unknown = || GroupConfigError::Unknown {
-                    name: name.to_owned(),
-                };
-                self.0.set(row.ok_or_else(unknown)?, text)?;
-                return self.check_supported(name);
-            }
-            ConfigChange::Append(text) => ("APPEND", text, true),
-            ConfigChange::Subtract(text) => ("SUBTRACT", text, false),
-        };
-        let changed = row.and_then(|row| self.0.change_items(row, text, is_append));
-        changed.ok_or_else(|| GroupConfigError::NotAList {
-            operation,
-            name: name.to_owned(),
-        })??;
-        self.check_supported(name)
-    }
-
-    /// Rejects a non-default value for an unsupported setting.
-    fn check_supported(&self, name: &str) -> Result<(), GroupConfigError> {
-        match table::group_setting(name).map(|row| (row, row.support)) {
-            Some((row, Support::Rejected(reason))) if self.0.get(row) != row.default_value() => {
-                Err(GroupConfigError::Unsupported {
-                    name: row.name,
-                    reason,
-                })
-            }
-            _ => Ok(()),
+        self.0.change("group", name, row, change)?;
+        match row.and_then(|row| self.0.unsupported(row)) {
+            Some((name, reason)) => Err(GroupConfigError::Unsupported { name, reason }),
+            None => Ok(()),
         }
     }
 

@@ -48,7 +48,7 @@ pub use layers::ConfigOrigin;
 pub use listeners::{HostPort, Listener, SecurityProtocol};
 pub use millrace_settings::{setting, table};
 pub use millrace_wire::properties::{self, Properties};
-pub use overrides::ConfigChange;
+pub use overrides::{ConfigChange, OverrideError};
 pub use per_listener::ListenerSettings;
 pub use quorum::{QuorumVoter, is_wildcard};
 pub use sasl::SaslSettings;

@@ -1,7 +1,7 @@
 //! Values set at runtime on a topic, group or broker, and the IncrementalAlterConfigs operations on
 //! them.
 
-use super::setting::Setting;
+use super::setting::{Setting, Support};
 use super::value::{ConfigType, InvalidValue, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +14,23 @@ pub enum ConfigChange {
     Append(String),
     /// Removes items from a list.
     Subtract(String),
+}
+
+/// A [`ConfigChange`] that does not fit the definition of a topic or group setting.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OverrideError {
+    #[error("Unknown {resource} config {name}")]
+    Unknown {
+        resource: &'static str,
+        name: String,
+    },
+    #[error(transparent)]
+    Invalid(#[from] InvalidValue),
+    #[error("{operation} works only on list settings, and {name} is not a list")]
+    NotAList {
+        operation: &'static str,
+        name: String,
+    },
 }
 
 /// Validated values by name.
@@ -31,6 +48,43 @@ impl Overrides {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Changes the setting `name`, whose definition is `row`. `resource` is "topic" or "group".
+    pub(super) fn change(
+        &mut self,
+        resource: &'static str,
+        name: &str,
+        row: Option<&Setting>,
+        change: &ConfigChange,
+    ) -> Result<(), OverrideError> {
+        let name = name.to_owned();
+        let (operation, text, is_append) = match change {
+            // Like Kafka, silently ignore the deletion of an unknown name.
+            ConfigChange::Delete => {
+                self.delete(&name);
+                return Ok(());
+            }
+            ConfigChange::Set(text) => {
+                let row = row.ok_or(OverrideError::Unknown { resource, name })?;
+                return Ok(self.set(row, text)?);
+            }
+            ConfigChange::Append(text) => ("APPEND", text, true),
+            ConfigChange::Subtract(text) => ("SUBTRACT", text, false),
+        };
+
+        row.and_then(|row| self.change_items(row, text, is_append))
+            .ok_or(OverrideError::NotAList { operation, name })??;
+        Ok(())
+    }
+
+    /// Returns the name and the reason if an unsupported setting has a non-default value.
+    pub(super) fn unsupported(&self, row: &Setting) -> Option<(&'static str, &'static str)> {
+        let Support::Rejected(reason) = row.support else {
+            return None;
+        };
+        let is_changed = self.0.contains_key(row.name) && self.get(row) != row.default_value();
+        is_changed.then_some((row.name, reason))
     }
 
     pub(super) fn set(&mut self, row: &Setting, text: &str) -> Result<(), InvalidValue> {

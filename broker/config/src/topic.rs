@@ -3,26 +3,18 @@
 
 use super::broker::BrokerConfig;
 use super::layers::Layers;
-use super::overrides::{ConfigChange, Overrides};
-use super::setting::Support;
+use super::overrides::{ConfigChange, OverrideError, Overrides};
 use super::share_group::DEAD_LETTER_ENABLE_CONFIG;
 use super::table;
 use super::tiering::{self, Tiering};
-use super::value::{InvalidValue, Value};
+use super::value::Value;
 use millrace_wire::mirror::MIRROR_SETTING;
 
 /// A rejected change of topic settings. All variants map to `INVALID_CONFIG`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicConfigError {
-    #[error("Unknown topic config {name}")]
-    Unknown { name: String },
     #[error(transparent)]
-    Invalid(#[from] InvalidValue),
-    #[error("{operation} works only on list settings, and {name} is not a list")]
-    NotAList {
-        operation: &'static str,
-        name: String,
-    },
+    Override(#[from] OverrideError),
     #[error("min.compaction.lag.ms ({min}) must not exceed max.compaction.lag.ms ({max})")]
     CompactionLag { min: i64, max: i64 },
     #[error("{0}")]
@@ -96,43 +88,10 @@ impl TopicSettings {
 
     fn change(&mut self, name: &str, change: &ConfigChange) -> Result<(), TopicConfigError> {
         let row = table::topic_setting(name);
-        let unknown = || TopicConfigError::Unknown {
-            name: name.to_owned(),
-        };
-        let (operation, text, is_append) = match change {
-            // Like Kafka, silently ignore the deletion of an unknown name.
-            ConfigChange::Delete => {
-                self.0.delete(name);
-                return Ok(());
-            }
-            ConfigChange::Set(text) => {
-                self.0.set(row.ok_or_else(unknown)?, text)?;
-                return self.check_supported(name);
-            }
-            ConfigChange::Append(text) => ("APPEND", text, true),
-            ConfigChange::Subtract(text) => ("SUBTRACT", text, false),
-        };
-        let changed = row.and_then(|row| self.0.change_items(row, text, is_append));
-        changed.ok_or_else(|| TopicConfigError::NotAList {
-            operation,
-            name: name.to_owned(),
-        })??;
-        self.check_supported(name)
-    }
-
-    /// Rejects a non-default value for an unsupported setting.
-    fn check_supported(&self, name: &str) -> Result<(), TopicConfigError> {
-        let Some(row) = table::topic_setting(name) else {
-            return Ok(());
-        };
-        match row.support {
-            Support::Rejected(reason) if self.0.get(row) != row.default_value() => {
-                Err(TopicConfigError::Unsupported {
-                    name: row.name,
-                    reason,
-                })
-            }
-            _ => Ok(()),
+        self.0.change("topic", name, row, change)?;
+        match row.and_then(|row| self.0.unsupported(row)) {
+            Some((name, reason)) => Err(TopicConfigError::Unsupported { name, reason }),
+            None => Ok(()),
         }
     }
 
