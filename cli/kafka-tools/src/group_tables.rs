@@ -1,4 +1,5 @@
-//! The table layout and the `--list` action of `kafka-share-groups` and `kafka-streams-groups`.
+//! The table layout, the selection of groups and the `--list` action of `kafka-share-groups` and
+//! `kafka-streams-groups`.
 
 use crate::Output;
 use crate::consumer_groups::{GroupCommandError, MISSING};
@@ -8,6 +9,15 @@ use millrace_client::admin::{
 };
 use millrace_client::{Client, Error};
 use std::collections::BTreeSet;
+
+/// The IDs of the options that select an action.
+pub const ACTIONS: &[&str] = &[
+    "list",
+    "describe",
+    "delete",
+    "delete_offsets",
+    "reset_offsets",
+];
 
 /// A type of group, and the states that its groups can have.
 #[derive(Clone, Copy)]
@@ -38,6 +48,19 @@ impl GroupType {
     pub async fn names(self, client: &Client) -> Result<BTreeSet<String>, Error> {
         let groups = self.list(client, Vec::new()).await?;
         Ok(groups.into_iter().map(|group| group.name).collect())
+    }
+
+    /// Returns the groups that `--all-groups` or the values of `--group` select.
+    pub async fn select(
+        self,
+        client: &Client,
+        all_groups: bool,
+        named: &[String],
+    ) -> Result<BTreeSet<String>, Error> {
+        if all_groups {
+            return self.names(client).await;
+        }
+        Ok(named.iter().cloned().collect())
     }
 
     /// Runs `--list`. `state` is the option `--state`, whose value is optional.

@@ -1,12 +1,12 @@
 //! `--delete` and `--delete-offsets`.
 
 use super::options::ConsumerGroupsArgs;
-use super::{GroupCommandError, MISSING, plan, print_error, selected_groups};
+use super::{GroupCommandError, MISSING, print_error, reset, selected_groups};
 use crate::Output;
 use crate::failure::{Failure, describe_error};
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Error, TopicPartition, TopicSelection};
-use std::collections::{BTreeMap, BTreeSet};
+use millrace_client::{Client, Error, TopicPartition};
+use std::collections::BTreeMap;
 
 pub async fn groups(
     client: &Client,
@@ -85,31 +85,12 @@ pub async fn topic_offsets(
     arguments: &[String],
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
-    // A --topic without partition numbers selects all partitions of the topic.
     let mut results = PartitionResults::new();
-    let mut partitions = BTreeSet::new();
-    let mut topics = Vec::new();
-    for topic in arguments {
-        if topic.contains(':') {
-            partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
-        } else {
-            topics.push(topic.as_str())
-        }
-    }
-    if !topics.is_empty() {
-        for topic in client.topics(TopicSelection::Named(&topics)).await? {
-            if let Err(error) = topic.check() {
-                let tp = TopicPartition::new(topic.name.as_str(), NO_PARTITION);
-                results.insert(tp, Err(error));
-            }
-            partitions.extend(
-                topic
-                    .partitions
-                    .iter()
-                    .map(|tp| TopicPartition::new(topic.name.as_str(), tp.id)),
-            );
-        }
-    }
+    let partitions = reset::resolve_topics(client, arguments, |topic, error| {
+        results.insert(TopicPartition::new(topic, NO_PARTITION), Err(error));
+        Ok(())
+    })
+    .await?;
 
     // So far, the results are the errors of the topics that could not be looked up.
     let mut failure = results.values().find_map(|result| result.clone().err());

@@ -11,7 +11,7 @@ use crate::{Output, failure};
 use millrace_admin::groups::GroupKind;
 use millrace_client::admin::{GroupState, OffsetSpec};
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, TopicPartition, TopicSelection};
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::stderr;
 
@@ -212,10 +212,20 @@ async fn selected_partitions(
     named_partitions(client, &args.topic).await
 }
 
-/// Resolves the values of `--topic`.
+/// Resolves the values of `--topic`, and fails if a topic cannot be looked up.
 pub async fn named_partitions(
     client: &Client,
     arguments: &[String],
+) -> Result<BTreeSet<TopicPartition>, GroupCommandError> {
+    resolve_topics(client, arguments, |_, error| Err(message_only(error))).await
+}
+
+/// Resolves the values of `--topic`, and calls `on_error` for each topic that cannot be looked up.
+/// A value without partition numbers selects all partitions of the topic.
+pub async fn resolve_topics(
+    client: &Client,
+    arguments: &[String],
+    mut on_error: impl FnMut(&str, Error) -> Result<(), GroupCommandError>,
 ) -> Result<BTreeSet<TopicPartition>, GroupCommandError> {
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
@@ -228,7 +238,9 @@ pub async fn named_partitions(
     }
     if !topics.is_empty() {
         for topic in client.topics(TopicSelection::Named(&topics)).await? {
-            topic.check().map_err(message_only)?;
+            if let Err(error) = topic.check() {
+                on_error(topic.name.as_str(), error)?;
+            }
             partitions.extend(
                 topic
                     .partitions

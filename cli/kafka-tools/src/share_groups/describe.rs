@@ -1,9 +1,8 @@
 //! `--describe`: prints a table of each share group's offsets, members or state.
 
 use super::options::ShareGroupsArgs;
-use super::selected_groups;
 use crate::consumer_groups::GroupCommandError;
-use crate::group_tables::{Column, cell, table};
+use crate::group_tables::{Column, SHARE_GROUPS, cell, table};
 use crate::{Output, failure};
 use millrace_client::admin::{Coordinator, DescribedShareGroup, ShareOffset, ShareOffsets};
 use millrace_client::{Client, TopicPartition};
@@ -13,7 +12,8 @@ pub async fn run(
     args: &ShareGroupsArgs,
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
-    for name in selected_groups(client, args).await? {
+    let selected = SHARE_GROUPS.select(client, args.all_groups, &args.group);
+    for name in selected.await? {
         let described = client.describe_share_group(&name).await?;
         let has_members = !described.group.members.is_empty();
         if !has_members && (args.members || args.state.is_some()) {

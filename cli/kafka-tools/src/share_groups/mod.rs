@@ -15,7 +15,6 @@ use millrace_admin::groups::GroupKind;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
 use options::ShareGroupsArgs;
-use std::collections::BTreeSet;
 use std::io::stderr;
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
@@ -41,16 +40,6 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     result.or_else(|error| error.report("share", messages(args.export, out, &mut stderr())))
 }
 
-async fn selected_groups(
-    client: &Client,
-    args: &ShareGroupsArgs,
-) -> Result<BTreeSet<String>, Error> {
-    if args.all_groups {
-        return SHARE_GROUPS.names(client).await;
-    }
-    Ok(args.group.iter().cloned().collect())
-}
-
 async fn delete_groups(
     client: &Client,
     args: &ShareGroupsArgs,
@@ -60,7 +49,8 @@ async fn delete_groups(
     let existing = SHARE_GROUPS.names(client).await?;
 
     let mut results = Vec::new();
-    for group in selected_groups(client, args).await? {
+    let selected = SHARE_GROUPS.select(client, args.all_groups, &args.group);
+    for group in selected.await? {
         let result = if existing.contains(&group) {
             client.delete_group(&group).await
         } else {

@@ -4,15 +4,8 @@ use crate::args;
 use crate::connect::Connection;
 use crate::consumer_groups::offsets::ResetTarget;
 use crate::failure::Failure;
+use crate::group_tables::ACTIONS;
 use clap::{ArgGroup, Parser};
-
-const ACTIONS: &[&str] = &[
-    "list",
-    "describe",
-    "delete",
-    "delete_offsets",
-    "reset_offsets",
-];
 
 /// Inspect and delete share groups, and manage their start offsets.
 #[derive(Debug, Parser)]

@@ -1,11 +1,10 @@
 //! `--describe`: prints a table of each streams group's offsets, members or state.
 
 use super::options::StreamsGroupsArgs;
-use super::selected_groups;
 use crate::Output;
 use crate::consumer_groups::GroupCommandError;
 use crate::consumer_groups::offsets::fetch_offsets;
-use crate::group_tables::{Column, cell, table};
+use crate::group_tables::{Column, STREAMS_GROUPS, cell, table};
 use millrace_client::Client;
 use millrace_client::admin::{
     Coordinator, DescribedGroup, DescribedStreamsGroup, OffsetSpec, TaskAssignment,
@@ -17,7 +16,8 @@ pub async fn run(
     args: &StreamsGroupsArgs,
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
-    for name in selected_groups(client, args).await? {
+    let selected = STREAMS_GROUPS.select(client, args.all_groups, &args.group);
+    for name in selected.await? {
         let described = client.describe_streams_group(&name).await?;
         if described.group.members.is_empty() {
             eprintln!("Streams group '{name}' has no active members.");

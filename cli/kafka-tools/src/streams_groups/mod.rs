@@ -19,7 +19,6 @@ use millrace_admin::groups::GroupKind;
 use millrace_client::admin::DescribedStreamsGroup;
 use millrace_client::{Client, Error};
 use options::StreamsGroupsArgs;
-use std::collections::BTreeSet;
 use std::io::stderr;
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
@@ -41,16 +40,6 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         describe::run(&client, &args, out).await
     };
     result.or_else(|error| error.report("streams", messages(args.export, out, &mut stderr())))
-}
-
-async fn selected_groups(
-    client: &Client,
-    args: &StreamsGroupsArgs,
-) -> Result<BTreeSet<String>, Error> {
-    if args.all_groups {
-        return STREAMS_GROUPS.names(client).await;
-    }
-    Ok(args.group.iter().cloned().collect())
 }
 
 /// Describes a group for a change that depends on its topology.
@@ -111,7 +100,8 @@ async fn delete_groups(
 
     let mut results = Vec::new();
     let mut topics = Vec::new();
-    for group in selected_groups(client, args).await? {
+    let selected = STREAMS_GROUPS.select(client, args.all_groups, &args.group);
+    for group in selected.await? {
         let result = if existing.contains(&group) {
             delete_group(client, args, &group).await
         } else {
@@ -177,7 +167,8 @@ async fn reset_offsets(
     // Every group is planned before the first commit, so that an invalid request changes nothing.
     let mut plan = ResetPlan::new();
     let mut topics = Vec::new();
-    for group in selected_groups(client, args).await? {
+    let selected = STREAMS_GROUPS.select(client, args.all_groups, &args.group);
+    for group in selected.await? {
         let described = describe_with_topology(client, &group).await?;
         if !described.group.members.is_empty() {
             let message = format!("streams group {group} is not empty; stop its instances first");

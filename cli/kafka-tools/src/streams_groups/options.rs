@@ -4,15 +4,9 @@ use crate::args;
 use crate::connect::Connection;
 use crate::consumer_groups::offsets::ResetTarget;
 use crate::failure::Failure;
+use crate::group_tables::ACTIONS;
 use clap::{ArgGroup, Parser};
 
-const ACTIONS: &[&str] = &[
-    "list",
-    "describe",
-    "delete",
-    "delete_offsets",
-    "reset_offsets",
-];
 const SCOPES: [&str; 3] = ["input_topic", "all_input_topics", "from_file"];
 
 /// Inspect and delete streams groups, and manage their offsets and internal topics.
