@@ -124,7 +124,7 @@ pub use memory::{MemoryPools, request_cost};
 pub use produce::DeferredAppends;
 pub use share::{ShareService, ShareStats, run_share_delivery};
 pub use table::SERVED;
-pub use throttle::{Mute, watch_quotas as follow_quotas};
+pub use throttle::{Mute, watch_quotas};
 
 use bytes::Bytes;
 use memory::RequestMemory;

@@ -214,7 +214,7 @@ impl Server {
             connections: limits.clone(),
             stopping: stop.clone(),
         }));
-        tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
+        tasks.spawn(api::watch_quotas(broker.clone(), stop.clone()));
         tasks.spawn(api::run_share_delivery(broker.clone()));
         tasks.spawn(api::remove_expired_tokens(broker.clone()));
         tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
