@@ -116,11 +116,6 @@ fn structure_code(code: &mut String, message: &Message, name: &str, fields: &[Fi
     }
     add!(
         code,
-        "pub fn with_unknown_tagged_fields(mut self, value: BTreeMap<i32, Bytes>) -> Self {{ \
-         self.unknown_tagged_fields = value; self }}"
-    );
-    add!(
-        code,
         "pub fn with_unknown_tagged_field(mut self, key: i32, value: Bytes) -> Self {{ \
          self.unknown_tagged_fields.insert(key, value); self }}"
     );
