@@ -19,7 +19,7 @@ use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
 use bulk::{failure, unreachable};
 use millrace_admin::http::client_builder;
-use reqwest::{Client, StatusCode, Url, redirect};
+use reqwest::{Client, StatusCode, Url};
 use settings::SETTINGS;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -103,9 +103,7 @@ impl Sink for SearchSink {
                     .optional(&format!("elastic.https.ssl.truststore.{name}"))
             };
             let tls = tls_config(truststore("location"), truststore("password"), true)?;
-            let client = client_builder(&tls, REQUEST_TIMEOUT)
-                .redirect(redirect::Policy::default())
-                .build();
+            let client = client_builder(&tls, REQUEST_TIMEOUT).build();
             let url =
                 self.urls[CONNECTIONS.fetch_add(1, Ordering::Relaxed) % self.urls.len()].clone();
             self.connection = Some((client.map_err(Error::fatal)?, url));
@@ -162,5 +160,33 @@ impl Sink for SearchSink {
             }
         }
         self.apply(batch, body.into(), actions).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::response::Redirect;
+    use axum::routing::get;
+
+    /// `reqwest` would send the password to another host if that host redirects to itself.
+    #[tokio::test]
+    async fn redirect_is_an_error() {
+        let router = axum::Router::new()
+            .route("/", get(|| async { Redirect::temporary("/login") }))
+            .route("/login", get(|| async { "a login page" }));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("bound"));
+        tokio::spawn(async move { axum::serve(listener, router).await });
+
+        let raw = [("connection.url".to_owned(), url)];
+        let config = Config::parse(SETTINGS, &raw.into(), "").expect("valid");
+        let mut sink = SearchSink::new(&config, &FileAccess::Unrestricted).expect("valid");
+        sink.open(&Partitions::new()).await.expect("a client");
+
+        let error = sink.check().await.expect_err("a redirect");
+        assert!(error.to_string().contains("status 307"), "{error}");
     }
 }
