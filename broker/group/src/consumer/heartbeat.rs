@@ -32,7 +32,7 @@ pub struct HeartbeatResult {
     pub member_id: Name,
     pub epoch: i32,
     pub heartbeat_interval_ms: u32,
-    /// Set until the member confirms a change, and if it is joining or sent a full heartbeat.
+    /// Set until the member confirms a change, and if it is joining or may have missed a response.
     pub assignment: Option<Partitions>,
 }
 
@@ -139,8 +139,11 @@ impl ConsumerGroup {
 
         // librdkafka discards a response that takes longer than the heartbeat interval, and does
         // not follow it with a full heartbeat. So a change is repeated until it is confirmed.
+        // A new coordinator cannot tell what was confirmed, so it repeats each assignment once.
         let is_joining = request.epoch == JOIN_EPOCH;
+        let mut may_be_behind = request.is_full();
         if let Some(member) = self.members.get_mut(id) {
+            may_be_behind |= std::mem::take(&mut member.is_reloaded);
             member.has_unconfirmed_change |= assignment_changed && !is_joining;
             if let Some(owned) = &request.owned {
                 member.has_unconfirmed_change &= *owned != member.current.assignment();
@@ -149,7 +152,7 @@ impl ConsumerGroup {
 
         let member = self.member(id)?;
         let include_assignment =
-            is_joining || request.is_full() || assignment_changed || member.has_unconfirmed_change;
+            is_joining || may_be_behind || assignment_changed || member.has_unconfirmed_change;
         Ok(HeartbeatResult {
             member_id: id.clone(),
             epoch: member.current.epoch,

@@ -76,6 +76,7 @@ impl ConsumerGroup {
                     metadata: metadata_from_classic(member, subscription),
                     current: CurrentAssignment::default(),
                     has_unconfirmed_change: false,
+                    is_reloaded: false,
                 },
             );
 

@@ -131,6 +131,7 @@ impl<P: Protocol> ReconciledGroup<P> {
             metadata: MemberMetadata::default(),
             current: CurrentAssignment::default(),
             has_unconfirmed_change: false,
+            is_reloaded: false,
         })
     }
 

@@ -13,9 +13,10 @@ pub struct Member<K = Uuid> {
     pub id: Name,
     pub metadata: MemberMetadata,
     pub current: CurrentAssignment<K>,
-    /// Whether the member has yet to confirm a change of its assignment. This is not stored, so a
-    /// new coordinator repeats the assignment only for a full heartbeat, as Kafka's does.
+    /// Whether the member has yet to confirm a change of its assignment. This is not stored.
     pub has_unconfirmed_change: bool,
+    /// Whether the member was loaded from the log, and has sent no ConsumerGroupHeartbeat since.
+    pub is_reloaded: bool,
 }
 
 /// The metadata that a member reports about itself. Each field is kept until the member changes it.

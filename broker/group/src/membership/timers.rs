@@ -12,6 +12,10 @@ pub const WAITING_HEARTBEAT_INTERVAL_MS: u32 = 500;
 impl<P: Protocol> ReconciledGroup<P> {
     /// Starts the session and revocation timers after the log has been replayed.
     pub fn resume(&mut self, ctx: &mut StepContext<'_>) {
+        for member in self.members.values_mut() {
+            member.is_reloaded = true;
+        }
+
         let ids: Vec<Name> = self.members.keys().cloned().collect();
         for id in &ids {
             self.reset_session_timer(ctx, id);

@@ -44,6 +44,7 @@ impl<P: Protocol> ReconciledGroup<P> {
             metadata,
             current: CurrentAssignment::default(),
             has_unconfirmed_change: false,
+            is_reloaded: false,
         };
         ctx.effects
             .records

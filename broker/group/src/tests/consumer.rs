@@ -249,6 +249,17 @@ fn changed_assignment_is_repeated_until_the_member_confirms_it() {
 }
 
 #[test]
+fn new_coordinator_repeats_the_assignment_once() {
+    let mut harness = Harness::new();
+    harness.run("topics t=2");
+    harness.run("beat g a 0 topics=t");
+    harness.run("reload");
+
+    assert!(harness.run("beat g a 2").contains("assigned [t/0,1]"));
+    assert!(!harness.run("beat g a 2").contains("assigned [t/"));
+}
+
+#[test]
 fn member_recovers_from_a_lost_response() {
     check(
         "
