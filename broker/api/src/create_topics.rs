@@ -41,8 +41,12 @@ pub async fn handle(
 
     // The read barrier before this handler may have timed out. A new topic must not get its
     // partition count or replication factor from an outdated copy of the controller's settings.
+    // Denied topics are skipped, because the wait would reveal whether they exist.
     let needs_defaults = request.topics.iter().any(|topic| {
-        uses_defaults(topic) && ctx.broker.metadata.image().topic(&topic.name).is_none()
+        uses_defaults(topic)
+            && (ctx.may_on_cluster(Operation::Create)
+                || ctx.may(Operation::Create, ResourceType::Topic, &topic.name))
+            && ctx.broker.metadata.image().topic(&topic.name).is_none()
     });
     if needs_defaults && let Err(error) = ctx.refresh_controller_settings(deadline).await {
         return reject_all(&request, &error);

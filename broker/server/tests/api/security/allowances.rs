@@ -2,7 +2,7 @@
 
 use super::{connect_as, start};
 use crate::harness::{
-    Broker, Client, batch, batch_with, error, fetch_request, name, produce_request,
+    Broker, Client, batch, batch_with, error, fetch_request, name, new_topic, produce_request,
 };
 use crate::quotas;
 use crate::transactions::eventually;
@@ -13,8 +13,8 @@ use millrace_wire::messages::delete_records_request::DeleteRecordsTopic;
 use millrace_wire::messages::describe_producers_request::TopicRequest;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
 use millrace_wire::messages::{
-    DeleteRecordsRequest, DescribeAclsRequest, DescribeProducersRequest, FetchRequest,
-    MetadataRequest,
+    CreateTopicsRequest, DeleteRecordsRequest, DescribeAclsRequest, DescribeProducersRequest,
+    FetchRequest, MetadataRequest,
 };
 use millrace_wire::{BatchSettings, ErrorCode};
 use std::time::{Duration, Instant};
@@ -354,6 +354,27 @@ async fn metadata_barrier_waits_for_the_callers_allowance() {
     let started = Instant::now();
     bob.call(3, &DescribeAclsRequest::default()).await;
     assert!(started.elapsed() >= Duration::from_secs(2));
+}
+
+#[tokio::test]
+async fn stalled_metadata_barrier_does_not_reveal_whether_a_denied_topic_exists() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("existing", 1, &[]).await;
+    let barriers = &broker.server.broker.metadata_barriers;
+    let _allowance = barriers
+        .try_reserve(&Holder::tenant("User:bob"), 56)
+        .unwrap();
+
+    let mut bob = connect_as(&broker, "bob").await;
+    for topic in ["existing", "missing"] {
+        let request = CreateTopicsRequest::default()
+            .with_topics(vec![new_topic(topic, -1, -1, &[])])
+            .with_timeout_ms(100);
+        let response = bob.call(7, &request).await;
+        let code = error(response.topics[0].error_code);
+        assert_eq!(code, ErrorCode::TopicAuthorizationFailed, "{topic}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
