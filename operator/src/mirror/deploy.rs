@@ -4,6 +4,7 @@
 //! change of the patterns or of the image promotes no further topic.
 
 use super::objects::{self, MirrorObjects, PROMOTE};
+use super::target::TopicPatterns;
 use crate::api::mirror::{Promotion, PromotionResult};
 use crate::api::{KafkaMirror, KafkaMirrorStatus};
 use crate::dependent::Outcome;
@@ -23,6 +24,7 @@ pub async fn deploy(
     context: &WorkloadContext,
     workload: &Workload,
     mirror: &KafkaMirror,
+    patterns: &TopicPatterns,
     default_image: &str,
     status: &mut KafkaMirrorStatus,
 ) -> Result<PodOutcomes, Interruption> {
@@ -63,8 +65,16 @@ pub async fn deploy(
             .job_statuses(workload, PROMOTE, &revision)
             .await?
             .pop();
+        let names = request.topics.as_deref().unwrap_or_default();
         if job.is_some() {
             kinds.retain(|kind| !matches!(kind, Kind::Job));
+        } else if let Some(name) = patterns.find_unselected(names) {
+            // The Job would promote this topic, which may belong to another KafkaMirror.
+            let error = format!("spec.promote.topics: the mirror's patterns do not select {name}");
+            status.promotion = Some(PromotionResult {
+                request: request.clone(),
+                error: Some(cut(&error, MAX_MESSAGE_BYTES)),
+            });
         } else {
             manifests.push(builder.promotion_job(request));
         }

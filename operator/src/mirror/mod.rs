@@ -111,7 +111,8 @@ impl MirrorReconciler {
         context.check(mirror, &workload, &MIRRORS, &self.validation)?;
         let patterns = TopicPatterns::compile(&mirror.spec)?;
 
-        let pods = deploy::deploy(context, &workload, mirror, &self.default_image, status).await?;
+        let image = &self.default_image;
+        let pods = deploy::deploy(context, &workload, mirror, &patterns, image, status).await?;
         let (topics, current) = match target::read_topics(context, mirror, patterns).await {
             Ok(topics) => {
                 let outcome = progress::unknown_topics(&mirror.spec, &topics)

@@ -36,6 +36,14 @@ impl TopicPatterns {
         })
     }
 
+    /// Returns the first name that the patterns do not select, or that takes too long to match.
+    pub fn find_unselected<'a>(&self, names: &'a [String]) -> Option<&'a String> {
+        let budget = WorkBudget::new(MATCH_STEPS);
+        names
+            .iter()
+            .find(|name| !self.matches(name, &budget).unwrap_or(false))
+    }
+
     fn matches(&self, name: &str, budget: &WorkBudget) -> Result<bool, BudgetExhausted> {
         match &self.excluded {
             Some(excluded) if excluded.matches(name, budget)? => Ok(false),

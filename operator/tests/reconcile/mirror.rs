@@ -151,6 +151,18 @@ async fn job_without_a_pod_is_not_replaced_and_reports_its_failure() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn promotion_of_a_topic_outside_the_patterns_starts_no_job() {
+    let harness = with_cluster().await;
+    harness.create_dependent(MIRROR, spec());
+    let request = json!({ "topics": ["orders", "payments"], "force": true });
+    harness.patch_spec(MIRROR, json!({ "topics": "orders", "promote": request }));
+
+    let message = harness.wait_for_reason(MIRROR, "PromotionFailed").await;
+    assert!(message.contains("do not select payments"), "{message}");
+    assert_eq!(harness.list("jobs"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn misspelled_topic_of_a_promotion_is_named() {
     let harness = with_mirror_topic().await;
     harness.create_dependent(MIRROR, spec());
