@@ -392,6 +392,24 @@ def test_group_whose_backup_is_older_than_the_log_start_continues_there(start_ti
     assert committed(cluster, "slow-group", "orders") == 4
 
 
+def test_open_transaction_does_not_delay_the_backup_of_other_groups(start_tiered, bucket):
+    original = start_tiered({"offsets.topic.num.partitions": 1})
+    Partition.create(original, "orders").write_objects(1)
+
+    settings = {"transactional.id": "open", "transaction.timeout.ms": 600_000}
+    producer = Producer(original.client_config() | settings)
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    with open_consumer(original, "pending-group") as consumer:
+        group = consumer.consumer_group_metadata()
+    producer.send_offsets_to_transaction([TopicPartition("orders", 0, 1)], group, TIMEOUT_S)
+
+    commit(original, "other-group", "orders", 2)
+    wait_for_backup(bucket, b"other-group", "/topics/")
+    original.close()
+    assert not any(b"pending-group" in data for data in contents(bucket, original).values())
+
+
 def test_corrupt_backup_of_the_schemas_is_replaced_by_the_previous_one(start_tiered, bucket):
     original = start_tiered()
     create_topic(original, "_schemas", config={"cleanup.policy": "compact"})

@@ -180,8 +180,6 @@ def write_tiered(cluster, topic):
     partition.write_objects(3)
     yield records_query(topic)
 
-    # An open transaction delays the backup of its partition of the offsets topic. This name hashes
-    # to another partition.
     group = f"{topic}-readers"
     commit(cluster, group, topic, 5)
     wait_for_backup(bucket_of(cluster), group.encode(), "/topics/")

@@ -31,7 +31,16 @@ impl Pass {
         // Offsets change all the time. A schema changes rarely, and records are useless without it.
         let interval_ms = storage.config.remote_storage_backup_interval_ms;
         let interval = Duration::from_millis(if is_offsets { interval_ms } else { 0 });
-        let end = self.positions()?.last_stable;
+
+        // Offsets come from the coordinator, which leaves out those of open transactions. One
+        // group's open transaction therefore need not delay the backup of the other groups.
+        let positions = self.positions()?;
+        let end = if is_offsets {
+            positions.high_watermark
+        } else {
+            positions.last_stable
+        };
+
         let last = self.state.lock().backed_up;
         let is_recent = last.is_some_and(|(offset, at)| offset == end || at.elapsed() < interval);
         if end == Offset(0) || is_recent || !self.can_upload() {
