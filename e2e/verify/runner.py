@@ -79,7 +79,8 @@ class Runner:
         is_long = self._length == "long"
         if suite.tests:
             command = [sys.executable, "-m", "pytest", "--verbose", "--color=no", "--durations=10"]
-            command += [f"--basetemp={scratch}", *suite.options.split(), *suite.tests]
+            command += [f"--basetemp={scratch}", f"--junitxml={log_path.with_suffix('.xml')}"]
+            command += [*suite.options.split(), *suite.tests]
         else:
             command = ["bash", "-ec", (is_long and suite.long_command) or suite.command]
         with log_path.open("w") as log:

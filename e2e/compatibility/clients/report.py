@@ -1,4 +1,4 @@
-"""Writes the table of docs/reference/clients.md from pytest's JUnit report. That page has the commands.
+"""Writes the table of docs/reference/clients.md from JUnit reports. That page has the commands.
 
 The table has a row for each value of the property "client", which the tests' fixtures record.
 """
@@ -13,9 +13,9 @@ PAGE = REPOSITORY / "docs" / "reference" / "clients.md"
 MARKER = "<!-- e2e/compatibility/clients/report.py writes the rest of this page. -->"
 
 
-def table(report):
+def table(cases):
     passed, gaps = Counter(), defaultdict(list)
-    for case in report.iter("testcase"):
+    for case in cases:
         if case.find("failure") is not None or case.find("error") is not None:
             sys.exit(f"{PAGE} is unchanged, because {case.get('name')} failed")
         client = case.find("properties/property[@name='client']")
@@ -34,4 +34,5 @@ def table(report):
 
 if __name__ == "__main__":
     introduction, _ = PAGE.read_text().split(MARKER)
-    PAGE.write_text("\n".join([introduction + MARKER, *table(ElementTree.parse(sys.argv[1])), ""]))
+    cases = [case for path in sys.argv[1:] for case in ElementTree.parse(path).iter("testcase")]
+    PAGE.write_text("\n".join([introduction + MARKER, *table(cases), ""]))
