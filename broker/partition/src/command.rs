@@ -1,13 +1,13 @@
 //! The commands that a partition accepts, their results, and their errors.
 
 use super::batch_effect::BatchEffect;
-use super::mirror::{MirrorCommand, MirrorRejection};
+use super::mirror::{MirrorChange, MirrorCommand, MirrorRejection};
 use super::producer::ProducerRejection;
 use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
 use millrace_common::ids::Offset;
 use millrace_limits::Holder;
-use millrace_share::{ShareCommand, ShareRejection};
+use millrace_share::{ShareChange, ShareCommand, ShareRejection};
 use millrace_tiered::Manifest;
 use millrace_wire::buffer::PooledBuffer;
 use millrace_wire::features::MillraceVersion;
@@ -34,10 +34,24 @@ impl Command {
                 | AppendOrigin::Coordinator { .. }
                 | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base.level(),
             },
+            Command::Share(share) => match share.change {
+                ShareChange::Initialize { .. }
+                | ShareChange::Update { .. }
+                | ShareChange::Delete => MillraceVersion::Base.level(),
+            },
+            Command::Mirror(MirrorCommand::Change { change, .. }) => match change {
+                MirrorChange::Follow { .. }
+                | MirrorChange::Reverse { .. }
+                | MirrorChange::Stop { .. }
+                | MirrorChange::Promote { .. } => MillraceVersion::Base.level(),
+            },
             Command::SetLogStart(_)
-            | Command::Tiered(_)
-            | Command::Share(_)
-            | Command::Mirror(_) => MillraceVersion::Base.level(),
+            | Command::Mirror(MirrorCommand::Append(_))
+            | Command::Tiered(
+                TieredCommand::SetLocalStart(_)
+                | TieredCommand::SetManifest(_)
+                | TieredCommand::Restore(_),
+            ) => MillraceVersion::Base.level(),
         }
     }
 }
