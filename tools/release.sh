@@ -3,7 +3,8 @@
 #
 # Builds and publishes a release. Files go to target/artifacts, or to OUT. See docs/contributing/releases.md.
 #
-#   check [TAG]  checks that the chart, the Dockerfile and TAG match the version in Cargo.toml
+#   check [TAG]  checks that the chart, the Dockerfile and TAG match the version in Cargo.toml;
+#                TAG also needs a dated changelog and, unless it is a pre-release, golden data
 #   build        builds the images, their SBOMs, the tarballs and the .deb for this machine's
 #                architecture, from source or from the binaries in PROGRAMS
 #   push         pushes this architecture's images
@@ -29,9 +30,17 @@ expect() { # description actual expected
     [[ $2 == "$3" ]] || fail "$1 is '$2', but must be '$3'"
 }
 
+check_tag() { # tag
+    expect "the tag" "$1" "v$version"
+    grep -qx "## $version - [0-9]\{4\}-[0-9][0-9]-[0-9][0-9]" CHANGELOG.md ||
+        fail "CHANGELOG.md lacks the heading '## $version - YYYY-MM-DD'"
+    [[ $version == *-* || -s e2e/broker/upgrade/golden/$version/data.tar.xz ]] ||
+        fail "$version has no golden data: run tools/golden-data.sh"
+}
+
 check() { # [tag]
     local chart=charts/millrace/Chart.yaml rust
-    (($# == 0)) || expect "the tag" "$1" "v$version"
+    (($# == 0)) || check_tag "$1"
     expect "version in $chart" "$(sed -n 's/^version: //p' $chart)" "$version"
     expect "appVersion in $chart" "$(sed -n 's/^appVersion: //p' $chart)" "$version"
     expect "VERSION in Dockerfile" "$(sed -n 's/^ARG VERSION=//p' Dockerfile)" "$version"

@@ -27,7 +27,7 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - name: Check that the tag matches the version
+      - name: Check the tag's version, changelog and golden data
         if: github.ref_type == 'tag'
         run: tools/release.sh check "$GITHUB_REF_NAME"
       - uses: ./.github/actions/prepare
