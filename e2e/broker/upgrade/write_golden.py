@@ -5,6 +5,7 @@ Each `write_*` generator creates one kind of state, and yields the queries that 
 
 import json
 import re
+import shutil
 import socket
 import sys
 import tarfile
@@ -281,7 +282,10 @@ def archive(directory, path):
         if member.isfile():
             content = (directory / member.name).read_bytes()
             assert bytes(directory.parent) not in content, f"{member.name} contains a local path"
-        return member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+
+        member.uid = member.gid = 0
+        member.uname = member.gname = ""
+        return member
 
     with tarfile.open(path, "w:xz", preset=2) as tar:
         for name in ("data", "bucket", "metadata.backup"):
@@ -302,9 +306,12 @@ def main(output, scratch):
     for entry in expected:
         assert_no_error(entry)
 
-    output.mkdir(parents=True)
-    archive(cluster.node.directory, output / "data.tar.xz")
-    (output / "expected.jsonl").write_text("".join(json.dumps(entry) + "\n" for entry in expected))
+    # A partial directory would break the tests and prevent a retry.
+    staged = scratch / "staged"
+    staged.mkdir()
+    archive(cluster.node.directory, staged / "data.tar.xz")
+    (staged / "expected.jsonl").write_text("".join(json.dumps(entry) + "\n" for entry in expected))
+    shutil.move(staged, output)
 
 
 if __name__ == "__main__":
