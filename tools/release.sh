@@ -62,6 +62,8 @@ build() {
         if [[ $(realpath "$PROGRAMS") == */debug || $(ldd "$PROGRAMS/millrace") == *librocksdb* ]]; then
             fail "$PROGRAMS has a quick build, which is only for tests: use make build-dist"
         fi
+        [[ $(ldd "$PROGRAMS/millrace") == *libgssapi* ]] ||
+            fail "$PROGRAMS has a build without Kerberos: use make build-dist KERBEROS=1"
         tools/image-root.sh
         for name in streams connect-jvm; do tools/jvm-image-root.sh "$name"; done
     fi
