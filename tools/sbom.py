@@ -28,7 +28,11 @@ LICENSE_FILE = re.compile(r"licen[sc]e|copying|notice|copyright$", re.IGNORECASE
 # contain GPL texts, for programs that are not linked or as an alternative that we do not choose.
 BUNDLED = {
     "libmimalloc-sys": ("mimalloc", "MIT", "c_src/mimalloc/*/LICENSE"),
-    "librocksdb-sys": ("rocksdb", "Apache-2.0 AND BSD-3-Clause", "rocksdb/LICENSE.*"),
+    "librocksdb-sys": (
+        "rocksdb",
+        "Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause",
+        "rocksdb/LICENSE.*",
+    ),
     "lz4-sys": ("lz4", "BSD-2-Clause", "liblz4/lib/LICENSE"),
     "zstd-sys": ("zstd", "BSD-3-Clause", "zstd/LICENSE"),
 }
@@ -120,6 +124,10 @@ def crate_components(crate, standard_texts):
         texts = [read(file) for file in sorted(directory.glob(pattern))]
         if not texts:
             sys.exit(f"sbom: {directory} has no {pattern}: correct BUNDLED in tools/sbom.py")
+        if name == "rocksdb":
+            # RocksDB's copy of xxHash has its license only in a comment.
+            header = read(directory / "rocksdb/util/xxhash.h")
+            texts.append(re.search(r"(?s)/\*\n \* xxHash - .*?\*/", header)[0])
         yield Component("generic", name, bundled_version(crate, directory), expression, texts)
 
 

@@ -18,5 +18,6 @@ def test_every_kind_of_component_is_listed_with_its_license(dev_image):
 
     licenses = document(dev_image, "THIRD-PARTY-LICENSES.txt")
     assert "GNU GENERAL PUBLIC LICENSE" in licenses
+    assert "xxHash" in licenses
     for component in components:
         assert f"\n{component['name']} {component['version']}\n" in licenses
