@@ -6,6 +6,8 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  # A manual run also builds the release, but publishes nothing.
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -43,7 +45,7 @@ jobs:
 
   # Builds without caches, so that a release depends only on the tagged source.
   build:
-    if: github.ref_type == 'tag'
+    if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
     needs: [test, kubernetes]
     strategy:
       matrix:
@@ -57,6 +59,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      - name: Free disk space
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
       # The licenses for the tarballs and the .deb are collected on the runner.
       - uses: actions/setup-node@v6
         with:
@@ -70,6 +74,7 @@ jobs:
           docker run --rm --volume "$PWD/target/artifacts:/artifacts:ro" debian:12 sh -ec \
             'apt-get update; apt-get install --yes /artifacts/*.deb; millrace --version'
       - name: Push the images
+        if: github.event_name == 'push'
         env:
           LOGIN: ${{ secrets.REGISTRY_USERNAME || github.actor }}
           PASSWORD: >-
@@ -87,6 +92,7 @@ jobs:
           retention-days: 7
 
   publish:
+    if: github.event_name == 'push'
     needs: build
     runs-on: ubuntu-24.04
     timeout-minutes: 30
