@@ -3,6 +3,7 @@
 #
 # Packages the binaries in PROGRAMS, by default in both formats. The binaries must run on this
 # machine. Files go to target/artifacts, or to OUT. COMPRESSION is a gzip level from 1 to 9.
+# MAINTAINER is the "Name <address>" in the .deb, by default the local user.
 # See docs/operations/packages.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,6 +12,7 @@ umask 022
 programs=${PROGRAMS:-${CARGO_TARGET_DIR:-target}/dist}
 out=${OUT:-target/artifacts}
 compression=${COMPRESSION:-9}
+maintainer=${MAINTAINER:-"$(id -un) <$(id -un)@localhost>"}
 version=$(tools/version.sh)
 architecture=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 # With the commit's time on every file, the same inputs give the same packages.
@@ -88,7 +90,7 @@ build_deb() {
     local root=$scratch/debian/tmp file=$out/millrace_${version}_$architecture.deb
     tools/deps.sh dpkg
     install -D -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}
-    cp packaging/debian/control "$scratch/debian"
+    sed "/^Source:/a Maintainer: $maintainer" packaging/debian/control >"$scratch/debian/control"
     # A tilde sorts a pre-release before its release. The file name keeps the hyphen, because
     # GitHub renames assets that contain a tilde.
     cat >"$scratch/debian/changelog" <<END
@@ -96,7 +98,7 @@ millrace (${version/-/\~}-1) unstable; urgency=medium
 
   * Millrace $version. See changelog.gz.
 
- -- $(sed -n 's/^Maintainer: //p' packaging/debian/control)  $(date -uRd "@$SOURCE_DATE_EPOCH")
+ -- $maintainer  $(date -uRd "@$SOURCE_DATE_EPOCH")
 END
     install_deb_files "$root"
     (

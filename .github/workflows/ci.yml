@@ -68,6 +68,10 @@ jobs:
           package-manager-cache: false
       - run: make deps console
       - run: tools/release.sh build
+        env:
+          MAINTAINER: >-
+            ${{ vars.MAINTAINER || format('{0} <{1}+{0}@users.noreply.github.com>',
+            github.repository_owner, github.repository_owner_id) }}
       # The dependencies are computed on the runner, whose libraries are newer.
       - name: Check that the .deb installs on the oldest supported Debian
         run: |

@@ -14,6 +14,7 @@ def artifacts(tmp_path_factory):
     directory = tmp_path_factory.mktemp("artifacts")
     programs = relocated(Millrace().programs, tmp_path_factory.mktemp("programs"), directory)
     variables = [f"PROGRAMS={programs}", f"OUT={directory}", "COMPRESSION=1"]
+    variables += ["MAINTAINER=Test <test@example.com>"]
     execute("env", *variables, REPOSITORY / "tools" / "packages.sh")
     return directory
 

@@ -54,6 +54,7 @@ def test_installation_is_complete_and_starts_nothing(machine):
     machine.run(INSTALL)
     assert machine.run("dpkg --verify millrace") == ""
     assert "libstdc++6 (>=" in machine.run("dpkg-deb --field millrace_*.deb Depends")
+    assert "Test <test@example.com>" in machine.run("dpkg-deb --field millrace_*.deb Maintainer")
     assert machine.run("systemd-analyze verify millrace.service 2>&1") == ""
     # The threshold is an exposure of 2 out of 10.
     machine.run("systemd-analyze security --offline=yes --threshold=20 millrace.service")
