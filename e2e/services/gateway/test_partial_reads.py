@@ -193,6 +193,37 @@ def test_cursor_past_the_end_is_an_error(rest, cluster, topic):
         response.assert_error(400, 40002, "ends at 3")
 
 
+def recreate(cluster, topic):
+    admin = AdminClient(cluster.client_config())
+    admin.delete_topics([topic])[topic].result(TIMEOUT_S)
+    create_topic(cluster, topic, partitions=2)
+
+
+def test_cursor_of_a_recreated_topic_is_an_error(rest, cluster, topic):
+    write(cluster, topic, list("abc"))
+    path = f"/api/topics/{topic}"
+    page = rest.get(f"{path}/records", from_="newest", limit=1)
+    recreate(cluster, topic)
+    write(cluster, topic, list("vwxyz"))
+
+    for query in (
+        f"records?cursor={page['cursor']}",
+        f"records?from=newest&before={page['page_start']}",
+        f"tail?cursor={page['page_end']}",
+    ):
+        rest.request("GET", f"{path}/{query}").assert_error(400, 40002, "created again")
+    assert values(rest.get(f"{path}/records", cursor="0:3")["records"]) == ["y", "z"]
+
+
+def test_tail_fails_if_its_topic_is_recreated(rest, cluster, topic):
+    # The tail stays at offset 0, which is in range in the new topic too.
+    with rest.events(f"/api/topics/{topic}/tail") as events:
+        recreate(cluster, topic)
+        deadline = time.monotonic() + 2 * RESPONSE_TIMEOUT_S
+        last = next(each for each in events if each.name == "error" or time.monotonic() > deadline)
+    assert last.name == "error" and "created again" in last.data["message"]
+
+
 def test_filter_returns_an_undecodable_record_with_an_error(rest, cluster, topic):
     write(cluster, topic, ['{"n":2}', b"\0\x7f\0\0\0\x02"])
     [found] = rest.get(f"/api/topics/{topic}/records", filter="value.n == 1")["records"]

@@ -3,9 +3,9 @@
 //! [`Scan::open`] fixes a range of offsets in each partition, and assigns them to a consumer. Each
 //! [`Scan::step`] polls once and returns the matching records, until the ranges or a limit are
 //! exhausted. With `from=newest`, the matches are held back until the end, because a later record
-//! may displace them. The *cursor* lists the next offset of each partition, as in `0:15,1:7`. A
-//! client passes it back to continue, so the gateway keeps no state between requests. A scan
-//! leaves out the partitions that are unavailable, and names them in its [`Progress`].
+//! may displace them. The *cursor* lists the next offset of each partition, as in `0:15,1:7`, and
+//! the topic ID. A client passes it back to continue, so the gateway keeps no state between
+//! requests. A scan leaves out the unavailable partitions, and names them in its [`Progress`].
 //!
 //! **Invariant:** the cursor is just after the last scanned record of each partition, so a scan
 //! that continues from it neither skips nor repeats a record, and fails at a deleted one. A cursor
@@ -17,15 +17,17 @@ use super::filter::Filter;
 use super::newest::NewestMatches;
 use super::offsets::{ask_any_broker, look_up};
 use super::select::Selection;
-use super::start::{Origin, ScanQuery, Start, format_cursor};
+use super::start::{Origin, ScanQuery, Start, check_topic_id, format_cursor, with_topic_id};
 use super::{Encoding, RecordView, consumer_config, find_topic};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use millrace_client::consumer::{Consumer, ConsumerRecord, Isolation, OffsetReset, StartPosition};
+use millrace_client::uuid::Uuid;
 use millrace_client::{Client, TopicPartition};
 use millrace_limits::{Reservation, WorkBudget};
 use schemars::JsonSchema;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -121,6 +123,7 @@ pub struct Scan {
     /// The number of matches, including those that newer ones have displaced.
     seen_matches: usize,
     topic: String,
+    topic_id: Uuid,
     isolation: Isolation,
     coverage: Coverage,
     follows_new_partitions: bool,
@@ -181,7 +184,7 @@ impl Scan {
             Origin::Earliest
         };
         let mut starts = query.starts(&topic, origin)?;
-        let ends = query.ends(&starts)?;
+        let ends = query.ends(&topic, &starts)?;
         let isolation = query.isolation();
         let requests = (starts.iter())
             .map(|(tp, start)| {
@@ -216,6 +219,7 @@ impl Scan {
 
         Ok(Scan {
             topic: topic.name,
+            topic_id: topic.id,
             isolation,
             coverage,
             follows_new_partitions: is_tail && query.partition.is_none(),
@@ -256,7 +260,7 @@ impl Scan {
             unavailable_partitions: self.coverage.unavailable.iter().copied().collect(),
             open_transactions: self.coverage.open_transactions.values().cloned().collect(),
             cursor: if can_continue {
-                self.coverage.cursor()
+                with_topic_id(&self.coverage.cursor(), self.topic_id)
             } else {
                 String::new()
             },
@@ -265,10 +269,14 @@ impl Scan {
 
         if self.newest.is_none() && self.kind != ScanKind::Tail {
             let has_older = self.coverage.has_older_offsets();
-            progress.page_start = has_older.then(|| format_cursor(&self.coverage.origin));
+            progress.page_start = has_older.then(|| self.cursor_at(&self.coverage.origin));
             progress.page_end = Some(progress.cursor.clone());
         }
         progress
+    }
+
+    fn cursor_at(&self, positions: &BTreeMap<i32, Start>) -> String {
+        with_topic_id(&format_cursor(positions), self.topic_id)
     }
 
     /// Notes the cursors on both sides of `matches`, the result of `from=newest`.
@@ -282,8 +290,8 @@ impl Scan {
         }
 
         let has_older = self.seen_matches > matches.len() || self.coverage.has_older_offsets();
-        self.progress.page_start = has_older.then(|| format_cursor(&start));
-        self.progress.page_end = Some(format_cursor(&self.coverage.origin));
+        self.progress.page_start = has_older.then(|| self.cursor_at(&start));
+        self.progress.page_end = Some(self.cursor_at(&self.coverage.origin));
     }
 
     /// Takes the reservation for the matches of the last step, to keep until they are sent.
@@ -328,6 +336,12 @@ impl Scan {
         }
         self.advance();
         self.probe().await;
+
+        // The consumer fetches by name, so only the metadata of a probe reveals a recreated topic.
+        if let Some(topic) = self.caller.kafka().metadata().topics.get(&self.topic) {
+            check_topic_id(topic, self.topic_id)?;
+        }
+
         if let Some(newest) = &self.newest {
             self.coverage
                 .end_lookbacks(|partition| newest.has_dropped(partition));

@@ -7,6 +7,7 @@
 use super::{Encoding, find_partition};
 use crate::error::{ApiError, Result};
 use millrace_client::consumer::Isolation;
+use millrace_client::uuid::{self, Uuid};
 use millrace_client::{Topic, TopicPartition};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -14,6 +15,9 @@ use std::collections::BTreeMap;
 
 const DEFAULT_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 10_000;
+
+/// Separates the positions in a cursor from the topic ID, which a client may leave out.
+const TOPIC_ID_SEPARATOR: &str = ",id:";
 
 /// The query parameters of a read, search or tail.
 #[derive(Deserialize, JsonSchema)]
@@ -158,7 +162,7 @@ impl ScanQuery {
         let cursor = self
             .cursor
             .as_deref()
-            .map(|text| parse_cursor("cursor", text))
+            .map(|text| parse_cursor("cursor", text, topic))
             .transpose()?;
         for &id in cursor.iter().flat_map(BTreeMap::keys) {
             find_partition(topic, id)?;
@@ -197,12 +201,13 @@ impl ScanQuery {
     /// Returns the end of each partition in `starts`, or nothing without the parameter `before`.
     pub(super) fn ends(
         &self,
+        topic: &Topic,
         starts: &BTreeMap<TopicPartition, Start>,
     ) -> Result<BTreeMap<TopicPartition, Start>> {
         let Some(before) = &self.before else {
             return Ok(BTreeMap::new());
         };
-        let cursor = parse_cursor("before", before)?;
+        let cursor = parse_cursor("before", before, topic)?;
 
         let ends = starts.iter().map(|(tp, start)| {
             // A partition that the cursor lacks was created later.
@@ -230,12 +235,39 @@ pub(super) fn format_cursor(starts: &BTreeMap<i32, Start>) -> String {
     Vec::from_iter(items).join(",")
 }
 
-fn parse_cursor(parameter: &str, text: &str) -> Result<BTreeMap<i32, Start>> {
+/// Ties a cursor to one topic, so that a new topic of the same name rejects it.
+pub(super) fn with_topic_id(cursor: &str, topic_id: Uuid) -> String {
+    format!("{cursor}{TOPIC_ID_SEPARATOR}{}", uuid::to_text(topic_id))
+}
+
+/// Fails if `topic` has replaced the topic in which a scan began.
+pub(super) fn check_topic_id(topic: &Topic, expected: Uuid) -> Result<()> {
+    if topic.id == expected {
+        return Ok(());
+    }
+    Err(ApiError::RejectedByKafka(format!(
+        "topic {} was deleted and created again, or the cursor belongs to another topic; start \
+         again without the cursor",
+        topic.name
+    )))
+}
+
+fn parse_cursor(parameter: &str, text: &str, topic: &Topic) -> Result<BTreeMap<i32, Start>> {
     if text.is_empty() {
         let problem = "is empty; an incomplete read with from=newest cannot be continued";
         return Err(ApiError::invalid(parameter, problem));
     }
-    let items = text.split(',').map(|item| {
+
+    let error = || ApiError::invalid(parameter, "expected the cursor of an earlier response");
+    let positions = match text.split_once(TOPIC_ID_SEPARATOR) {
+        Some((positions, topic_id)) => {
+            check_topic_id(topic, uuid::parse(topic_id).map_err(|_| error())?)?;
+            positions
+        }
+        None => text,
+    };
+
+    let items = positions.split(',').map(|item| {
         let (id, position) = item.split_once(':')?;
         let start = match position.strip_prefix('@') {
             // ListOffsets gives negative times other meanings.
@@ -247,7 +279,6 @@ fn parse_cursor(parameter: &str, text: &str) -> Result<BTreeMap<i32, Start>> {
         };
         Some((id.parse().ok()?, start))
     });
-    let error = || ApiError::invalid(parameter, "expected the cursor of an earlier response");
     items.collect::<Option<_>>().ok_or_else(error)
 }
 
