@@ -44,6 +44,22 @@ def test_running_group_fails_if_unread_records_are_deleted(ctl, cluster, topic):
     assert committed(cluster, topic, topic) in (1, 2)
 
 
+def test_group_skips_nothing_in_a_recreated_topic(ctl, cluster, topic):
+    write(cluster, topic, ["old"])
+    consume = f"consume {topic} --group {topic} --values"
+    with ctl.terminal(consume) as terminal:
+        terminal.expect("^old$")
+        terminal.process.send_signal(signal.SIGSTOP)
+        ctl.run(f"topic delete {topic} --yes")
+        create_topic(cluster, topic)
+        write(cluster, topic, list("abc"))
+        terminal.process.send_signal(signal.SIGCONT)
+        assert terminal.wait_for_exit() == 1
+
+    assert committed(cluster, topic, topic) == 0
+    assert ctl.run(f"{consume} --count 3").stdout == "a\nb\nc\n"
+
+
 def test_internal_topics_are_protected(ctl, cluster, topic, registry):
     commit(cluster, topic, topic, 0)
     for command in ("delete __consumer_offsets", "trim _schemas --before end"):

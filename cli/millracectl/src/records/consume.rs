@@ -31,6 +31,8 @@ use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the last commit waits for the IDs of the topics.
+const TOPIC_ID_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_WAIT: Duration = Duration::from_millis(200);
 /// How often to look for new partitions and for an outage.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -128,9 +130,9 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
         .read(&mut printer, options.count, is_endless, shutdown)
         .await;
     watchdog.abort();
-    let closed = reader.source.close().await;
+    let closed = reader.close().await;
     result?;
-    closed.map_err(|error| anyhow!("cannot commit the offsets: {error}"))?;
+    closed.map_err(|error| anyhow!("cannot commit the offsets: {error:#}"))?;
     ensure!(
         printer.undecoded == 0,
         "{} keys or values could not be decoded",
@@ -402,6 +404,39 @@ impl Reader {
                 add_partitions(&mut self.source, &added, &Offsets::new());
                 *known = topic;
             }
+        }
+        Ok(())
+    }
+
+    /// Commits the group's offsets and leaves it. Commits nothing if a topic is gone, because a
+    /// retry could reach a new topic of the same name.
+    async fn close(self) -> Result<()> {
+        let RecordSource::Member(mut member) = self.source else {
+            return Ok(());
+        };
+
+        let deadline = tokio::time::Instant::now() + TOPIC_ID_TIMEOUT;
+        let mut recreated = BTreeSet::new();
+        for known in &self.topics {
+            let lookup = topic::find(&self.kafka, &known.name);
+            if let Ok(found) = tokio::time::timeout_at(deadline, lookup).await
+                && found?.id != known.id
+            {
+                recreated.insert(known.name.as_str());
+            }
+        }
+
+        // An auto-commit may have stored an old offset for the new topic already, so overwrite it.
+        let assignment = Vec::from_iter(member.assignment().cloned());
+        for tp in &assignment {
+            if recreated.contains(&*tp.topic) {
+                member.seek(tp, 0);
+            }
+        }
+        member.close().await?;
+
+        if let Some(name) = recreated.first() {
+            bail!("topic {name} was deleted and created again");
         }
         Ok(())
     }
