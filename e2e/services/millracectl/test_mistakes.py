@@ -60,6 +60,19 @@ def test_group_skips_nothing_in_a_recreated_topic(ctl, cluster, topic):
     assert ctl.run(f"{consume} --count 3").stdout == "a\nb\nc\n"
 
 
+def test_group_commits_its_other_topics_and_leaves_if_a_topic_is_deleted(ctl, cluster, topic):
+    deleted = f"{topic}-deleted"
+    create_topic(cluster, deleted)
+    write(cluster, topic, ["kept"])
+    with ctl.terminal(f"consume {topic} {deleted} --group {topic} --values") as terminal:
+        terminal.expect("^kept$")
+        ctl.run(f"topic delete {deleted} --yes")
+        assert terminal.wait_for_exit() == 1
+
+    assert committed(cluster, topic, topic) == 1
+    assert "Empty" in ctl.run(f"group describe {topic}").stdout
+
+
 def test_internal_topics_are_protected(ctl, cluster, topic, registry):
     commit(cluster, topic, topic, 0)
     for command in ("delete __consumer_offsets", "trim _schemas --before end"):

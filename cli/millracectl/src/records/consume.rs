@@ -408,37 +408,35 @@ impl Reader {
         Ok(())
     }
 
-    /// Commits the group's offsets and leaves it. Commits nothing if a topic is gone, because a
-    /// retry could reach a new topic of the same name.
+    /// Commits the group's offsets and leaves it. Fails if a topic was deleted in the meantime.
     async fn close(self) -> Result<()> {
         let RecordSource::Member(mut member) = self.source else {
             return Ok(());
         };
 
         let deadline = tokio::time::Instant::now() + TOPIC_ID_TIMEOUT;
-        let mut recreated = BTreeSet::new();
-        for known in &self.topics {
-            let lookup = topic::find(&self.kafka, &known.name);
-            if let Ok(found) = tokio::time::timeout_at(deadline, lookup).await
-                && found?.id != known.id
-            {
-                recreated.insert(known.name.as_str());
-            }
-        }
-
-        // An auto-commit may have stored an old offset for the new topic already, so overwrite it.
         let assignment = Vec::from_iter(member.assignment().cloned());
-        for tp in &assignment {
-            if recreated.contains(&*tp.topic) {
-                member.seek(tp, 0);
+        let mut result = Ok(());
+        for known in &self.topics {
+            let name = &known.name;
+            let partitions = assignment.iter().filter(|tp| *tp.topic == **name);
+            match tokio::time::timeout_at(deadline, topic::find(&self.kafka, name)).await {
+                // An auto-commit may have stored an old offset for the new topic, so overwrite it.
+                Ok(Ok(found)) if found.id != known.id => {
+                    partitions.for_each(|tp| member.seek(tp, 0));
+                    result = Err(anyhow!("topic {name} was deleted and created again"));
+                }
+                // A retry of the commit could reach a new topic of the same name.
+                Ok(Err(error)) => {
+                    partitions.for_each(|tp| member.unassign(tp));
+                    result = Err(error);
+                }
+                Ok(Ok(_)) | Err(_) => {}
             }
         }
-        member.close().await?;
 
-        if let Some(name) = recreated.first() {
-            bail!("topic {name} was deleted and created again");
-        }
-        Ok(())
+        member.close().await?;
+        result
     }
 }
 

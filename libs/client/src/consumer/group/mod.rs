@@ -196,6 +196,11 @@ impl GroupConsumer {
         self.consumer.seek(partition, offset);
     }
 
+    /// Stops consuming a partition until the next rebalance, without committing its offset.
+    pub fn unassign(&mut self, partition: &TopicPartition) {
+        self.consumer.unassign(partition);
+    }
+
     /// See [`Consumer::unread`].
     pub fn unread(&mut self, records: Vec<ConsumerRecord>) {
         self.consumer.unread(records);
