@@ -23,7 +23,7 @@ FAILURE_LINES_SHOWN = 20
 # The counts in the summary lines of pytest and nextest.
 COUNT = re.compile(r"\b[1-9]\d* (?:subtests )?(?:passed|failed|errors?|skipped|xfailed)\b")
 # The line that pytest, pytest-xdist or nextest prints as soon as a test fails.
-FAILED_TEST = re.compile(r"(::.*|%\]) (FAILED|ERROR|SUBFAILED)|^ +FAIL \[")
+FAILED_TEST = re.compile(r"(::.*|%\]) (FAILED|ERROR|SUBFAILED)|^FAILED\b|^ +FAIL \[")
 
 
 class Runner:

@@ -13,9 +13,11 @@ pytestmark = [
     pytest.mark.expect_warnings(
         "would exceed the memory for groups or transactions.*User:mallory",
         r"connection closed.*127\.0\.0\.2:.*too slowly",
-        # The attacker's quota can delay its own record reads past the gateway's deadline. The
-        # victim checks each of its responses.
+        # The attacker's quota can delay its own reads, replays and health probes past the gateway's
+        # deadlines. The victim checks each of its responses.
         "a request failed: no broker has returned the topic's metadata in time",
+        "a request failed: cannot replay .* mallory-events-0 did not return its records in time",
+        "a request failed: The cluster did not answer in time",
     ),
 ]
 
