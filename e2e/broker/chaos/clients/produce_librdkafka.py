@@ -100,7 +100,11 @@ while not stopping.is_set():
         current.send()
     for session in sessions:
         session.poll(0 if current.records.pending < PENDING_LIMIT else 0.1)
-    sessions = [session for session in sessions if session is current or session.records.pending]
+    for session in sessions[:-1]:
+        if not session.records.pending:
+            sessions.remove(session)
+            # The producer's error callback refers to the session, which would keep both alive.
+            del session.producer
     journal.flush()
 deadline = time.monotonic() + max(DELIVERY_TIMEOUT_S) + REQUEST_TIMEOUT_S
 while any(session.records.pending for session in sessions) and time.monotonic() < deadline:
