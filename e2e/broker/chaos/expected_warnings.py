@@ -33,6 +33,7 @@ DISK_FULL = (
     "disk is nearly full",
     "disk is full, using reserved space",
     "No space left on device",
+    "cannot preallocate the next log segment.*the disk is full",
     # Sealing and compaction stop before they take the space that a deletion needs.
     "cannot (seal records|compact).*need more disk space",
 )
