@@ -8,9 +8,9 @@ from harness.tools import run
 
 from .container import USER, BrokerContainer, inspect
 
-# These limits detect growth. The image already misses its target (docs/roadmap.md).
-# Releases use the profile `dist`, whose binaries are half the size of the unoptimized ones.
-MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 110_000_000, 220_000_000
+# These limits detect growth. Releases use the profile `dist`, whose binaries are half the size of
+# the unoptimized ones.
+MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 100_000_000, 220_000_000
 RECORDS = sorted(str(number) for number in range(1000))
 
 
