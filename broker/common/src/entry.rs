@@ -11,9 +11,11 @@ pub enum EntryKind {
     /// `data` holds one or more Kafka record batches. They are as the client sent them, except for
     /// the base offset and leader epoch.
     Batches,
-    /// Advances the log start offset to `base_offset` (DeleteRecords, retention). Occupies no
-    /// offsets.
+    /// Advances the log start offset to `base_offset` for retention. Occupies no offsets.
     LogStart,
+    /// Like `LogStart`, for DeleteRecords. The records below `base_offset` must also be erased
+    /// without waiting for the rest of their run, even if retention has already removed them.
+    DeleteRecords,
     /// Advances the local start offset to `base_offset`. The records below it are in the bucket.
     LocalStart,
     /// `data` holds the partition's new manifest, whose objects end at `base_offset`.
@@ -87,6 +89,7 @@ impl EntryHeader {
             EntryKind::Batches | EntryKind::Mirrored(_) => true,
             EntryKind::Promote => self.offset_count > 0,
             EntryKind::LogStart
+            | EntryKind::DeleteRecords
             | EntryKind::LocalStart
             | EntryKind::Manifest
             | EntryKind::Restore
@@ -134,6 +137,7 @@ impl EntryHeader {
             EntryKind::Mirrored(_) => 7,
             EntryKind::MirrorState => 8,
             EntryKind::Promote => 9,
+            EntryKind::DeleteRecords => 10,
         });
         if let EntryKind::Mirrored(progress) = self.kind {
             varint::put(&mut out, varint::zigzag(progress.source_epoch.into()));
@@ -170,6 +174,7 @@ impl EntryHeader {
             7 => EntryKind::Mirrored(MirrorProgress::decode(&mut rest).ok_or(malformed)?),
             8 => EntryKind::MirrorState,
             9 => EntryKind::Promote,
+            10 => EntryKind::DeleteRecords,
             kind => return Err(HeaderError::Kind(*kind)),
         };
 
@@ -254,7 +259,7 @@ mod tests {
         }
 
         #[test]
-        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 10u8..) {
+        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 11u8..) {
             let (base, offsets, max_timestamp_ms) = header;
             let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets.into(), max_timestamp_ms, append_time_ms: None };
             let bytes = header.encode();

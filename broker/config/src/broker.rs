@@ -132,6 +132,8 @@ broker_config! {
     log_initial_task_delay_ms: i64 = "log.initial.task.delay.ms";
     log_retention_check_interval_ms: i64 = "log.retention.check.interval.ms";
     log_cleaner_backoff_ms: i64 = "log.cleaner.backoff.ms";
+    log_cleaner_io_buffer_load_factor: f64 = "log.cleaner.io.buffer.load.factor";
+    log_cleaner_io_max_bytes_per_second: f64 = "log.cleaner.io.max.bytes.per.second";
     log_cleaner_dedupe_buffer_size: i64 = "log.cleaner.dedupe.buffer.size";
     auto_leader_rebalance_enable: bool = "auto.leader.rebalance.enable";
     leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds";
@@ -219,7 +221,6 @@ broker_config! {
     principal_allowance_percent: usize = "millrace.principal.allowance.percent";
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
-    pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";
     erase_delay_ms: i64 = "millrace.erase.delay.ms";
     metadata_max_bytes: i64 = "millrace.metadata.max.bytes";
     max_replicas_per_broker: i32 = "millrace.max.replicas.per.broker";
@@ -269,6 +270,15 @@ impl Field for bool {
     fn read(value: Option<Value>) -> Option<bool> {
         match value? {
             Value::Boolean(value) => Some(value),
+            _ => None,
+        }
+    }
+}
+
+impl Field for f64 {
+    fn read(value: Option<Value>) -> Option<f64> {
+        match value? {
+            Value::Double(value) => Some(value),
             _ => None,
         }
     }

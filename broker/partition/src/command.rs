@@ -18,7 +18,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Clone, Debug)]
 pub enum Command {
     Append(Append),
+    /// Advances the log start for retention.
     SetLogStart(SetLogStart),
+    /// Advances the log start for a client, which also has the records erased sooner.
+    DeleteRecords(SetLogStart),
     Tiered(TieredCommand),
     Share(ShareCommand),
     Mirror(MirrorCommand),
@@ -46,6 +49,7 @@ impl Command {
                 | MirrorChange::Promote { .. } => MillraceVersion::Base.level(),
             },
             Command::SetLogStart(_)
+            | Command::DeleteRecords(_)
             | Command::Mirror(MirrorCommand::Append(_))
             | Command::Tiered(
                 TieredCommand::SetLocalStart(_)

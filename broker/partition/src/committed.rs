@@ -81,6 +81,7 @@ pub(super) enum EntryContent {
         batches: Vec<BatchEffect>,
     },
     LogStart(Offset),
+    DeleteRecords(Offset),
     LocalStart(Offset),
     Manifest(Box<Manifest>),
     Restore(Box<RestoredLog>),
@@ -112,6 +113,7 @@ impl EntryContent {
                 .map(EntryContent::Share)
                 .map_err(|error| PartitionFault::Share { index, error }),
             EntryKind::LogStart => Ok(EntryContent::LogStart(header.base_offset)),
+            EntryKind::DeleteRecords => Ok(EntryContent::DeleteRecords(header.base_offset)),
             EntryKind::MirrorState => MirrorState::decode(&mut Reader::new(&entry.data))
                 .map(|state| EntryContent::MirrorState(state.into()))
                 .map_err(invalid),
@@ -193,6 +195,8 @@ pub(super) struct CommittedState {
     /// The offset after the last committed record.
     pub high_watermark: Offset,
     pub log_start: Offset,
+    /// The highest offset that DeleteRecords was given, which is at most the log start.
+    pub deleted_to: Offset,
     /// The first offset that replicas store. `aborted` and `append_times` begin here.
     pub local_start: Offset,
     /// `None` if the partition has never used tiered storage.
@@ -277,6 +281,10 @@ impl CommittedState {
         match content {
             EntryContent::Empty => {}
             EntryContent::LogStart(offset) => self.advance_log_start(offset, &mut changes),
+            EntryContent::DeleteRecords(offset) => {
+                self.deleted_to = self.deleted_to.max(offset);
+                self.advance_log_start(offset, &mut changes);
+            }
             EntryContent::LocalStart(offset) => {
                 self.advance_local_start(offset.min(self.tiered_end()), &mut changes);
             }
@@ -327,7 +335,9 @@ impl CommittedState {
                     found: Offset(0),
                 })
             }
-            EntryContent::LogStart(found) if *found > high_watermark => {
+            EntryContent::LogStart(found) | EntryContent::DeleteRecords(found)
+                if *found > high_watermark =>
+            {
                 Err(PartitionFault::LogStart {
                     index,
                     found: *found,
@@ -418,6 +428,7 @@ impl CommittedState {
             version |= MIRROR_FLAG;
             body.put_slice(&mirror.encode());
         }
+        body.put_i64(self.deleted_to.0);
         body.put_i64(self.max_timestamp_ms);
         self.producers.encode(&mut body);
         self.epochs.encode(&mut body);
@@ -476,6 +487,7 @@ impl CommittedState {
             local_start,
             manifest,
             mirror,
+            deleted_to: Offset(reader.i64("deleted offset")?),
             max_timestamp_ms: reader.i64("max timestamp")?,
             producers: ProducerStates::decode(&mut reader)?,
             epochs: LeaderEpochs::decode(&mut reader)?,

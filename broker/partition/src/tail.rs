@@ -106,7 +106,9 @@ impl UncommittedTail {
             EntryContent::Restore(restored) => PendingEntry::Tiered {
                 log_end: restored.manifest.end_offset(),
             },
-            EntryContent::LogStart(offset) => PendingEntry::LogStart(offset),
+            EntryContent::LogStart(offset) | EntryContent::DeleteRecords(offset) => {
+                PendingEntry::LogStart(offset)
+            }
             EntryContent::Share(command) => PendingEntry::Share(command),
             EntryContent::MirrorState(state) => PendingEntry::MirrorState(state),
             EntryContent::Batches { header, batches } => {

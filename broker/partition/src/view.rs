@@ -130,6 +130,8 @@ pub struct Positions {
     pub local_start: Offset,
     /// The offset after the last record in the bucket, or 0.
     pub tiered_end: Offset,
+    /// The highest offset that DeleteRecords was given, or 0.
+    pub deleted_to: Offset,
     /// Every transaction below this offset has ended. read_committed consumers stop here.
     pub last_stable: Offset,
     /// Every record below this offset is committed. Consumers stop here.
@@ -178,6 +180,7 @@ impl Positions {
         self.log_start = committed.log_start;
         self.local_start = committed.local_start;
         self.tiered_end = committed.tiered_end();
+        self.deleted_to = committed.deleted_to;
         self.last_stable = committed.last_stable();
         self.high_watermark = committed.high_watermark;
     }
@@ -571,7 +574,8 @@ impl PartitionView {
             )
         };
         let role_changed = leadership(&positions) != leadership(&before);
-        let has_log_start_moved = positions.local_start != before.local_start;
+        let has_log_start_moved = positions.local_start != before.local_start
+            || positions.deleted_to != before.deleted_to;
         drop(positions);
         if has_log_start_moved && let Some((_, signals)) = &self.shared.history.lock().maintenance {
             signals.note_log_start_moved();

@@ -1,14 +1,13 @@
 //! Bulk export and import of records for a follower that catches up. A raft snapshot only refers to
 //! records, so they must be imported before the snapshot is installed.
 //!
-//! Imports are written as sealed runs by the maintenance thread, between its other steps and
-//! between two sealing rounds, because an import relies on the runs that it finds.
+//! Each log directory has an import thread, which writes all queued imports with one commit. An
+//! import excludes the sealing of its own partition, and of no other.
 
 use super::handle::{PartitionHandle, ReadError};
 use super::log_dir_host::LogDirHost;
-use super::maintenance::MaintenanceRequest;
 use crate::compaction;
-use crate::prune::prune_and_import;
+use crate::prune::{ReceivedBatch, prune_and_import};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
@@ -16,19 +15,23 @@ use millrace_process::clock;
 use millrace_storage as storage;
 use millrace_storage::export;
 use millrace_storage::import::{self, ImportBatch};
+use millrace_storage::log_dir::GroupStorage;
 use millrace_storage::purge::{self, ImportSource, PurgeMark};
-use parking_lot::{Mutex, MutexGuard};
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::OnceLock;
-use std::sync::mpsc::Sender;
+use millrace_storage::runs::LockQueue;
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// The maximum number of queued imports per directory. Further imports are rejected, and the sender
-/// retries.
-const MAX_QUEUED_IMPORTS: usize = 16;
+/// retries. The snapshot transfers limit their bytes.
+const MAX_QUEUED_IMPORTS: usize = 256;
 
-/// The bytes of existing runs that one import prunes and holds in memory, plus at most one run.
+/// The pause before the import thread looks again at partitions that were being sealed.
+const LOCKED_RETRY_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The bytes of existing runs that one import prunes, plus at most one run.
 const PRUNE_STEP_BYTES: u64 = 64 << 20;
 
 /// How long a candidate in an unclean election rejects imports. It is longer than an election takes.
@@ -64,26 +67,39 @@ pub(super) struct QueuedImport {
     reply: oneshot::Sender<Result<(), ImportError>>,
 }
 
-/// The imports queued for one directory's maintenance thread.
+#[derive(Default)]
+struct QueueState {
+    imports: Vec<QueuedImport>,
+    is_closed: bool,
+}
+
+/// The imports queued for one directory's import thread.
 #[derive(Default)]
 pub(super) struct ImportQueue {
-    queue: Mutex<VecDeque<QueuedImport>>,
-    wake: OnceLock<Sender<MaintenanceRequest>>,
-    /// Held while an import is checked and written.
+    queue: Mutex<QueueState>,
+    changed: Condvar,
+    /// Held while imports are checked and written.
     running: Mutex<()>,
     /// The replicas that reject imports, and since when.
     held: Mutex<BTreeMap<(RaftGroupId, PeerId), Instant>>,
 }
 
 impl ImportQueue {
-    pub fn has_queued(&self) -> bool {
-        !self.queue.lock().is_empty()
+    /// Stops the import thread. The dropped replies tell the callers that the directory is closing.
+    pub fn close(&self) {
+        self.queue.lock().is_closed = true;
+        self.changed.notify_all();
     }
 
-    /// Registers the maintenance thread that processes the imports.
-    pub fn set_waker(&self, wake: Sender<MaintenanceRequest>) {
-        // Each directory has only one maintenance thread.
-        let _ = self.wake.set(wake);
+    /// Waits for imports and takes them all. Returns `None` once the queue is closed.
+    fn take(&self) -> Option<Vec<QueuedImport>> {
+        let mut queue = self.queue.lock();
+        self.changed.wait_while(&mut queue, |queue| {
+            queue.imports.is_empty() && !queue.is_closed
+        });
+
+        let imports = std::mem::take(&mut queue.imports);
+        (!queue.is_closed).then_some(imports)
     }
 
     /// Holds back imports until the guard is dropped. Returns `None` if one is being written.
@@ -118,19 +134,11 @@ impl ImportQueue {
 
     fn add(&self, queued: QueuedImport) {
         let mut queue = self.queue.lock();
-        if queue.len() >= MAX_QUEUED_IMPORTS {
+        if queue.imports.len() >= MAX_QUEUED_IMPORTS {
             let _ = queued.reply.send(Err(ImportError::Busy));
-            return;
-        }
-        queue.push_back(queued);
-        drop(queue);
-        let woken = self
-            .wake
-            .get()
-            .is_some_and(|wake| wake.send(MaintenanceRequest::Import).is_ok());
-        if !woken {
-            // Dropping the reply senders tells the callers that the directory is closing.
-            self.queue.lock().clear();
+        } else if !queue.is_closed {
+            queue.imports.push(queued);
+            self.changed.notify_all();
         }
     }
 }
@@ -211,7 +219,7 @@ impl PartitionHandle {
             .with_log_dir(|log_dir| purge::hold(log_dir, group, follower, from, until_ms))
     }
 
-    /// Imports records covered by the snapshot with `header` as a sealed run. The run is durable
+    /// Imports records covered by the snapshot with `header` into sealed runs. They are durable
     /// when the reply arrives. A dropped reply means that the directory is closing.
     pub fn import(
         &self,
@@ -242,73 +250,125 @@ impl PartitionHandle {
     }
 }
 
-/// Writes all queued imports. The maintenance thread calls this between its steps.
-pub(super) fn process_imports(host: &LogDirHost) {
-    if !host.imports.has_queued() {
-        return;
-    }
-    let _sealing = host.sealing.lock();
+/// The main loop of the import thread.
+pub(super) fn run_imports(host: &LogDirHost) {
+    while let Some(imports) = host.imports.take() {
+        let count = imports.len();
+        let running = host.imports.running.lock();
+        let postponed = import_unlocked(host, imports);
+        MutexGuard::unlock_fair(running);
 
-    loop {
-        let next = host.imports.queue.lock().pop_front();
-        let Some(QueuedImport {
-            group,
-            peer,
-            header,
-            source,
-            import,
-            reply,
-        }) = next
-        else {
-            return;
-        };
-        // The caller may have timed out.
-        if reply.is_closed() {
-            continue;
+        if postponed.len() == count {
+            std::thread::sleep(LOCKED_RETRY_INTERVAL);
         }
-
-        let _running = host.imports.running.lock();
-        // After an unclean election, the old leader's records may not belong in the new log.
-        let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
-            true => Err(ImportError::Replaced),
-            false if host.imports.is_held(group, peer) => Err(ImportError::ElectionPending),
-            false => import_one(host, group, &header, source, import),
-        };
-
-        // Report only local storage failures. A deleted or moving replica is not a fault, and
-        // invalid data from another broker says nothing about local data.
-        if let Err(ImportError::Storage(error)) = &result
-            && matches!(
-                error,
-                storage::Error::ColumnFamilies(_) | storage::Error::Log(_)
-            )
-        {
-            host.report_fault("cannot import records", error);
-            host.check_corruption(group, error);
-        }
-        let _ = reply.send(result);
+        host.imports.queue.lock().imports.splice(..0, postponed);
     }
 }
 
-fn import_one(
-    host: &LogDirHost,
-    group: RaftGroupId,
-    header: &SnapshotHeader,
-    source: ImportSource,
-    import: ImportBatch,
-) -> Result<(), ImportError> {
-    let base = import.base_offset;
-    match purge::transfer_start_offset(&host.log_dir, group, header, source)? {
-        None => Ok(()),
-        Some(from) if base > from => Err(ImportError::Gap { from, base }),
-        Some(from) if import.next_offset <= from => Ok(()),
-        Some(from) => {
-            let applied =
-                prune_and_import(&host.log_dir, group, source, from, import, PRUNE_STEP_BYTES);
-            applied.map_err(|error| match error {
-                compaction::Error::Storage(error) => ImportError::Storage(error),
-                error => ImportError::Prune(error),
-            })
+/// Writes the first import of each partition whose run lock is free, and returns the others.
+fn import_unlocked(host: &LogDirHost, imports: Vec<QueuedImport>) -> Vec<QueuedImport> {
+    let mut seen = BTreeSet::new();
+    let mut groups = Vec::new();
+    let mut firsts = Vec::new();
+    let mut repeated = Vec::new();
+    // A caller may have timed out.
+    for queued in imports
+        .into_iter()
+        .filter(|queued| !queued.reply.is_closed())
+    {
+        match host.log_dir.groups.get(queued.group) {
+            Err(_) => _ = queued.reply.send(Err(ImportError::Replaced)),
+            Ok(_) if !seen.insert(queued.group) => repeated.push(queued),
+            Ok(group) => {
+                groups.push(group);
+                firsts.push(queued);
+            }
         }
     }
+
+    let mut queue = LockQueue::new(
+        groups
+            .iter()
+            .zip(firsts)
+            .map(|(group, queued)| (&**group, (group.clone(), queued))),
+    );
+    import_together(host, std::iter::from_fn(|| queue.try_lock_next()));
+
+    let locked_out = queue.into_remaining().into_iter().map(|(_, queued)| queued);
+    locked_out.chain(repeated).collect()
+}
+
+fn import_together(
+    host: &LogDirHost,
+    imports: impl Iterator<Item = (Arc<GroupStorage>, QueuedImport)>,
+) {
+    let mut batches = Vec::new();
+    let mut replies = Vec::new();
+    for (group, queued) in imports {
+        match start_offset(host, &queued) {
+            Ok(Some(from)) => {
+                let QueuedImport {
+                    source,
+                    import,
+                    reply,
+                    ..
+                } = queued;
+                batches.push(ReceivedBatch {
+                    group,
+                    source,
+                    from,
+                    import,
+                });
+                replies.push(reply);
+            }
+            result => _ = queued.reply.send(result.map(drop)),
+        }
+    }
+
+    let results = prune_and_import(&host.log_dir, &batches, PRUNE_STEP_BYTES);
+    for ((batch, reply), result) in batches.iter().zip(replies).zip(results) {
+        let _ = reply.send(result.map_err(|error| report(host, batch.group.id(), error)));
+    }
+}
+
+/// Returns the offset from which an import applies, or `None` if it is no longer needed.
+fn start_offset(host: &LogDirHost, queued: &QueuedImport) -> Result<Option<Offset>, ImportError> {
+    let QueuedImport {
+        group,
+        peer,
+        header,
+        source,
+        ..
+    } = *queued;
+
+    // After an unclean election, the old leader's records may not belong in the new log.
+    if host.find(group).is_none_or(|replica| replica.peer != peer) {
+        return Err(ImportError::Replaced);
+    }
+    if host.imports.is_held(group, peer) {
+        return Err(ImportError::ElectionPending);
+    }
+
+    let base = queued.import.base_offset;
+    match purge::transfer_start_offset(&host.log_dir, group, &header, source)? {
+        Some(from) if base > from => Err(ImportError::Gap { from, base }),
+        from => Ok(from.filter(|from| *from < queued.import.next_offset)),
+    }
+}
+
+/// Reports only local storage failures. A deleted or moving replica is not a fault, and invalid
+/// data from another broker says nothing about local data.
+fn report(host: &LogDirHost, group: RaftGroupId, error: compaction::Error) -> ImportError {
+    let compaction::Error::Storage(error) = error else {
+        return ImportError::Prune(error);
+    };
+
+    if matches!(
+        error,
+        storage::Error::ColumnFamilies(_) | storage::Error::Log(_)
+    ) {
+        host.report_fault("cannot import records", &error);
+        host.check_corruption(group, &error);
+    }
+    ImportError::Storage(error)
 }

@@ -12,12 +12,32 @@ use millrace_partition::{Command, Positions, SetLogStart, TieredCommand, TopicCo
 use millrace_storage::Error;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::retention::{self, Retention};
-use millrace_storage::rows::SealedRun;
+use millrace_storage::runs::RunLimits;
 use millrace_storage::spans::{self, Span};
 
-/// The longest time that expired records wait for the rest of their run. The runs of a busy broker
-/// cover less time than this, so they expire whole and are not read through.
+/// The longest time that expired records wait for the rest of their block. The blocks of a busy
+/// partition cover less time than this, so retention reads only their index.
 const MAX_EXPIRY_SLACK_MS: i64 = 60_000;
+
+/// A run covers at most the retention time divided by this.
+const RETENTION_SPAN_DIVISOR: i64 = 8;
+
+pub(crate) fn run_limits(config: &TopicConfig) -> RunLimits {
+    let local_retention_ms = config
+        .tiering
+        .and_then(|tiering| tiering.local_retention_ms);
+    let max_span_ms = [retention(config).max_age_ms, local_retention_ms]
+        .into_iter()
+        .flatten()
+        .map(|retention_ms| retention_ms / RETENTION_SPAN_DIVISOR)
+        .fold(config.segment_ms, i64::min);
+
+    RunLimits {
+        max_bytes: config.segment_bytes,
+        max_span_ms: Some(max_span_ms),
+        is_compacted: config.cleanup_policy.is_compact(),
+    }
+}
 
 /// Returns the limits for retention. As in Kafka, a partition exceeds them by at most one segment.
 pub(crate) fn retention(config: &TopicConfig) -> Retention {
@@ -89,7 +109,7 @@ pub(crate) fn is_compaction_due(
 /// Seals the stable part of the tail if a record has waited for `max.compaction.lag.ms`, or if
 /// Kafka would roll a segment and the dirty ratio justifies a round. Returns true for the former.
 ///
-/// `seal_run` seals one run, and returns false if it should not be called again.
+/// `seal_run` seals the oldest records, and returns false if it should not be called again.
 pub(crate) fn seal_tail_if_due(
     log_dir: &LogDir,
     group: RaftGroupId,
@@ -116,10 +136,9 @@ pub(crate) fn seal_tail_if_due(
         .max(times.newest_ms)
         .saturating_sub(times.oldest_ms);
     let would_roll = width_ms >= config.segment_ms || tail_bytes >= config.segment_bytes;
-    let (runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
-    let is_dirty = dirty_ratio(&runs, cleaned_to, tail_bytes) >= config.min_cleanable_dirty_ratio;
+
     let is_overdue = exceeds_max_lag(times.oldest_ms, config, params);
-    if is_overdue || (would_roll && is_dirty) {
+    if is_overdue || (would_roll && is_dirty(log_dir, group, config, last.next_offset)?) {
         while seal_run() && log_dir.groups.sealed_end_offset(group)? < last.next_offset {}
     }
     Ok(is_overdue)
@@ -127,17 +146,17 @@ pub(crate) fn seal_tail_if_due(
 
 /// Returns the offset at which a compaction round should end, or `None` if no round is due.
 ///
-/// A round for the dirty ratio takes whole runs. An overdue round may end inside a run, so that the
-/// younger or unstable records of that run do not delay the older ones.
+/// A round may end inside a run, so that the younger or unstable records of that run do not delay
+/// the older ones.
 pub(crate) fn round_end(
     log_dir: &LogDir,
     group: RaftGroupId,
     config: &TopicConfig,
     params: &CompactionParams,
 ) -> Result<Option<Offset>, Error> {
-    let (runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
+    let cleaned_to = log_dir.groups.cleaned_to(group)?;
     let from = cleaned_to.max(params.log_start);
-    let sealed_to = runs.last().map_or(Offset(0), |run| run.next_offset);
+    let sealed_to = log_dir.groups.sealed_end_offset(group)?;
     let upto = sealed_to.min(params.last_stable);
 
     if from < upto {
@@ -145,32 +164,19 @@ pub(crate) fn round_end(
         // Without a minimum lag, even records from the future are compacted.
         let cutoff_ms = (config.min_compaction_lag_ms > 0)
             .then_some(params.now_ms.saturating_sub(config.min_compaction_lag_ms));
-        let runs_end = match cutoff_ms {
-            Some(cutoff_ms) => dirty.end_of_old_prefix(cutoff_ms, None),
-            None => dirty.sealed().last().map_or(from, |run| run.next_offset),
-        };
+        let end = cutoff_ms.map_or(upto, |cutoff_ms| dirty.end_of_old_prefix(cutoff_ms, 0));
 
         let has_waited = |span: Span| {
             span.bytes > 0 && exceeds_max_lag(times_of(&span).oldest_ms, config, params)
         };
-        let mut old_runs = dirty.sealed().take_while(|run| run.next_offset <= runs_end);
+        let mut old_runs = dirty.sealed().take_while(|run| run.next_offset <= end);
         // A run's row has only its newest timestamp, so the oldest dirty batch is read.
         let is_overdue = params.is_overdue
             || old_runs.any(has_waited)
             || (config.max_compaction_lag_ms < i64::MAX
                 && dirty.first_sealed_batch()?.is_some_and(has_waited));
 
-        let round = &runs[..runs.partition_point(|run| run.next_offset <= runs_end)];
-        let end = if is_overdue {
-            cutoff_ms.map_or(upto, |cutoff_ms| {
-                dirty.end_of_old_prefix(cutoff_ms, Some(0))
-            })
-        } else if dirty_ratio(round, cleaned_to, 0) >= config.min_cleanable_dirty_ratio {
-            runs_end
-        } else {
-            from
-        };
-        if end > from {
+        if end > from && (is_overdue || is_dirty(log_dir, group, config, end)?) {
             return Ok(Some(end));
         }
     }
@@ -190,10 +196,20 @@ fn times_of(span: &Span) -> TimeRange {
     span.times.unwrap_or(TimeRange::at(0))
 }
 
-fn dirty_ratio(runs: &[SealedRun], cleaned_to: Offset, tail_bytes: u64) -> f64 {
-    let bytes_above = |offset: Offset| {
-        let above = runs.iter().filter(|run| run.next_offset > offset);
-        tail_bytes + above.map(|run| run.bytes).sum::<u64>()
-    };
-    bytes_above(cleaned_to) as f64 / bytes_above(Offset(0)).max(1) as f64
+/// Returns whether the records below `end` have reached `min.cleanable.dirty.ratio`.
+fn is_dirty(
+    log_dir: &LogDir,
+    group: RaftGroupId,
+    config: &TopicConfig,
+    end: Offset,
+) -> Result<bool, Error> {
+    // A round also rewrites the rest of the run that contains `end`. Unless that counts, a large
+    // run would be rewritten each time a few of its records pass `min.compaction.lag.ms`.
+    let (runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
+    let last = runs.iter().rfind(|run| run.base_offset < end);
+    let rewritten_to = last.map_or(end, |run| run.next_offset.max(end));
+
+    let dirty = retention::estimate_bytes(log_dir, group, cleaned_to..end)?;
+    let total = retention::estimate_bytes(log_dir, group, Offset(0)..rewritten_to)?;
+    Ok(dirty as f64 / total.max(1) as f64 >= config.min_cleanable_dirty_ratio)
 }

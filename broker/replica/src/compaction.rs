@@ -5,23 +5,24 @@
 //! the active segment. They are sealed for compaction when Kafka would roll a new segment.
 
 use crate::cleanup_plan;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_partition::aborted::AbortedTransaction;
 use millrace_partition::cleaner::{
-    self, AbortedRange, AbortedRanges, CleanedBatch, Cleaner, CleanerPolicy, LastProducerBatch,
-    OffsetMap, OffsetMapSettings,
+    self, AbortedRange, AbortedRanges, Cleaner, CleanerPolicy, LastProducerBatch, OffsetMap,
+    OffsetMapSettings,
 };
 use millrace_partition::config::TopicConfig;
 use millrace_storage as storage;
-use millrace_storage::compact::RunEntry;
 use millrace_storage::log_dir::LogDir;
-use millrace_storage::rows::SealedRun;
-use millrace_storage::{compact, purge};
+use millrace_storage::purge;
+use millrace_storage::rows::{CleanupUpdate, SealedRun};
+use millrace_storage::runs::rewrite::{RewritePlan, Rewriter};
+use millrace_storage::runs::{RunEntries, close};
 use millrace_wire::Batch;
-use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
+use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
 use std::collections::HashMap;
 
 /// The external inputs to a compaction round: time, offsets, memory limits and randomness.
@@ -35,6 +36,7 @@ pub struct CompactionParams {
     /// [`CompactionReport::delete_horizon_ms`] of the last complete round, or 0 if it is unknown.
     pub delete_horizon_ms: i64,
     pub buffer_bytes: usize,
+    pub load_factor: f64,
     /// The maximum size of the runs rewritten in one step. A step includes at least one run.
     pub step_bytes: u64,
     /// A new random key for each round.
@@ -67,14 +69,28 @@ pub enum Error {
     Cleaner(#[from] cleaner::Error),
     #[error("cannot split the entry at offset {base}: {reason}")]
     Entry { base: Offset, reason: String },
+    #[error("the round was stopped")]
+    Stopped,
+}
+
+impl Error {
+    /// Returns true if the work was interrupted and nothing is wrong, so that it can be repeated.
+    pub fn is_interruption(&self) -> bool {
+        use storage::Error::{RunsChanged, UnknownGroup};
+        matches!(
+            self,
+            Error::Stopped | Error::Storage(RunsChanged(_) | UnknownGroup(_))
+        )
+    }
 }
 
 /// Runs one compaction round in steps, starting at the log start. Returns `None` if no round was
 /// worthwhile or no step could be completed.
 ///
 /// Each step is durable before the next one starts, and the log is marked clean only by the last
-/// step. A round can therefore stop at any point and be restarted. `should_continue` is called
-/// between steps.
+/// step. A round can therefore stop at any point and be restarted. `pace` receives the bytes
+/// that are read or written, and may block. It receives 0 between two steps. If it returns false,
+/// the round stops.
 pub fn compact(
     log_dir: &LogDir,
     group: RaftGroupId,
@@ -82,11 +98,13 @@ pub fn compact(
     params: &CompactionParams,
     producers: &HashMap<i64, LastProducerBatch>,
     aborted: &dyn Fn(Offset, Offset) -> Result<Vec<AbortedTransaction>, storage::Error>,
-    should_continue: &mut dyn FnMut() -> bool,
+    pace: &mut dyn FnMut(u64) -> bool,
 ) -> Result<Option<CompactionReport>, Error> {
+    let mut throttle = |bytes| pace(bytes).then_some(()).ok_or(Error::Stopped);
     let Some(end) = cleanup_plan::round_end(log_dir, group, config, params)? else {
         return Ok(None);
     };
+    close::below(log_dir, group, end)?;
     let (mut round, cleaned_to) = log_dir.groups.sealed_runs(group)?;
     round.retain(|run| run.base_offset < end);
 
@@ -99,16 +117,20 @@ pub fn compact(
     let from = cleaned_to.max(first);
     let settings = OffsetMapSettings {
         memory_bytes: params.buffer_bytes,
+        load_factor: params.load_factor,
         max_keys: (end.0 - from.0).unsigned_abs(),
         hash_key: params.hash_key,
         from: from.0,
         limit_bytes: MAX_DECOMPRESSED_BATCH_BYTES,
     };
-    let dirty = round
-        .iter()
-        .filter(|run| run.next_offset > cleaned_to)
-        .flat_map(|run| match read_batches(log_dir, group, run) {
-            Ok(batches) => batches.into_iter().map(|(_, batch)| Ok(batch)).collect(),
+    let mut read_batches = |entry: Result<(Offset, Bytes), storage::Error>| {
+        let (base, batches) = entry?;
+        throttle(batches.len() as u64)?;
+        split_entry(base, &batches)
+    };
+    let dirty = RunEntries::new(log_dir, group, &round, from)
+        .flat_map(|entry| match read_batches(entry) {
+            Ok(batches) => batches.into_iter().map(Ok).collect(),
             Err(error) => vec![Err(error)],
         })
         .take_while(|batch: &Result<Batch, Error>| match batch {
@@ -145,37 +167,25 @@ pub fn compact(
         .peekable();
     while let Some(step) = steps.next() {
         let is_last = steps.peek().is_none();
-        // A snapshot transfer may have pruned these runs since the previous step. Skipping them
-        // would keep values whose tombstones a later step removes.
-        let (current, _) = log_dir.groups.sealed_runs(group)?;
-        if !step.iter().all(|run| current.contains(run)) {
-            break;
-        }
-
         let purge_limit = purge::limit(log_dir, group, params.now_ms)?;
         cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
-        let (entries, is_changed) =
-            clean_runs(log_dir, group, step, report.cleaned_to, &mut cleaner)?;
-        let bytes_after = entries
-            .iter()
-            .map(|entry| entry.batches.len() as u64)
-            .sum::<u64>();
-        if is_changed || (is_last && report.cleaned_to != cleaned_to) {
-            let cleaned_to = if is_last {
-                report.cleaned_to
-            } else {
-                cleaned_to
-            };
-            let purged_to = cleaner.take_purged_to().map(Offset);
-            if !compact::replace_runs(log_dir, group, step, entries, cleaned_to, purged_to)? {
-                break;
-            }
-        }
 
-        report.bytes_before += step.iter().map(|run| run.bytes).sum::<u64>();
-        report.bytes_after += bytes_after;
+        // Only the last step marks the log as clean, and it also merges the newest, small runs.
+        let mut plan = RewritePlan::new(group, step, report.cleaned_to);
+        plan.is_forced = is_last && report.cleaned_to != cleaned_to;
+        let cleaned_to = is_last.then_some(report.cleaned_to);
+        let new_bytes = match clean_runs(log_dir, plan, cleaned_to, &mut cleaner, &mut throttle) {
+            // Skipping runs that have changed would keep values whose tombstones a later step
+            // removes.
+            Err(error) if error.is_interruption() => break,
+            result => result?,
+        };
+
+        let old_bytes = step.iter().map(|run| run.bytes).sum::<u64>();
+        report.bytes_before += old_bytes;
+        report.bytes_after += new_bytes.unwrap_or(old_bytes);
         report.is_complete = is_last;
-        if !is_last && !should_continue() {
+        if !is_last && throttle(0).is_err() {
             break;
         }
     }
@@ -184,33 +194,34 @@ pub fn compact(
     Ok((report.bytes_before > 0 || report.is_complete).then_some(report))
 }
 
-/// Cleans `runs` below `end`. Returns the surviving entries and whether anything changed.
+/// Runs one step. Returns the size of the new runs, or `None` if the old ones stay.
 fn clean_runs(
     log_dir: &LogDir,
-    group: RaftGroupId,
-    runs: &[SealedRun],
-    end: Offset,
+    plan: RewritePlan<'_>,
+    cleaned_to: Option<Offset>,
     cleaner: &mut Cleaner<'_>,
-) -> Result<(Vec<RunEntry>, bool), Error> {
-    let mut entries: Vec<RunEntry> = Vec::new();
-    let mut is_changed = false;
-    for run in runs {
-        for (base, batch) in read_batches(log_dir, group, run)? {
-            let cleaned = if batch.header().base_offset < end.0 {
-                cleaner.clean(&batch)?
-            } else {
-                CleanedBatch::Keep(batch.bytes().clone())
-            };
-            is_changed |= !matches!(cleaned, CleanedBatch::Keep(_));
-            if let Some(bytes) = cleaned.into_bytes() {
-                // The maximum timestamp of the surviving records.
-                let header = BatchHeader::decode(&bytes);
-                let newest_ms = header.map_or(-1, |header| header.max_timestamp_ms);
-                push(&mut entries, base, bytes, newest_ms);
+    throttle: &mut dyn FnMut(u64) -> Result<(), Error>,
+) -> Result<Option<u64>, Error> {
+    let rewriter = Rewriter::begin(log_dir)?;
+    let rewritten = rewriter.rewrite(plan, throttle, &mut |base, batches| {
+        filter_batches(base, batches, |batch| {
+            if batch.header().base_offset >= plan.filter_below.0 {
+                return Ok(Some(batch.bytes().clone()));
             }
-        }
+            Ok(cleaner.clean(batch)?.into_bytes())
+        })
+    })?;
+
+    let new_bytes = rewritten.new_bytes();
+    if new_bytes.is_some() {
+        let cleanup = CleanupUpdate {
+            cleaned_to,
+            purged_to: cleaner.take_purged_to().map(Offset),
+            ..CleanupUpdate::default()
+        };
+        rewriter.commit(rewritten, cleanup)?;
     }
-    Ok((entries, is_changed))
+    Ok(new_bytes)
 }
 
 /// Splits `runs` into groups of adjacent runs that are rewritten together.
@@ -229,71 +240,28 @@ fn split_into_steps(mut runs: &[SealedRun], step_bytes: u64) -> Vec<&[SealedRun]
     steps
 }
 
-/// Returns the batches of a run, each with the base offset of its entry.
-pub(super) fn read_batches(
-    log_dir: &LogDir,
-    group: RaftGroupId,
-    run: &SealedRun,
-) -> Result<Vec<(Offset, Batch)>, Error> {
-    let mut found = Vec::new();
-    let mut failure = None;
-    log_dir.runs.scan(group, run, &mut |base, data| {
-        for batch in split(Bytes::copy_from_slice(data)) {
-            match batch {
-                Ok(batch) => found.push((base, batch)),
-                Err(error) => {
-                    failure = Some(Error::Entry {
-                        base,
-                        reason: error.to_string(),
-                    });
-                    return false;
-                }
-            }
-        }
-        true
-    })?;
-    // The replica was deleted or moved away. If it moves back with the same runs, an empty result
-    // would replace them.
-    if found.is_empty() && failure.is_none() && run.bytes > 0 {
-        return Err(storage::Error::UnknownGroup(group).into());
-    }
-    failure.map_or(Ok(found), Err)
+/// Returns the batches of the entry at offset `base`.
+pub(super) fn split_entry(base: Offset, batches: &Bytes) -> Result<Vec<Batch>, Error> {
+    let batches: Result<_, _> = split(batches.clone()).collect();
+    batches.map_err(|error| Error::Entry {
+        base,
+        reason: error.to_string(),
+    })
 }
 
-/// Adds a batch to `entries`, keeping the batches of one entry together.
-pub(super) fn push(entries: &mut Vec<RunEntry>, base: Offset, batch: Bytes, max_timestamp_ms: i64) {
-    match entries.last_mut() {
-        Some(last) if last.base == base => {
-            // The entry of a mirror can have thousands of batches. Its buffer has one owner, so
-            // the conversion reuses the buffer instead of copying it for each batch.
-            let mut joined = BytesMut::from(std::mem::take(&mut last.batches));
-            joined.extend_from_slice(&batch);
-            last.batches = joined.freeze();
-            last.max_timestamp_ms = last.max_timestamp_ms.max(max_timestamp_ms);
-        }
-        _ => entries.push(RunEntry {
-            base,
-            batches: batch,
-            max_timestamp_ms,
-        }),
+/// Returns an entry in which each batch is replaced by what `filter` keeps of it.
+pub fn filter_batches(
+    base: Offset,
+    batches: &Bytes,
+    mut filter: impl FnMut(&Batch) -> Result<Option<Bytes>, Error>,
+) -> Result<Bytes, Error> {
+    let mut kept = Vec::new();
+    for batch in split_entry(base, batches)? {
+        kept.extend(filter(&batch)?);
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn entry_is_not_copied_for_each_of_its_batches() {
-        let mut entries = Vec::new();
-        let mut addresses = Vec::new();
-        for _ in 0..1_000 {
-            push(&mut entries, Offset(0), Bytes::from_static(b"batch"), 0);
-            addresses.push(entries[0].batches.as_ptr());
-        }
-
-        addresses.dedup();
-        assert!(addresses.len() < 20, "{} copies", addresses.len());
-        assert_eq!(entries[0].batches, b"batch".repeat(1_000));
-    }
+    Ok(match &kept[..] {
+        [batch] => batch.clone(),
+        batches => batches.concat().into(),
+    })
 }

@@ -105,7 +105,7 @@ impl Engine {
         if let Err(error) = host.delete(groups) {
             tracing::warn!(%error, replicas = groups.len(), "batch deletion of replicas failed");
             // Keep the remaining replicas registered so that they can be deleted individually.
-            deleted.retain(|group| !host.log_dir.has_data_of(*group));
+            deleted.retain(|group| host.log_dir.groups.get(*group).is_err());
             let left = groups.difference(&deleted);
             let mut dormant = self.dormant.write();
             dormant.extend(left.map(|group| (*group, host.clone())));

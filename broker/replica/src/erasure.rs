@@ -1,15 +1,17 @@
 //! Runs a log directory's [`Eraser`] on its maintenance thread, with the real clock, the running
 //! replicas and RocksDB.
 
-use super::catch_up::process_imports;
 use super::log_dir_host::LogDirHost;
 use super::sealing::Sealer;
+use super::throttle::IoThrottle;
+use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::erase::{Eraser, ErasureHost};
 use millrace_storage::seal::{Checkpoint, SealScope};
+use std::cell::RefCell;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -17,8 +19,8 @@ use std::time::{Duration, Instant};
 const CHECKS_PER_DELAY: u32 = 60;
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often queued imports are written while RocksDB compacts.
-const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The rate at which the rewrite of a run reads and writes, until the pass is late.
+const REWRITE_BYTES_PER_SECOND: u64 = 32 << 20;
 
 pub(super) struct ErasureTask {
     eraser: Eraser,
@@ -42,7 +44,16 @@ impl ErasureTask {
             return false;
         }
         let _span = tracing::error_span!("directory", path = host.path).entered();
-        let context = MaintenanceContext { host, urgent };
+        let throttle = RefCell::new(IoThrottle::at_rate(
+            &host.log_dir,
+            urgent,
+            REWRITE_BYTES_PER_SECOND,
+        ));
+        let context = MaintenanceContext {
+            host,
+            urgent,
+            throttle,
+        };
         let has_more = self.eraser.step(&host.log_dir, &context, now_ms());
         if !has_more {
             self.next_step = Instant::now() + self.interval;
@@ -75,6 +86,7 @@ impl LogDirHost {
 struct MaintenanceContext<'a> {
     host: &'a LogDirHost,
     urgent: &'a AtomicBool,
+    throttle: RefCell<IoThrottle<'a>>,
 }
 
 impl ErasureHost for MaintenanceContext<'_> {
@@ -84,6 +96,11 @@ impl ErasureHost for MaintenanceContext<'_> {
 
     fn take_log_start_moved(&self) -> bool {
         self.host.signals.take_log_start_moved()
+    }
+
+    fn deleted_to(&self, id: RaftGroupId) -> Offset {
+        let shared = self.host.find(id);
+        shared.map_or(Offset(0), |shared| shared.view.positions().deleted_to)
     }
 
     fn checkpoints(&self, ids: Vec<RaftGroupId>) -> Vec<Checkpoint> {
@@ -101,23 +118,16 @@ impl ErasureHost for MaintenanceContext<'_> {
             .is_ok_and(|unpinned| has_shrunk || unpinned > 0)
     }
 
-    fn purge_dropped_rows(&self, is_urgent: bool) -> Result<bool, storage::Error> {
+    fn throttle(&self, bytes: u64) {
+        self.throttle.borrow_mut().pause(bytes);
+    }
+
+    fn empty_trash(&self, is_urgent: bool) -> Result<bool, storage::Error> {
         let families = &*self.host.column_families;
         if !is_urgent && families.trash_bytes() > 0 {
             return Ok(false);
         }
-        // A compaction can take minutes, and snapshot transfers would time out meanwhile.
-        std::thread::scope(|scope| {
-            let builder = std::thread::Builder::new().name("purge".to_owned());
-            let Ok(purge) = builder.spawn_scoped(scope, || families.purge_dropped()) else {
-                return families.purge_dropped();
-            };
-            while !purge.is_finished() {
-                process_imports(self.host);
-                std::thread::sleep(PURGE_POLL_INTERVAL);
-            }
-            purge.join().expect("purging does not panic")
-        })?;
+        families.empty_trash()?;
         Ok(true)
     }
 }

@@ -5,6 +5,7 @@ use super::log_dir_host::LogDirHost;
 use super::maintenance::run_retention;
 use super::sealing::Sealer;
 use millrace_storage::log_dir::LogDirOptions;
+use millrace_storage::runs::sweep;
 use millrace_storage::seal::SealScope;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -31,9 +32,14 @@ pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
     while sealer.remove_excess_spare().unwrap_or(false) {}
     drop(sealer);
     run_retention(host);
-    if let Err(error) = host.column_families.reclaim_packed() {
-        host.report_fault("cannot compact a packed column family", &error.into());
+
+    // Free the space that open runs have allocated ahead, or that a failed append has left.
+    for group in log_dir.groups.existing(&log_dir.groups.ids()) {
+        if let Err(error) = sweep::open_runs(log_dir, &group) {
+            host.check_corruption(group.id(), &error);
+        }
     }
+
     // Deleted records share their segments with live ones, which must be sealed first. Each step
     // seals only one segment, so that it frees at least as much as it takes. The lock keeps the
     // sealing thread from using that space between the steps.

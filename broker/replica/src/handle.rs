@@ -251,7 +251,7 @@ impl PartitionHandle {
         before: Option<Offset>,
     ) -> Result<Offset, RaftError<PartitionRejection>> {
         self.note_requested_log_start(before);
-        let command = Command::SetLogStart(SetLogStart { offset: before });
+        let command = Command::DeleteRecords(SetLogStart { offset: before });
         match self.submit(command).await? {
             Output::LogStart(offset) => Ok(offset),
             _ => unreachable!("a deletion returns the log start"),

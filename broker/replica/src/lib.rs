@@ -16,6 +16,7 @@
 
 mod backpressure;
 mod catch_up;
+mod cleaner;
 mod cleanup_plan;
 pub mod compaction;
 mod corruption;
@@ -198,6 +199,7 @@ pub struct LogDirStatus {
     pub column_family_bytes: Option<u64>,
     /// Bytes of deleted records whose disk space has not been released yet.
     pub trash_bytes: u64,
+    pub run_files: millrace_rocksdb::RunFileCounts,
     /// The time since the oldest removal of records that may still be in a file, or zero.
     pub erasure_pending_age: Duration,
     /// The number of replicas that are exempt from erasure: stopped, or receiving a snapshot.

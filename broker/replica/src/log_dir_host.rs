@@ -113,6 +113,7 @@ impl LogDirHost {
             log_bytes: self.log_dir.log.bytes(),
             log_budget_bytes: self.log_dir.log_budget_bytes(),
             column_family_bytes: self.log_dir.runs.disk_bytes().ok(),
+            run_files: self.column_families.file_counts(),
             trash_bytes: self.column_families.trash_bytes(),
             erasure_pending_age: erasure.pending_age(millrace_process::clock::now_ms()),
             erasure_exempt_replicas: self.erasure_exempt_replicas() + erasure.importing_replicas,

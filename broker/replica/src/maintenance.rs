@@ -1,28 +1,27 @@
-//! The maintenance thread of a log directory. It runs retention, log compaction and erasure,
-//! imports runs from other brokers, and expires idle producers. The
-//! [sealing thread](super::sealing) keeps the shared log within its budget meanwhile.
+//! The maintenance thread of a log directory. It runs retention and erasure, and expires idle
+//! producers. [Sealing](super::sealing), [imports](super::catch_up) and the
+//! [cleaner](super::cleaner) have their own threads, so that none of them waits for another.
 //!
 //! It makes no decision that replicas must agree on. A new log start is proposed through raft, and
 //! each replica drops the records below it after applying the entry.
 
-use super::catch_up::process_imports;
+use super::catch_up::run_imports;
+use super::cleaner::{self, CleanerControl};
 use super::erasure::ErasureTask;
 use super::full_disk::reclaim_space;
-use super::log_dir_host::{LogDirHost, random_salt};
+use super::log_dir_host::LogDirHost;
 use super::sealing::{self, Sealer};
 use super::share;
 use super::shared::SharedPartition;
 use crate::cleanup_plan;
-use crate::compaction;
-use millrace_common::append_times::AppendTimes;
 use millrace_common::ports::{Ack, RaftGroupId};
+use millrace_partition::Role;
 use millrace_partition::signals::MAX_RECENT_ABORTED;
-use millrace_partition::{Positions, Role};
 use millrace_process::clock::now_ms;
-use millrace_storage as storage;
-use millrace_storage::aborted;
 use millrace_storage::retention;
-use millrace_storage::seal::{Checkpoint, SealScope};
+use millrace_storage::runs::close;
+use millrace_storage::seal::Checkpoint;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -43,17 +42,17 @@ const SHORT_LOG_START_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Limits for one retention step, which is a single metadata row update: roughly this many bytes
 /// from at most `EXPIRE_STEP_GROUPS` partitions.
-const EXPIRE_STEP_BYTES: u64 = 1 << 30;
+const EXPIRE_STEP_BYTES: u64 = 16 << 30;
 const EXPIRE_STEP_GROUPS: usize = 256;
 /// The maximum number of consecutive steps that find every partition busy.
 const MAX_BUSY_EXPIRE_STEPS: usize = 16;
 
 /// Retention and log compaction look at this many partitions at a time. It also bounds the log
 /// starts that retention has in the workers' queues.
-const PARTITIONS_PER_SLICE: usize = 1024;
+pub(super) const PARTITIONS_PER_SLICE: usize = 1024;
 
 /// How often the thread checks whether any work is due.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The pause before another retention step, if every partition was busy.
 const BUSY_EXPIRE_PAUSE: Duration = Duration::from_millis(20);
 
@@ -68,7 +67,11 @@ pub struct MaintenanceOptions {
     pub cleaner_backoff: Duration,
     /// `log.cleaner.dedupe.buffer.size`
     pub cleaner_buffer_bytes: usize,
-    /// The bytes that one compaction step rewrites and holds in memory.
+    /// `log.cleaner.io.buffer.load.factor`
+    pub cleaner_load_factor: f64,
+    /// This directory's part of `log.cleaner.io.max.bytes.per.second`.
+    pub cleaner_bytes_per_second: f64,
+    /// The bytes that one compaction step rewrites.
     pub cleaner_step_bytes: u64,
     /// `producer.id.expiration.check.interval.ms`
     pub producer_expiry_check_interval: Duration,
@@ -83,6 +86,8 @@ impl Default for MaintenanceOptions {
             retention_check_interval: Duration::from_secs(300),
             cleaner_backoff: Duration::from_secs(15),
             cleaner_buffer_bytes: 128 << 20,
+            cleaner_load_factor: 0.9,
+            cleaner_bytes_per_second: f64::MAX,
             cleaner_step_bytes: 64 << 20,
             producer_expiry_check_interval: Duration::from_secs(600),
             erase_delay: Duration::from_secs(6 * 60 * 60),
@@ -95,21 +100,21 @@ impl Default for MaintenanceOptions {
 pub(super) enum MaintenanceRequest {
     /// Seals all committed records.
     SealAll(Sender<()>),
-    /// Tries to seal one run of a group.
+    /// Tries to seal the oldest records of a group.
     Seal(RaftGroupId, Sender<()>),
     /// One round of retention.
     Retention(Sender<()>),
     /// One round of log compaction.
     Compaction(Sender<()>),
-    /// Imports from other brokers are queued.
-    Import,
     /// The dynamic broker settings have changed.
     SetOptions(MaintenanceOptions),
     Stop,
 }
 
-/// Owns the maintenance thread and the sealing thread.
+/// Owns the maintenance thread, and the threads for sealing, imports and the cleaner.
 pub(super) struct MaintenanceThread {
+    host: Arc<LogDirHost>,
+    cleaner: Arc<CleanerControl>,
     requests: Sender<MaintenanceRequest>,
     /// Set while a caller is waiting. It disables throttling of the current work.
     urgent: Arc<AtomicBool>,
@@ -121,29 +126,52 @@ pub(super) struct MaintenanceThread {
 impl MaintenanceThread {
     pub fn spawn(
         host: Arc<LogDirHost>,
-        mut options: MaintenanceOptions,
+        options: MaintenanceOptions,
     ) -> std::io::Result<MaintenanceThread> {
         let (requests, receiver) = channel();
-        host.imports.set_waker(requests.clone());
         let (keep_sealing, stop_sealing) = channel();
+        let (compactions, compaction_requests) = channel();
         let mut spawned = MaintenanceThread {
+            host,
             requests,
             urgent: Arc::default(),
+            cleaner: Arc::new(CleanerControl {
+                options: Mutex::new(options.clone()),
+                is_stopping: AtomicBool::new(false),
+            }),
             keep_sealing: Some(keep_sealing),
             threads: Vec::new(),
         };
-        let thread = |name| std::thread::Builder::new().name(format!("{name} {}", host.path));
-        let sealing_thread = thread("seal");
-        let maintenance_thread = thread("keep");
-        let sealed_host = host.clone();
+
         let urgent = spawned.urgent.clone();
+        let control = spawned.cleaner.clone();
         let erase_delay = options.erase_delay;
-        let seal = move || sealing::run(&sealed_host, erase_delay, &stop_sealing, &urgent);
-        spawned.threads.push(sealing_thread.spawn(seal)?);
+        spawned.start("keep", move |host| {
+            run(host, options, &receiver, &urgent, &control, &compactions)
+        })?;
+
+        let control = spawned.cleaner.clone();
+        spawned.start("clean", move |host| {
+            cleaner::run(host, &control, &compaction_requests)
+        })?;
+
         let urgent = spawned.urgent.clone();
-        let maintain = move || run(&host, &mut options, &receiver, &urgent);
-        spawned.threads.push(maintenance_thread.spawn(maintain)?);
+        spawned.start("seal", move |host| {
+            sealing::run(host, erase_delay, &stop_sealing, &urgent)
+        })?;
+        spawned.start("import", run_imports)?;
         Ok(spawned)
+    }
+
+    fn start(
+        &mut self,
+        name: &str,
+        run: impl FnOnce(&LogDirHost) + Send + 'static,
+    ) -> std::io::Result<()> {
+        let host = self.host.clone();
+        let builder = std::thread::Builder::new().name(format!("{name} {}", host.path));
+        self.threads.push(builder.spawn(move || run(&host))?);
+        Ok(())
     }
 
     /// Returns the request channel, for callers that need their own way of waiting.
@@ -169,6 +197,9 @@ impl Drop for MaintenanceThread {
         self.urgent.store(true, Ordering::Relaxed);
         let _ = self.requests.send(MaintenanceRequest::Stop);
         self.keep_sealing = None;
+        self.cleaner.is_stopping.store(true, Ordering::Relaxed);
+        self.host.imports.close();
+
         for thread in self.threads.drain(..) {
             let _ = thread.join();
         }
@@ -177,13 +208,14 @@ impl Drop for MaintenanceThread {
 
 fn run(
     host: &LogDirHost,
-    options: &mut MaintenanceOptions,
+    mut options: MaintenanceOptions,
     requests: &Receiver<MaintenanceRequest>,
     urgent: &AtomicBool,
+    cleaner: &CleanerControl,
+    compactions: &Sender<Sender<()>>,
 ) {
     let start = Instant::now();
     let mut retention_at = start;
-    let mut cleaner_at = start;
     let mut producers_at = start;
     let mut checked_at = start;
     let mut reclaimed_at = start;
@@ -192,7 +224,6 @@ fn run(
     let mut retention_growth = None;
     let mut wait = POLL_INTERVAL;
     let mut erasure = ErasureTask::new(host, options.erase_delay);
-    let mut has_cleaner_backlog = false;
 
     loop {
         // Sealing logs its errors, and the sealing thread retries it.
@@ -204,22 +235,21 @@ fn run(
                 let _ = done.send(());
             }
             Ok(MaintenanceRequest::Seal(group, done)) => {
-                let _ = Sealer::lock(host, urgent).seal(vec![group], SealScope::All);
+                let _ = Sealer::seal_early(host, vec![group], urgent);
                 let _ = done.send(());
             }
             Ok(MaintenanceRequest::Retention(done)) => {
                 run_retention(host);
                 let _ = done.send(());
             }
-            Ok(MaintenanceRequest::Compaction(done)) => {
-                compact(host, options, urgent);
-                let _ = done.send(());
+            Ok(MaintenanceRequest::Compaction(done)) => _ = compactions.send(done),
+            Ok(MaintenanceRequest::SetOptions(changed)) => {
+                cleaner.options.lock().clone_from(&changed);
+                options = changed;
             }
-            Ok(MaintenanceRequest::SetOptions(changed)) => *options = changed,
-            Ok(MaintenanceRequest::Import) | Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Timeout) => {}
         }
 
-        process_imports(host);
         if host.log_thread.has_failed() {
             continue;
         }
@@ -251,9 +281,6 @@ fn run(
             enforce_retention(host, &partitions);
         }
 
-        if due(&mut cleaner_at, options.cleaner_backoff) || has_cleaner_backlog {
-            has_cleaner_backlog = compact(host, options, urgent);
-        }
         if erasure.poll(host, urgent) {
             wait = Duration::ZERO;
         }
@@ -278,13 +305,13 @@ fn seal_aborted(host: &LogDirHost, urgent: &AtomicBool) {
         return;
     }
     // `seal` logs its errors, and the next check retries.
-    let _ = Sealer::lock(host, urgent).seal(ids.clone(), SealScope::All);
+    let _ = Sealer::seal_early(host, ids.clone(), urgent);
     for group in ids {
         host.signals.note_aborted(group, aborted_count(group));
     }
 }
 
-fn due(last: &mut Instant, interval: Duration) -> bool {
+pub(super) fn due(last: &mut Instant, interval: Duration) -> bool {
     let due = last.elapsed() >= interval;
     if due {
         *last = Instant::now();
@@ -292,20 +319,23 @@ fn due(last: &mut Instant, interval: Duration) -> bool {
     due
 }
 
-/// Iterates over `partitions` in slices, and writes the queued imports between them.
-fn slices<'a>(
-    host: &'a LogDirHost,
-    partitions: &'a [Arc<SharedPartition>],
-) -> impl Iterator<Item = &'a [Arc<SharedPartition>]> {
-    partitions
-        .chunks(PARTITIONS_PER_SLICE)
-        .inspect(|_| process_imports(host))
-}
-
 pub(super) fn run_retention(host: &LogDirHost) {
-    enforce_retention(host, &host.partitions());
-    if let Err(error) = host.log_dir.runs.reset_quarantined_families() {
-        host.report_fault("cannot recreate a packed column family", &error);
+    let mut partitions = host.partitions();
+    enforce_retention(host, &partitions);
+
+    // Closing a run needs space, and frees none.
+    if !host.log_dir.space.has_free_space() {
+        return;
+    }
+    partitions.retain(|shared| shared.corruption.get().is_none());
+    let ids = Vec::from_iter(partitions.iter().map(|shared| shared.group));
+    match close::overdue(&host.log_dir, &ids, now_ms()) {
+        Ok(report) => {
+            for (group, error) in report.corrupt {
+                host.check_corruption(group, &error);
+            }
+        }
+        Err(error) => host.report_fault("cannot close runs", &error),
     }
 }
 
@@ -313,7 +343,7 @@ fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
     let mut led = partitions.to_vec();
     led.retain(|shared| shared.view.positions().role == Role::Leader);
     let mut timeout = LOG_START_TIMEOUT;
-    for slice in slices(host, &led) {
+    for slice in led.chunks(PARTITIONS_PER_SLICE) {
         let applied = propose_log_starts(host, slice, now_ms());
         timeout = wait_for_log_starts(&applied, timeout);
     }
@@ -351,7 +381,6 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<RaftGroupId>) {
                 return;
             }
         }
-        process_imports(host);
         let expired = |checkpoint: &Checkpoint| {
             host.log_dir
                 .groups
@@ -410,144 +439,6 @@ fn wait_for_log_starts(applied: &Receiver<()>, timeout: Duration) -> Duration {
             Err(RecvTimeoutError::Timeout) => return SHORT_LOG_START_TIMEOUT,
         }
     }
-}
-
-fn compaction_params(
-    shared: &SharedPartition,
-    (positions, append_times): (Positions, AppendTimes),
-    options: &MaintenanceOptions,
-) -> compaction::CompactionParams {
-    compaction::CompactionParams {
-        now_ms: now_ms(),
-        log_start: positions.local_start,
-        last_stable: positions.last_stable,
-        append_times,
-        delete_horizon_ms: shared.delete_horizon_ms.load(Ordering::Relaxed),
-        buffer_bytes: options.cleaner_buffer_bytes,
-        step_bytes: options.cleaner_step_bytes,
-        hash_key: [random_salt(), random_salt()],
-        is_overdue: false,
-    }
-}
-
-/// Returns the `partitions` that log compaction has work for. It queries them all at once, so that
-/// an idle partition costs no round trip to its worker.
-fn due_for_compaction<'a>(
-    host: &'a LogDirHost,
-    partitions: &'a [Arc<SharedPartition>],
-    options: &'a MaintenanceOptions,
-) -> Vec<&'a Arc<SharedPartition>> {
-    let mut states = host.cleanup_states(partitions);
-    let due = partitions.iter().filter(|shared| {
-        // Removing a local tombstone would bring back its key's value from the bucket.
-        let is_local = |(at, _): &(Positions, AppendTimes)| at.tiered_end <= at.log_start;
-        let state = states.remove(&shared.group).filter(is_local);
-        state.is_some_and(|state| {
-            let config = shared.config.read().clone();
-            let params = compaction_params(shared, state, options);
-            cleanup_plan::is_compaction_due(&host.log_dir, shared.group, &config, &params)
-        })
-    });
-    due.collect()
-}
-
-/// Runs a compaction round on each partition where one is due. Returns true if a full key map left
-/// work that should continue without the backoff.
-fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool) -> bool {
-    let mut has_backlog = false;
-    let partitions = host.compacted_partitions();
-    let slices = slices(host, &partitions);
-    for shared in slices.flat_map(|slice| due_for_compaction(host, slice, options)) {
-        let config = shared.config.read().clone();
-        if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
-            continue;
-        }
-
-        let group = shared.group;
-        // Query again, because the rounds of earlier partitions may have taken long.
-        let Some(state) = host
-            .cleanup_states(std::slice::from_ref(shared))
-            .remove(&group)
-        else {
-            continue;
-        };
-        let mut params = compaction_params(shared, state, options);
-
-        // Ignore errors: a failure is already logged, or the partition was deleted. The runs that
-        // are already sealed can still be compacted.
-        let mut seal_run = || {
-            let round = Sealer::lock(host, urgent).seal(vec![group], SealScope::All);
-            round.is_ok_and(|round| round.shortened > 0) && !urgent.load(Ordering::Relaxed)
-        };
-        params.is_overdue =
-            cleanup_plan::seal_tail_if_due(&host.log_dir, group, &config, &params, &mut seal_run)
-                .unwrap_or(false);
-
-        // Check for shutdown between steps, so that it need not wait for a large partition.
-        let mut should_continue = || {
-            process_imports(host);
-            !urgent.load(Ordering::Relaxed)
-        };
-        if !should_continue() {
-            return false;
-        }
-
-        let Some(producers) = host.last_producer_batches(shared.group) else {
-            continue;
-        };
-        let aborted = |from, to| {
-            let recent = shared.view.aborted_in(from, to);
-            aborted::in_range(&host.log_dir, shared.group, from, to, recent)
-        };
-
-        match compaction::compact(
-            &host.log_dir,
-            shared.group,
-            &config,
-            &params,
-            &producers,
-            &aborted,
-            &mut should_continue,
-        ) {
-            Ok(Some(report)) => {
-                let compaction::CompactionReport {
-                    bytes_before,
-                    bytes_after,
-                    cleaned_to,
-                    is_complete,
-                    is_map_full,
-                    delete_horizon_ms,
-                } = report;
-                if is_complete {
-                    has_backlog |= is_map_full;
-                    shared
-                        .delete_horizon_ms
-                        .store(delete_horizon_ms, Ordering::Relaxed);
-                }
-                tracing::info!(
-                    group = %shared.group,
-                    bytes_before,
-                    bytes_after,
-                    %cleaned_to,
-                    is_complete,
-                    "compacted"
-                );
-            }
-            // Nothing to compact, the partition was deleted, or an indexed run was copied out.
-            Ok(None)
-            | Err(compaction::Error::Storage(
-                storage::Error::UnknownGroup(_)
-                | storage::Error::Log(storage::log::Error::SegmentReleased { .. }),
-            )) => {}
-            Err(error) => {
-                tracing::error!(group = %shared.group, %error, "cannot compact");
-                if let compaction::Error::Storage(error) = &error {
-                    shared.check_corruption(error);
-                }
-            }
-        }
-    }
-    has_backlog
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 use super::log_dir_host::{LogDirHost, PartitionVisit};
 use super::shared::SharedPartition;
+use crate::cleanup_plan;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
@@ -84,6 +85,9 @@ impl LogDirHost {
     pub(super) fn note_cleanup_policy(&self, shared: &SharedPartition) {
         if is_compacted(shared) {
             self.compacted.lock().insert(shared.group);
+        }
+        if let Ok(group) = self.log_dir.groups.get(shared.group) {
+            group.set_limits(cleanup_plan::run_limits(&shared.config.read()));
         }
     }
 

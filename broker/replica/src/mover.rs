@@ -34,6 +34,9 @@ use std::time::{Duration, Instant};
 /// paused.
 const MAX_SWITCHOVER_BYTES: u64 = 2 << 20;
 
+/// The rate of a move when there is little producer traffic.
+const MIN_BYTES_PER_SECOND: u64 = 64 << 20;
+
 /// How long a paused partition may take to finish its in-flight work. After that it resumes, and
 /// the switchover is retried later.
 const PAUSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -261,7 +264,7 @@ impl MoverState {
     ) -> Result<(), MoveError> {
         let source = &*endpoint.host;
         let group = shared.group;
-        let mut throttle = IoThrottle::new(&source.log_dir, &self.cancel, 0);
+        let mut throttle = IoThrottle::at_rate(&source.log_dir, &self.cancel, MIN_BYTES_PER_SECOND);
         let mut last_progress = Instant::now();
 
         loop {

@@ -4,32 +4,77 @@
 //! **Invariant:** pruning only removes records, oldest first, as compaction does. It can therefore
 //! stop at any point, and it leaves the raft log and the vote alone.
 
-use crate::compaction::{Error, push, read_batches};
+use crate::compaction::{Error, filter_batches, split_entry};
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
 use millrace_partition::cleaner::intersect;
-use millrace_storage as storage;
-use millrace_storage::compact;
-use millrace_storage::import::{self, ImportBatch};
-use millrace_storage::log_dir::LogDir;
+use millrace_storage::import::{self, GroupImport, ImportBatch};
+use millrace_storage::log_dir::{GroupStorage, LogDir};
 use millrace_storage::purge::{self, ImportSource};
-use millrace_storage::rows::SealedRun;
+use millrace_storage::rows::{CleanupUpdate, SealedRun};
+use millrace_storage::runs::rewrite::{RewritePlan, Rewriter};
 use millrace_wire::Batch;
-use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
+use millrace_wire::batch::MAX_DECOMPRESSED_BATCH_BYTES;
 use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
 
-/// Applies `import` from offset `from`, which it must cover and which must be the current
-/// `purge::transfer_start_offset`. Stops early after pruning about `step_bytes` of runs, because
-/// a compacted batch can cover any amount of uncompacted records.
+/// A transfer batch for one replica, whose run lock the caller holds.
+pub struct ReceivedBatch {
+    pub group: Arc<GroupStorage>,
+    pub source: ImportSource,
+    /// The current `purge::transfer_start_offset`, which `import` must cover.
+    pub from: Offset,
+    pub import: ImportBatch,
+}
+
+/// Applies the batches of distinct groups, whose new records share one commit. Returns a result for
+/// each, in the same order. A batch stops early after pruning about `step_bytes` of runs, because a
+/// compacted batch can cover any amount of uncompacted records.
 pub fn prune_and_import(
     log_dir: &LogDir,
-    group: RaftGroupId,
-    source: ImportSource,
-    from: Offset,
-    import: ImportBatch,
+    batches: &[ReceivedBatch],
     step_bytes: u64,
-) -> Result<(), Error> {
-    let (mut runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
+) -> Vec<Result<(), Error>> {
+    let mut results = Vec::new();
+    let mut imports = Vec::new();
+    let mut importing = Vec::new();
+    for (at, batch) in batches.iter().enumerate() {
+        results.push(prune(log_dir, batch, step_bytes).map(|import| {
+            if let Some(import) = import {
+                imports.push(import);
+                importing.push(at);
+            }
+        }));
+    }
+
+    for (at, stored) in importing.into_iter().zip(import::store(log_dir, &imports)) {
+        let ReceivedBatch {
+            group,
+            source,
+            import,
+            ..
+        } = &batches[at];
+        let recorded = stored
+            .and_then(|()| purge::set_pruned(log_dir, group.id(), *source, import.next_offset));
+        results[at] = recorded.map_err(Error::Storage);
+    }
+    results
+}
+
+/// Prunes the runs that overlap the batch. Returns its import, unless more runs remain to prune.
+fn prune(
+    log_dir: &LogDir,
+    batch: &ReceivedBatch,
+    step_bytes: u64,
+) -> Result<Option<GroupImport>, Error> {
+    let ReceivedBatch {
+        source,
+        from,
+        ref import,
+        ..
+    } = *batch;
+    let group = batch.group.id();
+    let (mut runs, _) = log_dir.groups.sealed_runs(group)?;
     runs.retain(|run| run.next_offset > from && run.base_offset < import.next_offset);
     let (step, rest) = runs.split_at(first_step_len(&runs, step_bytes));
     let upto = rest
@@ -37,40 +82,55 @@ pub fn prune_and_import(
         .map_or(import.next_offset, |run| run.base_offset);
     let purged_to = Some(source.mark.purged_to.min(upto)).filter(|offset| *offset > from);
 
-    // Remove the local records that the leader no longer has.
     if !step.is_empty() {
-        let leader_batches = batches_by_offset(&import)?;
-        let mut entries = Vec::new();
-        let mut is_changed = false;
-        for run in step {
-            for (base, batch) in read_batches(log_dir, group, run)? {
-                let header = batch.header();
-                let mut pruned = None;
-                if header.next_offset() > from.0 && header.base_offset < upto.0 {
-                    let Some(other) = leader_batches.get(&header.base_offset) else {
-                        is_changed = true;
-                        continue;
-                    };
-                    pruned = intersect(&batch, other, MAX_DECOMPRESSED_BATCH_BYTES)?;
-                }
-                is_changed |= pruned.is_some();
-                let bytes = pruned.unwrap_or_else(|| batch.bytes().clone());
-                let newest_ms =
-                    BatchHeader::decode(&bytes).map_or(-1, |kept| kept.max_timestamp_ms);
-                push(&mut entries, base, bytes, newest_ms);
-            }
-        }
-        if is_changed
-            && !compact::replace_runs(log_dir, group, step, entries, cleaned_to, purged_to)?
-        {
-            return Err(storage::Error::Moving(group).into());
-        }
+        let plan = RewritePlan::new(group, step, upto);
+        remove_missing_records(log_dir, plan, import, from..upto, purged_to)?;
+    }
+    if !rest.is_empty() {
+        purge::set_pruned(log_dir, group, source, upto)?;
+        return Ok(None);
     }
 
-    if rest.is_empty() {
-        import::import_run(log_dir, group, import, purged_to)?;
+    Ok(Some(GroupImport {
+        group: batch.group.clone(),
+        batch: import.clone(),
+        purged_to,
+    }))
+}
+
+/// Removes the local records in `offsets` that the leader no longer has.
+fn remove_missing_records(
+    log_dir: &LogDir,
+    plan: RewritePlan<'_>,
+    import: &ImportBatch,
+    offsets: Range<Offset>,
+    purged_to: Option<Offset>,
+) -> Result<(), Error> {
+    let leader_batches = batches_by_offset(import)?;
+    let prune_batch = |batch: &Batch| {
+        let header = batch.header();
+        if header.next_offset() <= offsets.start.0 || header.base_offset >= offsets.end.0 {
+            return Ok(Some(batch.bytes().clone()));
+        }
+        let Some(other) = leader_batches.get(&header.base_offset) else {
+            return Ok(None);
+        };
+        let pruned = intersect(batch, other, MAX_DECOMPRESSED_BATCH_BYTES)?;
+        Ok(pruned.or_else(|| Some(batch.bytes().clone())))
+    };
+
+    let rewriter = Rewriter::begin(log_dir)?;
+    let rewritten = rewriter.rewrite(plan, &mut |_| Ok(()), &mut |base, batches| {
+        filter_batches(base, batches, prune_batch)
+    })?;
+    if rewritten.new_bytes().is_some() {
+        let cleanup = CleanupUpdate {
+            purged_to,
+            ..CleanupUpdate::default()
+        };
+        rewriter.commit(rewritten, cleanup)?;
     }
-    Ok(purge::set_pruned(log_dir, group, source, upto)?)
+    Ok(())
 }
 
 /// Returns how many of the first runs are adjacent and start within `step_bytes`.
@@ -86,11 +146,7 @@ fn first_step_len(runs: &[SealedRun], step_bytes: u64) -> usize {
 fn batches_by_offset(import: &ImportBatch) -> Result<HashMap<i64, Batch>, Error> {
     let mut batches = HashMap::new();
     for (base, data) in &import.entries {
-        for batch in split(data.clone()) {
-            let batch = batch.map_err(|error| Error::Entry {
-                base: *base,
-                reason: error.to_string(),
-            })?;
+        for batch in split_entry(*base, data)? {
             batches.insert(batch.header().base_offset, batch);
         }
     }

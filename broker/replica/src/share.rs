@@ -6,7 +6,6 @@ use super::log_dir_host::LogDirHost;
 use super::sealing::Sealer;
 use millrace_partition::Command;
 use millrace_share::ShareCommand;
-use millrace_storage::seal::SealScope;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
@@ -54,5 +53,5 @@ pub(super) fn seal_long_logs(host: &LogDirHost, max_entries: u64, urgent: &Atomi
     let average = total / lengths.len() as u64;
     lengths.retain(|_, entries| *entries >= average / 2);
     // `seal` logs its errors, and the next check retries.
-    let _ = Sealer::lock(host, urgent).seal(lengths.into_keys().collect(), SealScope::All);
+    let _ = Sealer::seal_early(host, lengths.into_keys().collect(), urgent);
 }

@@ -25,7 +25,6 @@ pub fn options(dirs: &[&Path]) -> EngineOptions {
     };
     options.log_dir.log_budget_bytes = 1 << 20;
     options.log_dir.log_limit_bytes = 2 << 20;
-    options.log_dir.packed_below_bytes = 64 << 10;
     options.log_dir.min_free_bytes = 1 << 20;
     // Delay retention, because the test records have old timestamps.
     options.maintenance.initial_delay = options.maintenance.retention_check_interval;

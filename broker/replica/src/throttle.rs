@@ -10,8 +10,8 @@ use millrace_storage::log_dir::{LogBounds, LogDir};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The rate when there is little producer traffic.
-const MIN_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
+/// The rate when there is little producer traffic. It is a quarter of a small cloud volume's.
+const MIN_BYTES_PER_SECOND: f64 = (16 << 20) as f64;
 /// The minimum number of bytes moved for each byte appended.
 const MIN_MOVED_PER_WRITTEN: f64 = 1.25;
 
@@ -19,7 +19,7 @@ const MIN_MOVED_PER_WRITTEN: f64 = 1.25;
 /// indexed runs are copied. They are not throttled between two copies, so it must be well below 1.
 const MAX_WRITTEN_PER_COPIED_OUT: f64 = 0.5;
 
-/// The number of bytes between pauses. It matches the size of RocksDB's writes to disk.
+/// The number of bytes between pauses. It matches the size of the writes to a run's file.
 const STEP_BYTES: u64 = 1 << 20;
 /// A pause sleeps in slices of this length, so that it can end early.
 const SLEEP_SLICE: Duration = Duration::from_millis(2);
@@ -40,10 +40,21 @@ pub(super) struct IoThrottle<'a> {
 }
 
 impl<'a> IoThrottle<'a> {
-    /// Creates a throttle for work that frees log space after moving about `bytes`. Pass 0 if the
-    /// log does not depend on this work.
+    /// Creates a throttle for work that frees log space after moving about `bytes`.
     pub fn new(log_dir: &'a LogDir, urgent: &'a AtomicBool, bytes: u64) -> IoThrottle<'a> {
         IoThrottle::with_used(log_dir, urgent, bytes, log_dir.log.filled_bytes())
+    }
+
+    /// Creates a throttle for work that frees no log space. It runs at `bytes_per_second`, or
+    /// slightly faster than the producers if that is more.
+    pub fn at_rate(
+        log_dir: &'a LogDir,
+        urgent: &'a AtomicBool,
+        bytes_per_second: u64,
+    ) -> IoThrottle<'a> {
+        let mut throttle = IoThrottle::with_used(log_dir, urgent, 0, 0);
+        throttle.raise_min_rate(bytes_per_second);
+        throttle
     }
 
     /// Creates a throttle for copying `bytes` of indexed runs. The whole log's excess over its

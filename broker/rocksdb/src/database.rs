@@ -1,30 +1,24 @@
-//! A wrapper around one RocksDB database. The parent module decides which column families it holds.
+//! A wrapper around the RocksDB database. The parent module decides which column families it holds.
 
-use super::settings;
-use super::sst::SstWriter;
+use super::file_table::RUNS_DIR;
+use super::{ROWS_FAMILY, settings};
 use bytes::Bytes;
-use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_RUNS, RowSource, RowWriter};
-use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, WriteBatch,
-};
+use millrace_storage::column_families::Error;
+use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, Options, WriteBatch};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The staging directory for files to ingest. It is inside the database directory, because hard
 /// links cannot cross file systems.
 pub(super) const INGEST_DIR: &str = "ingest";
-/// Longer than any suffix by which two real keys differ. See [`predecessor_key`].
-const PREDECESSOR_PADDING: usize = 64;
 
-/// The free space is checked each time this many bytes of an SST file are written.
-const FREE_SPACE_CHECK_INTERVAL_BYTES: usize = 1 << 20;
+/// A subdirectory that only the formats before version 5 had.
+const OLD_FORMAT_DIR: &str = "packed-00";
 
 pub(super) struct Database {
     pub db: DB,
     path: PathBuf,
-    next_file: AtomicU64,
 }
 
 impl Database {
@@ -35,14 +29,20 @@ impl Database {
         options: &Options,
         families: Vec<ColumnFamilyDescriptor>,
     ) -> Result<Database, Error> {
+        check_format(path)?;
         let ingest = path.join(INGEST_DIR);
-        fs::create_dir_all(&ingest).map_err(|error| file_error(path, "create", &ingest, &error))?;
+        for dir in [&ingest, &path.join(RUNS_DIR)] {
+            fs::create_dir_all(dir).map_err(|error| file_error(path, "create", dir, &error))?;
+        }
         check_current_file(path)?;
-        let database = Database::open_from(path, options, families, 0)?;
+        let db = DB::open_cf_descriptors(options, path, families)
+            .map_err(|error| open_error(path, error))?;
+
         // Clear the staging directory only after opening. Until then, its files could belong to a
         // running process.
         clear_dir(&ingest).map_err(|error| file_error(path, "empty", &ingest, &error))?;
-        Ok(database)
+        let path = path.to_owned();
+        Ok(Database { db, path })
     }
 
     /// Opens the last flushed state read-only. Modifies nothing, and works while another process
@@ -52,42 +52,12 @@ impl Database {
         options: &Options,
         families: Vec<ColumnFamilyDescriptor>,
     ) -> Result<Database, Error> {
+        check_format(path)?;
         let db = DB::open_cf_descriptors_read_only(options, path, families, false)
             .map_err(|error| open_error(path, error))?;
         Ok(Database {
             db,
             path: path.to_owned(),
-            next_file: AtomicU64::new(0),
-        })
-    }
-
-    /// Closes and reopens the database. Staged SST files are kept.
-    pub fn reopen(
-        self,
-        options: &Options,
-        families: Vec<ColumnFamilyDescriptor>,
-    ) -> Result<Database, Error> {
-        let Database {
-            db,
-            path,
-            next_file,
-        } = self;
-        drop(db);
-        Database::open_from(&path, options, families, next_file.into_inner())
-    }
-
-    fn open_from(
-        path: &Path,
-        options: &Options,
-        families: Vec<ColumnFamilyDescriptor>,
-        next_file: u64,
-    ) -> Result<Database, Error> {
-        let db = DB::open_cf_descriptors(options, path, families)
-            .map_err(|error| open_error(path, error))?;
-        Ok(Database {
-            db,
-            path: path.to_owned(),
-            next_file: AtomicU64::new(next_file),
         })
     }
 
@@ -132,46 +102,9 @@ impl Database {
         self.write(WriteBatch::default())
     }
 
-    pub fn flush(&self, cf: &ColumnFamily) -> Result<(), Error> {
+    pub fn flush_rows(&self) -> Result<(), Error> {
+        let cf = self.cf(ROWS_FAMILY)?;
         self.db.flush_cf(cf).map_err(|error| self.error(error))
-    }
-
-    /// Writes `rows` to a staged SST file for [`Database::ingest_table`]. Returns `None` if there
-    /// are no rows.
-    pub fn write_table(
-        &self,
-        block_bytes: usize,
-        rows: RowSource<'_>,
-    ) -> Result<Option<StagedTable>, Error> {
-        self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
-        let number = self.next_file.fetch_add(1, Ordering::Relaxed);
-        let file = StagedFile(self.path.join(INGEST_DIR).join(format!("{number}.sst")));
-        let io = |error: io::Error| file_error(&self.path, "write", &file.0, &error);
-        let mut writer = TableWriter {
-            database: self,
-            path: &file.0,
-            sst: SstWriter::create(&file.0, block_bytes).map_err(io)?,
-            unchecked_bytes: 0,
-        };
-
-        rows(&mut writer)?;
-        if writer.sst.is_empty() {
-            return Ok(None);
-        }
-        let bytes = writer.sst.finish().map_err(io)?;
-        Ok(Some(StagedTable { file, bytes }))
-    }
-
-    /// Durably adds a staged file to a column family. On failure, the staged file is unchanged.
-    pub fn ingest_table(
-        &self,
-        cf: &ColumnFamily,
-        table: &StagedTable,
-        may_overlap: bool,
-    ) -> Result<(), Error> {
-        self.db
-            .ingest_external_file_cf_opts(cf, &settings::ingest(may_overlap), vec![&table.file.0])
-            .map_err(|error| self.error(error))
     }
 
     /// Converts a read error. A bad sector is reported as an I/O error, and is treated as
@@ -185,17 +118,16 @@ impl Database {
         }
     }
 
-    pub fn get(&self, cf: &ColumnFamily, key: &[u8]) -> Result<Option<Bytes>, Error> {
+    pub fn get_row(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let value = self
             .db
-            .get_pinned_cf(cf, key)
+            .get_pinned_cf(self.cf(ROWS_FAMILY)?, key)
             .map_err(|error| self.read_error(error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
-    pub fn scan(
+    pub fn scan_rows(
         &self,
-        cf: &ColumnFamily,
         from: &[u8],
         to: &[u8],
         readahead_bytes: usize,
@@ -204,7 +136,9 @@ impl Database {
         if from >= to {
             return Ok(());
         }
-        let mut rows = self.iterate(cf, from, Some(to), readahead_bytes);
+
+        let options = settings::read(from, to, readahead_bytes);
+        let mut rows = self.db.raw_iterator_cf_opt(self.cf(ROWS_FAMILY)?, options);
         rows.seek(from);
         while let Some((key, value)) = rows.item() {
             if !visit(key, value) {
@@ -216,139 +150,13 @@ impl Database {
         rows.status().map_err(|error| self.read_error(error))
     }
 
-    pub fn last_at_or_before(
-        &self,
-        cf: &ColumnFamily,
-        from: &[u8],
-        at: &[u8],
-    ) -> Result<Option<(Vec<u8>, Bytes)>, Error> {
-        if from > at {
-            return Ok(None);
-        }
-        let mut rows = self.iterate(cf, from, None, 0);
-        rows.seek_for_prev(at);
-        let last = rows
-            .item()
-            .map(|(key, value)| (key.to_vec(), Bytes::copy_from_slice(value)));
-        match rows.status().map_err(|error| self.read_error(error)) {
-            Ok(()) => Ok(last),
-            // A backward seek can read rows before `from`, especially after many were dropped.
-            // Corruption there is outside the requested range, so retry with a forward scan.
-            Err(Error::Corrupt { .. }) => self.last_by_scan(cf, from, at),
-            Err(error) => Err(error),
-        }
-    }
-
-    fn last_by_scan(
-        &self,
-        cf: &ColumnFamily,
-        from: &[u8],
-        at: &[u8],
-    ) -> Result<Option<(Vec<u8>, Bytes)>, Error> {
-        let end_key = [at, &[0]].concat();
-        let mut last = None;
-        self.scan(cf, from, &end_key, 0, &mut |key, value| {
-            last = Some((key.to_vec(), Bytes::copy_from_slice(value)));
-            true
-        })?;
-        Ok(last)
-    }
-
-    pub fn is_empty(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<bool, Error> {
-        let mut empty = true;
-        self.scan(cf, from, to, 0, &mut |_, _| {
-            empty = false;
-            false
-        })?;
-        Ok(empty)
-    }
-
-    /// Unlinks the files that are entirely within `from <= key < to`. RocksDB treats the upper
-    /// bound as inclusive, and skips level 0. Ingested files are placed on the lower levels.
-    pub fn unlink_files(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        let last = predecessor_key(to);
-        if last.as_slice() < from {
-            return Ok(());
-        }
-        self.db
-            .delete_file_in_range_cf(cf, from, &last)
-            .map_err(|error| self.error(error))
-    }
-
-    /// Writes a range tombstone for `from <= key < to`.
-    pub fn delete_range(&self, cf: &ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        self.db
-            .delete_range_cf_opt(cf, from, to, &settings::write())
-            .map_err(|error| self.error(error))
-    }
-
-    pub fn disk_bytes(&self, cf: &ColumnFamily) -> Result<u64, Error> {
+    pub fn row_bytes(&self) -> Result<u64, Error> {
+        let cf = self.cf(ROWS_FAMILY)?;
         let size = self
             .db
             .property_int_value_cf(cf, rocksdb::properties::TOTAL_SST_FILES_SIZE)
             .map_err(|error| self.error(error))?;
         Ok(size.unwrap_or(0))
-    }
-
-    fn iterate(
-        &self,
-        cf: &ColumnFamily,
-        from: &[u8],
-        to: Option<&[u8]>,
-        readahead_bytes: usize,
-    ) -> DBRawIterator<'_> {
-        let options = settings::read(from, to, readahead_bytes);
-        self.db.raw_iterator_cf_opt(cf, options)
-    }
-}
-
-/// Writes rows to a staged SST file while the disk has space for them.
-struct TableWriter<'a> {
-    database: &'a Database,
-    path: &'a Path,
-    sst: SstWriter,
-    unchecked_bytes: usize,
-}
-
-impl TableWriter<'_> {
-    /// Fails before the disk is full, which would fail a concurrent flush.
-    fn count_written(&mut self, bytes: usize) -> Result<(), Error> {
-        self.unchecked_bytes += bytes;
-        if self.unchecked_bytes < FREE_SPACE_CHECK_INTERVAL_BYTES {
-            return Ok(());
-        }
-        self.unchecked_bytes = 0;
-        self.database.check_free_space(MIN_FREE_BYTES_FOR_RUNS)
-    }
-
-    fn error(&self, error: &io::Error) -> Error {
-        file_error(&self.database.path, "write", self.path, error)
-    }
-}
-
-impl RowWriter for TableWriter<'_> {
-    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
-        self.sst
-            .put(key, value)
-            .map_err(|error| self.error(&error))?;
-        self.count_written(value.len())
-    }
-}
-
-/// A finished SST file that has not been ingested yet.
-pub(super) struct StagedTable {
-    file: StagedFile,
-    pub bytes: u64,
-}
-
-/// A staged file, which is removed on drop so that a failed ingest leaves nothing behind.
-struct StagedFile(PathBuf);
-
-impl Drop for StagedFile {
-    fn drop(&mut self) {
-        // A successful ingest has already moved the file. If removal fails, the next open cleans
-        // up.
-        let _ = fs::remove_file(&self.0);
     }
 }
 
@@ -358,49 +166,39 @@ pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// Returns true if a database has been created in `path`.
-pub(super) fn exists(path: &Path) -> bool {
-    path.join("CURRENT").exists()
-}
-
-/// Returns a key just below `to`, with no real key in between. If such a key did exist, a file
-/// ending with it would get a tombstone instead of being unlinked. Correctness requires only
-/// `predecessor_key(to) < to`.
-fn predecessor_key(to: &[u8]) -> Vec<u8> {
-    let mut key = to.to_vec();
-    if let Some(last) = key.pop()
-        && last > 0
-    {
-        key.push(last - 1);
-        key.extend([0xff; PREDECESSOR_PADDING]);
+/// Rejects an older directory before RocksDB opens it, which would change its files.
+fn check_format(path: &Path) -> Result<(), Error> {
+    if !path.join(OLD_FORMAT_DIR).exists() {
+        return Ok(());
     }
-    key
+    Err(Error::Io {
+        path: path.display().to_string(),
+        reason: "the data has the format of an earlier development build, which this release \
+                 cannot read; it was left unchanged, so run that build or use an empty log directory"
+            .to_owned(),
+    })
 }
 
 /// Fails if SST files exist without a CURRENT file. RocksDB would treat the directory as a new
-/// database and delete them.
+/// database and delete them, and the files of open runs would count as orphans.
 fn check_current_file(path: &Path) -> Result<(), Error> {
-    let list = |error| file_error(path, "list", path, &error);
-    let mut table = None;
-    for entry in fs::read_dir(path).map_err(list)? {
-        let name = entry.map_err(list)?.file_name();
-        if name == "CURRENT" {
-            return Ok(());
-        }
-        if Path::new(&name).extension().is_some_and(|e| e == "sst") {
-            table = Some(name);
+    if path.join("CURRENT").exists() {
+        return Ok(());
+    }
+
+    for dir in [path, &path.join(RUNS_DIR)] {
+        let list = |error| file_error(path, "list", dir, &error);
+        for entry in fs::read_dir(dir).map_err(list)? {
+            let name = PathBuf::from(entry.map_err(list)?.file_name());
+            if name.extension().is_some_and(|extension| extension == "sst") {
+                return Err(Error::Corrupt {
+                    path: path.display().to_string(),
+                    reason: format!("file CURRENT is missing although {} exists", name.display()),
+                });
+            }
         }
     }
-    match table {
-        None => Ok(()),
-        Some(name) => Err(Error::Corrupt {
-            path: path.display().to_string(),
-            reason: format!(
-                "file CURRENT is missing although {} exists",
-                Path::new(&name).display()
-            ),
-        }),
-    }
+    Ok(())
 }
 
 fn clear_dir(dir: &Path) -> io::Result<()> {

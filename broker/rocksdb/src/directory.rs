@@ -4,23 +4,31 @@
 //! With a running broker, the view contains what was flushed when it was opened. The broker may
 //! later delete files, in which case reads return an error.
 
-use crate::{ReadOnlyColumnFamilies, SstFileInfo};
+use crate::database::Database;
+use crate::file_table::{self, FileTable};
+use crate::reader::FileReader;
+use crate::{RocksSettings, descriptors, settings};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
-use millrace_storage::column_families::{self, ColumnFamily};
+use millrace_storage::column_families;
 use millrace_storage::log::inspect::open_reader;
 pub use millrace_storage::log::inspect::{Corruption, OpenError, SegmentFile, SegmentFindings};
 use millrace_storage::rows::{GroupRow, SealedRun, decode_replay_start};
+use millrace_storage::run_file::RunFileReader;
 use millrace_storage::{Error, indexed, keys};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+const READAHEAD_BYTES: usize = 1 << 20;
+
 /// A log directory opened for inspection.
 pub struct ReadOnlyLogDir {
     path: PathBuf,
-    column_families: ReadOnlyColumnFamilies,
+    database: Database,
+    files: Mutex<FileTable>,
     pub groups: BTreeMap<RaftGroupId, GroupRow>,
     /// The sealed runs of each group, oldest first.
     pub runs: BTreeMap<RaftGroupId, Vec<SealedRun>>,
@@ -39,10 +47,20 @@ impl ReadOnlyLogDir {
     }
 
     pub fn open(path: &Path) -> Result<ReadOnlyLogDir, column_families::Error> {
-        let column_families = ReadOnlyColumnFamilies::open(&path.join("families"))?;
+        let settings = RocksSettings::default();
+        let families = descriptors(&settings::cache(&settings));
+        let database = Database::open_read_only(
+            &path.join("families"),
+            &settings::database(&settings),
+            families,
+        )?;
+        let mut files = FileTable::list_own(&database)?;
+        files.adopt(file_table::list_ingested(&database)?);
+
         let mut directory = ReadOnlyLogDir {
             path: path.to_owned(),
-            column_families,
+            database,
+            files: Mutex::new(files),
             groups: BTreeMap::new(),
             runs: BTreeMap::new(),
             corrupt_rows: Vec::new(),
@@ -57,9 +75,8 @@ impl ReadOnlyLogDir {
         let runs = &mut self.runs;
         let corrupt = &mut self.corrupt_rows;
         let (from, to) = keys::groups();
-        let rows = ColumnFamily::Rows;
-        self.column_families
-            .scan(rows, &from, &to, &mut |key, value| {
+        self.database
+            .scan_rows(&from, &to, READAHEAD_BYTES, &mut |key, value| {
                 match (keys::parse_group(key), GroupRow::decode(value)) {
                     (Some(id), Ok(row)) => drop(groups.insert(id, row)),
                     (Some(id), Err(error)) => corrupt.push(format!("row of group {id}: {error}")),
@@ -67,27 +84,20 @@ impl ReadOnlyLogDir {
                 }
                 true
             })?;
+
         let (from, to) = keys::runs();
-        self.column_families
-            .scan(rows, &from, &to, &mut |key, value| {
+        self.database
+            .scan_rows(&from, &to, READAHEAD_BYTES, &mut |key, value| {
                 match (keys::parse_run(key), SealedRun::decode(value)) {
                     (Some(key), Ok(run)) => runs.entry(key.group).or_default().push(run),
-                    (Some(keys::RecordKey { group, base, .. }), Err(error)) => {
-                        corrupt.push(format!(
-                            "run row of group {group} at offset {base}: {error}"
-                        ));
-                    }
+                    (Some(id), Err(error)) => corrupt.push(format!("row of {id}: {error}")),
                     (None, _) => corrupt.push(format!("malformed run row key {key:02x?}")),
                 }
                 true
             })?;
-        let from = keys::REPLAY_START_KEY;
-        let replay_start = &mut self.replay_start;
-        self.column_families
-            .scan(rows, from, &[from, &[0]].concat(), &mut |_, value| {
-                *replay_start = decode_replay_start(value);
-                false
-            })?;
+
+        let replay_start = self.database.get_row(keys::REPLAY_START_KEY)?;
+        self.replay_start = replay_start.map_or(0, |row| decode_replay_start(&row));
         for runs in runs.values_mut() {
             runs.sort_by_key(|run| run.base_offset);
         }
@@ -123,9 +133,16 @@ impl ReadOnlyLogDir {
         run: &SealedRun,
         visit: EntryVisitor<'_>,
     ) -> Result<(), Error> {
-        if let Some(family) = keys::column_family(group, run) {
-            let (from, to) = keys::record_range(group, run);
-            self.scan_records(family, &from, &to, visit)?;
+        if let Some(file) = run.file() {
+            let id = run.id(group);
+            let reader = FileReader::open(self.database.db.path(), &self.files, id)?;
+            let mut visit = |base, data: &[u8]| visit(group, base, Bytes::copy_from_slice(data));
+            RunFileReader::new(Box::new(reader), id).scan(
+                file,
+                Offset(0),
+                READAHEAD_BYTES,
+                &mut visit,
+            )?;
         } else if let Some(index) = run.index_location() {
             let segments = index.first_segment..=index.record.position.segment;
             let (reader, unopened) = open_reader(&self.path.join("log"), segments);
@@ -136,52 +153,18 @@ impl ReadOnlyLogDir {
         Ok(())
     }
 
-    /// Describes an SST file under `families/`. Returns `None` if the file does not belong to the
-    /// database.
-    pub fn table(&self, file: &Path) -> Result<Option<SstFileInfo>, column_families::Error> {
-        let relative = file.strip_prefix(self.path.join("families"));
-        let parts: Vec<&str> = relative.map_or(Vec::new(), |relative| {
-            relative.iter().filter_map(|part| part.to_str()).collect()
-        });
-        match parts[..] {
-            [file] => self.column_families.table(None, file),
-            [subdir, file] => {
-                let number = subdir.strip_prefix("packed-");
-                match number.and_then(|number| number.parse().ok()) {
-                    Some(number) => self.column_families.table(Some(number), file),
-                    None => Ok(None),
-                }
-            }
-            _ => Ok(None),
-        }
-    }
+    /// Returns the run whose records are in an SST file under `families/`, if there is one.
+    pub fn run_of_file(&self, path: &Path) -> Option<(RaftGroupId, &SealedRun)> {
+        let files = self.files.lock();
+        let has_path = |id: &keys::RunId| {
+            files
+                .get(*id)
+                .is_some_and(|file| path.ends_with(file.name.path(*id)))
+        };
+        let id = file_table::parse_own_name(path.file_name()?.to_str()?)
+            .or_else(|| files.ids().into_iter().find(has_path))?;
 
-    /// Visits the entries of an SST file until `visit` returns false. Skips entries that were
-    /// dropped after the file was written.
-    pub fn scan_table(
-        &self,
-        table: &SstFileInfo,
-        visit: EntryVisitor<'_>,
-    ) -> Result<(), column_families::Error> {
-        let end_key = [&table.last_key[..], &[0]].concat();
-        self.scan_records(table.family, &table.first_key, &end_key, visit)
-    }
-
-    fn scan_records(
-        &self,
-        family: ColumnFamily,
-        from: &[u8],
-        to: &[u8],
-        visit: EntryVisitor<'_>,
-    ) -> Result<(), column_families::Error> {
-        self.column_families.scan(
-            family,
-            from,
-            to,
-            &mut |key, value| match keys::parse_record(key) {
-                Some(key) => visit(key.group, key.base, Bytes::copy_from_slice(value)),
-                None => true,
-            },
-        )
+        let mut runs = self.runs.get(&id.group)?.iter();
+        Some((id.group, runs.find(|run| run.number == id.number)?))
     }
 }

@@ -1,10 +1,9 @@
 //! Decides which RocksDB errors take the log directory offline, and reports them.
 //!
-//! An error is fatal if the disk failed a write, or if a database has stopped accepting writes. It
+//! An error is fatal if the disk failed a write, or if the database has stopped accepting writes. It
 //! is not fatal if the operation was rejected or lacked a resource, and changed nothing.
 
 use super::RocksColumnFamilies;
-use super::packed::PackedFamily;
 use millrace_storage::column_families::Error;
 
 pub(super) type FailureCallback = Box<dyn Fn(&Error) + Send + Sync>;
@@ -24,15 +23,10 @@ impl RocksColumnFamilies {
         let _ = self.on_failure.set(Box::new(callback));
     }
 
-    /// Reports a failure if a background flush or compaction has stopped a database. RocksDB
+    /// Reports a failure if a background flush or compaction has stopped the database. RocksDB
     /// reveals that only to the next write, which may never come.
     pub fn check_background_errors(&self) {
-        let packed = || {
-            self.packed
-                .iter()
-                .try_for_each(PackedFamily::check_writable)
-        };
-        if let Err(error) = self.main.check_writable().and_then(|()| packed()) {
+        if let Err(error) = self.database.check_writable() {
             self.report(&error);
         }
     }

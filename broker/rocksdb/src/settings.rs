@@ -8,20 +8,15 @@ use rocksdb::{
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
 
-/// The size of a data block, which is the unit of reading and of checksums.
-pub(super) const RECORDS_BLOCK_BYTES: usize = 64 * KIB;
-pub(super) const PACKED_BLOCK_BYTES: usize = 16 * KIB;
-
 /// The configurable RocksDB settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RocksSettings {
-    /// The size of the block cache, which holds data blocks, indexes and filters for all column
-    /// families.
+    /// The size of the block cache, which holds metadata rows. Records use the page cache.
     pub block_cache_bytes: usize,
     /// The maximum number of open SST files. Others are closed, and reopened when read.
     pub max_open_files: i32,
     /// Below this much free space, the space of dropped records is reclaimed immediately instead of
-    /// gradually.
+    /// gradually, and open runs allocate no space ahead.
     pub low_space_bytes: u64,
 }
 
@@ -57,8 +52,6 @@ pub(super) fn database(settings: &RocksSettings) -> Options {
     options.set_max_manifest_file_size(16 * MIB);
     options.set_manifest_preallocation_size(256 * KIB);
     options.set_bytes_per_sync(MIB as u64);
-    // Consumers that read a partition from the beginning benefit from kernel readahead.
-    options.set_advise_random_on_open(false);
     options
 }
 
@@ -66,44 +59,32 @@ pub(super) fn cache(settings: &RocksSettings) -> Cache {
     Cache::new_lru_cache(settings.block_cache_bytes)
 }
 
-/// Options for record column families. Their files are ingested, disjoint and never compacted
-/// automatically. The memtable holds at most a tombstone that is about to be flushed.
+/// Options for record column families. Their files are ingested, disjoint and never compacted.
+/// Their memtables stay empty.
 pub(super) fn records(cache: &Cache) -> Options {
-    let mut options = family(&table(cache, RECORDS_BLOCK_BYTES));
+    let mut options = family(&table(cache));
     options.set_write_buffer_size(64 * KIB);
     options.set_disable_auto_compactions(true);
     options
 }
 
-/// Options for packed column families. Each ingested file interleaves runs of many partitions, and
-/// compaction sorts them.
-pub(super) fn packed(cache: &Cache) -> Options {
-    let mut options = family(&table(cache, PACKED_BLOCK_BYTES));
-    options.set_write_buffer_size(64 * KIB);
-    options.set_target_file_size_base(16 * MIB as u64);
-    // Too many overlapping files stall writes to the whole database, so stall only as a last
-    // resort.
-    options.set_level_zero_slowdown_writes_trigger(64);
-    options.set_level_zero_stop_writes_trigger(256);
-    // Without a TTL, fewer than four files with range tombstones could keep dropped rows for a
-    // month.
-    options.set_ttl(60 * 60);
-    options
-}
-
 /// Options for the metadata rows, the only data that passes through a memtable.
 pub(super) fn rows(cache: &Cache) -> Options {
-    let mut table = table(cache, 4 * KIB);
+    let mut table = table(cache);
     table.set_bloom_filter(10.0, false);
     let mut options = family(&table);
     options.set_write_buffer_size(8 * MIB);
-    options.set_target_file_size_base(8 * MIB as u64);
+
+    // Each flush overlaps all keys, so every few flushes rewrite the whole first level. Keeping
+    // that level small leaves the rows of old runs alone.
+    options.set_max_bytes_for_level_base(2 * MIB as u64);
+    options.set_target_file_size_base(2 * MIB as u64);
     options
 }
 
 /// Options for the default column family, which RocksDB requires and which stays empty.
 pub(super) fn unused(cache: &Cache) -> Options {
-    let mut options = family(&table(cache, 4 * KIB));
+    let mut options = family(&table(cache));
     options.set_write_buffer_size(64 * KIB);
     options
 }
@@ -119,9 +100,9 @@ fn family(table: &BlockBasedOptions) -> Options {
     options
 }
 
-fn table(cache: &Cache, block_bytes: usize) -> BlockBasedOptions {
+fn table(cache: &Cache) -> BlockBasedOptions {
     let mut table = BlockBasedOptions::default();
-    table.set_block_size(block_bytes);
+    table.set_block_size(4 * KIB);
     table.set_block_cache(cache);
     // Otherwise index memory would grow with the number of files, outside the cache limit.
     table.set_cache_index_and_filter_blocks(true);
@@ -137,15 +118,13 @@ pub(super) fn write() -> WriteOptions {
     options
 }
 
-/// Options for reading keys with `from <= key`, and `key < to` if `to` is given.
-pub(super) fn read(from: &[u8], to: Option<&[u8]>, readahead_bytes: usize) -> ReadOptions {
+/// Options for reading keys with `from <= key < to`.
+pub(super) fn read(from: &[u8], to: &[u8], readahead_bytes: usize) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_verify_checksums(true);
     options.set_async_io(false);
     options.set_iterate_lower_bound(from);
-    if let Some(to) = to {
-        options.set_iterate_upper_bound(to);
-    }
+    options.set_iterate_upper_bound(to);
     if readahead_bytes > 0 {
         options.set_readahead_size(readahead_bytes);
         options.fill_cache(false);
@@ -153,14 +132,12 @@ pub(super) fn read(from: &[u8], to: Option<&[u8]>, readahead_bytes: usize) -> Re
     options
 }
 
-/// Options for ingesting a file by hard link instead of copying. If `may_overlap` is false, the
-/// ingest fails when its range contains a row or tombstone. Otherwise the file is assigned a
-/// sequence number, which is stored only in the manifest, so the file is not rewritten.
-pub(super) fn ingest(may_overlap: bool) -> IngestExternalFileOptions {
+/// Options for ingesting a file by hard link instead of copying. It fails if files would overlap.
+pub(super) fn ingest() -> IngestExternalFileOptions {
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
     // RocksDB snapshots are not used, and an iterator keeps the files that it started with.
     options.set_snapshot_consistency(false);
-    options.set_allow_global_seqno(may_overlap);
+    options.set_allow_global_seqno(false);
     options
 }

@@ -1,7 +1,7 @@
 //! Gradual deletion of dropped SST files.
 //!
 //! Freeing 32 MiB at once blocks other syncs on the disk for 10 to 100 ms, and producers wait for
-//! those syncs. So a file is hard-linked into a trash directory before RocksDB unlinks it, and a
+//! those syncs. So a file is hard-linked into a trash directory before it is unlinked, and a
 //! background thread truncates it there in small steps. (The `rocksdb` crate does not expose
 //! RocksDB's `SstFileManager`.)
 //!
@@ -46,7 +46,7 @@ struct Shared {
     database: PathBuf,
     dir: PathBuf,
     low_space_bytes: u64,
-    /// Held from linking files into the trash until RocksDB has unlinked them.
+    /// Held from linking files into the trash until their other names are unlinked.
     linking: Mutex<()>,
     leases: FileLeases,
     bytes: AtomicU64,
@@ -76,18 +76,24 @@ impl Trash {
         })
     }
 
-    /// Links the given files (name and size) into the trash, then calls `unlink`. A file that
-    /// cannot be linked is freed immediately by `unlink`.
-    pub fn defer_deletion<T>(&self, tables: &[(String, u64)], unlink: impl FnOnce() -> T) -> T {
+    /// Links the given files (relative path and size) into the trash, then calls `unlink`. A file
+    /// that is small or cannot be linked is freed immediately by `unlink`.
+    pub fn defer_deletion<T>(
+        &self,
+        files: impl Iterator<Item = (PathBuf, u64)>,
+        unlink: impl FnOnce() -> T,
+    ) -> T {
         let shared = &self.shared;
-        if tables.is_empty() || shared.is_low_on_space() || fs::create_dir_all(&shared.dir).is_err()
+        let large = Vec::from_iter(files.filter(|(_, bytes)| *bytes > MIN_STEP_BYTES));
+        if large.is_empty() || shared.is_low_on_space() || fs::create_dir_all(&shared.dir).is_err()
         {
             return unlink();
         }
         let _linking = shared.linking.lock();
-        for (name, bytes) in tables {
-            if fs::hard_link(shared.database.join(name), shared.dir.join(name)).is_ok() {
-                shared.bytes.fetch_add(*bytes, Ordering::Relaxed);
+        for (path, bytes) in large {
+            let link = shared.dir.join(path.file_name().unwrap_or_default());
+            if fs::hard_link(shared.database.join(path), link).is_ok() {
+                shared.bytes.fetch_add(bytes, Ordering::Relaxed);
             }
         }
         self.wake();

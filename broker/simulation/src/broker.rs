@@ -2,7 +2,6 @@
 //! worker and the queues between them exist only while it is running.
 
 use crate::cluster::ProcessState;
-use crate::column_families::SimColumnFamilies;
 use crate::plan::{InjectedBug, Plan};
 use crate::state_machine::{Observations, ObservedStateMachine, State};
 use bytes::Bytes;
@@ -98,7 +97,7 @@ pub struct RunningBroker {
 
 pub struct Broker {
     pub disk: FakeDisk,
-    pub column_families: SimColumnFamilies,
+    pub column_families: FakeColumnFamilies,
     /// The number of times the broker has been started. Identifies its current process.
     pub incarnation: u64,
     /// The peer ID of each group's replica on this broker. In full-cluster mode, only running
@@ -139,7 +138,7 @@ impl Broker {
     pub fn new(metadata_replica: PeerId) -> Broker {
         Broker {
             disk: FakeDisk::new(),
-            column_families: SimColumnFamilies::new(FakeColumnFamilies::new()),
+            column_families: FakeColumnFamilies::new(),
             incarnation: 0,
             local_replicas: BTreeMap::new(),
             created_replicas: BTreeMap::new(),
@@ -179,7 +178,7 @@ impl Broker {
         // Clear the injected failures, which the disk retains after a process kill.
         self.disk.fail_after_ops(u64::MAX);
         self.disk.fail_syncs(false);
-        self.column_families.fake = self.column_families.fake.crash(&mut pick);
+        self.column_families = self.column_families.crash(&mut pick);
         self.fail_after_ops = None;
         self.fails_syncs = false;
     }

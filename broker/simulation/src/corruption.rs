@@ -26,16 +26,14 @@ fn parse_block_header(bytes: &[u8]) -> Option<BlockHeader> {
 impl World {
     /// Corrupts either the broker's log or its sealed data.
     pub fn corrupt(&mut self, broker: usize) {
-        let column_families = self.brokers[broker].column_families.fake.clone();
+        let column_families = self.brokers[broker].column_families.clone();
         let records = column_families.records();
         if records.is_empty() || self.rng.random_bool(0.5) {
             return self.flip_bit(broker);
         }
-        let (family, key) = &records[self.rng.random_range(0..records.len())];
-        self.trace_event(format!(
-            "broker {broker}: corrupted {family:?} at key {key:02x?}"
-        ));
-        column_families.corrupt(*family, key);
+        let key = records[self.rng.random_range(0..records.len())];
+        self.trace_event(format!("broker {broker}: corrupted {key:?}"));
+        column_families.corrupt_record(key);
         self.brokers[broker].is_corrupted = true;
     }
 
@@ -51,7 +49,7 @@ impl World {
                 .iter()
                 .any(|segment| indexed.contains(segment))
         });
-        is_in_indexed_segment || broker.column_families.fake.has_corruption()
+        is_in_indexed_segment || broker.column_families.has_corruption()
     }
 
     /// Flips one bit in a part of the log that is known to be synced. Corruption in the last group

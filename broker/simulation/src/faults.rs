@@ -12,7 +12,6 @@ use millrace_storage::column_families;
 use millrace_storage::disk::Disk as _;
 use rand::Rng;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 impl World {
     /// Handles one or more replicas going offline. This is a violation unless an injected fault
@@ -47,7 +46,7 @@ impl World {
         let broker = &self.brokers[broker];
         broker.fails_syncs
             || broker.fail_after_ops.is_some_and(|(disk, families)| {
-                broker.disk.ops() > disk || broker.column_families.fake.ops() > families
+                broker.disk.ops() > disk || broker.column_families.ops() > families
             })
     }
 
@@ -60,11 +59,11 @@ impl World {
         let in_disk = self.rng.random_bool(0.5);
         let broker = &mut self.brokers[broker];
         let disk = broker.disk.ops() + ops;
-        let families = broker.column_families.fake.ops() + ops;
+        let families = broker.column_families.ops() + ops;
         if in_disk {
             broker.disk.fail_after_ops(disk)
         } else {
-            broker.column_families.fake.fail_after_ops(families)
+            broker.column_families.fail_after_ops(families)
         }
         broker.fail_after_ops = Some(if in_disk {
             (disk, u64::MAX)
@@ -97,8 +96,7 @@ impl World {
         broker.disk.set_capacity(Some(u64::MAX));
         let used = u64::MAX - broker.disk.free_bytes().unwrap_or(u64::MAX);
         broker.disk.set_capacity(Some(used + free_bytes));
-        let full = &broker.column_families.full;
-        full.store(column_families_full, Ordering::Relaxed);
+        broker.column_families.set_full(column_families_full);
     }
 
     pub fn free_disk(&mut self, broker: usize) {
@@ -108,7 +106,7 @@ impl World {
         let broker = &mut self.brokers[broker];
         broker.is_full = false;
         broker.disk.set_capacity(None);
-        broker.column_families.full.store(false, Ordering::Relaxed);
+        broker.column_families.set_full(false);
     }
 
     /// Handles a log failure. Unsynced data must not be acknowledged, and no further writes may

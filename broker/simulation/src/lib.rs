@@ -19,7 +19,7 @@
 //!
 //! - `world.rs` holds the cluster and the event loop. `plan.rs` derives the parameters of a run
 //!   from its seed and lists the injected bugs.
-//! - `broker.rs`, `column_families.rs`, `network.rs`, `clients.rs` and `state_machine.rs` are the
+//! - `broker.rs`, `network.rs`, `clients.rs` and `state_machine.rs` are the
 //!   simulated components.
 //! - The events are in `produce.rs`, `reads.rs`, `delivery.rs`, `maintenance.rs` (log writes,
 //!   sealing, compaction), `control.rs` (membership), `metadata.rs` (topics and producer IDs),
@@ -43,11 +43,11 @@
 mod broker;
 mod clients;
 mod cluster;
-mod column_families;
 mod control;
 mod corruption;
 mod delivery;
 mod faults;
+mod faulty_cleaner;
 mod finish;
 mod idle_faults;
 mod maintenance;

@@ -1,5 +1,6 @@
 //! Storage activity of a broker: log writes and syncs, sealing, and log compaction.
 
+use crate::faulty_cleaner;
 use crate::oracle::CheckResult;
 use crate::plan::InjectedBug;
 use crate::world::World;
@@ -8,11 +9,11 @@ use millrace_partition::cleaner::LastProducerBatch;
 use millrace_replica::compaction::{self, CompactionParams};
 use millrace_storage::Error;
 use millrace_storage::log_dir::relocate;
+use millrace_storage::runs::close;
 use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
 use millrace_storage::{indexed, retention};
 use rand::Rng;
 use std::collections::HashMap;
-use std::sync::atomic::Ordering;
 
 impl World {
     pub fn write(&mut self, broker: usize, batches: usize) -> CheckResult {
@@ -121,6 +122,10 @@ impl World {
             }
         }
 
+        if result.is_ok() && self.rng.random_bool(0.1) {
+            result = close::overdue(&log_dir, &groups, i64::MAX).and_then(first_corruption);
+        }
+
         // Relocation must be safe for any group at any time, not only for one that is stuck.
         if result.is_ok() && self.rng.random_bool(0.3) {
             self.trace_event(format!("broker {broker} relocates {groups:?}"));
@@ -169,6 +174,7 @@ impl World {
             append_times: Default::default(),
             delete_horizon_ms: 0,
             buffer_bytes: 64 << 10,
+            load_factor: 0.9,
             step_bytes: self.rng.random_range(1..=16 << 10),
             hash_key,
             is_overdue: false,
@@ -189,21 +195,18 @@ impl World {
             }
         };
 
-        let drops_values = self.plan.has_bug(InjectedBug::LostValue);
-        let column_families = &self.brokers[broker].column_families;
-        column_families
-            .drops_values
-            .store(drops_values, Ordering::Relaxed);
-        let result = compaction::compact(
+        let mut result = compaction::compact(
             &running.log_dir,
             group,
             &config,
             &limits,
             &producers,
             &aborted,
-            &mut || should_continue,
+            &mut |bytes| bytes > 0 || should_continue,
         );
-        column_families.drops_values.store(false, Ordering::Relaxed);
+        if self.plan.has_bug(InjectedBug::LostValue) {
+            result = faulty_cleaner::lose_values(&running.log_dir, group).and(result);
+        }
 
         match result {
             Ok(report) => {

@@ -389,8 +389,7 @@ impl Plan {
                 log_budget_bytes: 48 << 10,
                 log_limit_bytes: 160 << 10,
                 cache_bytes: [0, 4 << 10, 1 << 20][rng.random_range(0..3)],
-                max_run_bytes: run_kib << 10,
-                packed_below_bytes: [0, 1 << 10, 1 << 20][rng.random_range(0..3)],
+                base_run_bytes: run_kib << 10,
                 min_free_bytes: [0, 1, 2][rng.random_range(0..3)] * (segment_kib << 10),
                 ..LogDirOptions::default()
             },

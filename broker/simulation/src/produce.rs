@@ -267,7 +267,7 @@ impl World {
             Some(self.rng.random_range(from..=from + (to - from) / 2))
         };
         let (_, reply) = self.clients.request(Request::LogStart { group, offset });
-        let command = Command::SetLogStart(SetLogStart {
+        let command = Command::DeleteRecords(SetLogStart {
             offset: offset.map(Offset),
         });
         let worker = &mut self.running(broker).worker;

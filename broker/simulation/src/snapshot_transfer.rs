@@ -8,7 +8,7 @@ use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_replica::compaction;
-use millrace_replica::prune::prune_and_import;
+use millrace_replica::prune::{ReceivedBatch, prune_and_import};
 use millrace_storage::Error;
 use millrace_storage::export;
 use millrace_storage::import::{self, ImportBatch};
@@ -86,7 +86,13 @@ impl World {
                 if at >= next {
                     break;
                 }
-                match prune_and_import(&target, group, leader, at, import.clone(), u64::MAX) {
+                let batch = ReceivedBatch {
+                    group: target.groups.get(group).expect("the group was just found"),
+                    source: leader,
+                    from: at,
+                    import: import.clone(),
+                };
+                match prune_and_import(&target, &[batch], u64::MAX).remove(0) {
                     Ok(()) => {}
                     Err(compaction::Error::Storage(error)) => {
                         return self.handle_error(to, "import", &error).map(|()| false);

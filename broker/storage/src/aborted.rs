@@ -1,8 +1,9 @@
 //! The stored index of aborted transactions.
 //!
-//! **Invariant:** the index holds exactly the transactions whose abort markers are in sealed runs.
-//! Its rows are written and deleted in the same update as those runs. Newer transactions are in the
-//! partition's state machine. Log compaction keeps abort markers, so it does not change the index.
+//! **Invariant:** the index holds every transaction whose abort marker is in a sealed run. A row is
+//! written in the same update as its markers, and deleted with the run that has its last marker.
+//! Newer transactions are in the partition's state machine. Log compaction keeps abort markers, so
+//! it does not change the index.
 
 use crate::column_families::RowChange;
 use crate::error::Error;
@@ -12,22 +13,23 @@ use crate::rows::{SealedRun, decode_aborted, encode_aborted};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
+use std::ops::Range;
 
 const ENTRIES_PER_ROW: usize = 128;
 
-/// Returns the rows for those of `aborted` whose markers are in `run`.
+/// Returns the rows for those of `aborted` whose markers are in `offsets`.
 pub(crate) fn rows(
     id: RaftGroupId,
-    run: &SealedRun,
+    offsets: &Range<Offset>,
     aborted: &[AbortedTransaction],
 ) -> Vec<RowChange> {
     let index_of = |offset| aborted.partition_point(|entry| entry.last_offset < offset);
-    let in_run = &aborted[index_of(run.base_offset)..index_of(run.next_offset)];
+    let selected = &aborted[index_of(offsets.start)..index_of(offsets.end)];
     let row = |entries: &[AbortedTransaction]| {
         let last = entries[entries.len() - 1].last_offset;
         (keys::aborted(id, last), Some(encode_aborted(entries)))
     };
-    in_run.chunks(ENTRIES_PER_ROW).map(row).collect()
+    selected.chunks(ENTRIES_PER_ROW).map(row).collect()
 }
 
 /// Returns the aborted transactions with records in `from..to`, ordered by marker.
@@ -42,7 +44,7 @@ pub fn in_range(
     recent: Vec<AbortedTransaction>,
 ) -> Result<Vec<AbortedTransaction>, Error> {
     let group = log_dir.groups.get(id)?;
-    let sealed_end = group.lock_unless_deleted()?.sealed_end_offset();
+    let sealed_end = group.lock_unless_deleted()?.runs.end_offset();
     let mut found = Vec::new();
     scan(log_dir, id, from, sealed_end, &mut |entry| {
         found.extend(Some(entry).filter(|entry| entry.first_offset < to));

@@ -28,6 +28,12 @@ pub enum Error {
     GroupExists(RaftGroupId),
     #[error("group {0} is being moved to another log directory")]
     Moving(RaftGroupId),
+    #[error("the sealed runs of group {0} changed while they were being read or rewritten")]
+    RunsChanged(RaftGroupId),
+    #[error(
+        "rewriting a run needs {needed_bytes} bytes of free space, but the disk has {free_bytes}"
+    )]
+    NoRoomForRewrite { needed_bytes: u64, free_bytes: u64 },
     /// A snapshot transfer has skipped records that are in the bucket or deleted. The replica
     /// learns that when it installs the snapshot, or catches up from the log.
     #[error("group {group} is catching up, and has no complete log below offset {end}")]
@@ -49,6 +55,8 @@ impl Error {
             | Error::UnknownGroup(_)
             | Error::GroupExists(_)
             | Error::Moving(_)
+            | Error::RunsChanged(_)
+            | Error::NoRoomForRewrite { .. }
             | Error::Hole { .. } => false,
         }
     }
@@ -70,6 +78,8 @@ impl Error {
             | Error::UnknownGroup(_)
             | Error::GroupExists(_)
             | Error::Moving(_)
+            | Error::RunsChanged(_)
+            | Error::NoRoomForRewrite { .. }
             | Error::Hole { .. } => false,
         }
     }

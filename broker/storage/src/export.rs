@@ -8,8 +8,9 @@ use super::error::Error;
 use super::group_log::{EntryData, EntryRef};
 use super::import::ImportBatch;
 use super::log;
-use super::log_dir::{GroupStorage, LogDir, RunStore};
+use super::log_dir::{GroupStorage, LogDir};
 use super::rows::SealedRun;
+use super::runs::RunStore;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
@@ -19,7 +20,7 @@ use millrace_wire::batch::BatchHeader;
 const MAX_ATTEMPTS: usize = 16;
 
 /// Readahead for scanning a run.
-const READAHEAD_BYTES: usize = 1 << 20;
+const READAHEAD_BYTES: usize = 256 << 10;
 
 /// The offset range and size limit of an export.
 #[derive(Clone, Copy)]
@@ -88,11 +89,7 @@ fn export_chunk(
 ) -> Result<Option<ImportBatch>, Error> {
     let ExportRequest { from, upto, .. } = request;
     for _ in 0..MAX_ATTEMPTS {
-        let run = {
-            let sealed = group.sealed.lock();
-            let at = sealed.runs.partition_point(|run| run.next_offset <= from);
-            sealed.runs.get(at).copied()
-        };
+        let run = group.sealed.lock().runs.from(from).first().cloned();
         let found = match run {
             Some(run) if run.base_offset > from => return Ok(None),
             Some(run) => export_run(&log_dir.runs, group, &run, request)?,
@@ -117,7 +114,7 @@ fn export_run(
     request: ExportRequest,
 ) -> Result<Option<ImportBatch>, Error> {
     let ExportRequest { from, upto, .. } = request;
-    let id = group.log.id();
+    let id = group.id();
     let mut found = empty_batch(from);
     found.next_offset = run.next_offset.min(upto);
     let mut bytes = 0;

@@ -1,23 +1,25 @@
-//! Bulk catch-up: records exported by another replica are stored directly as sealed runs.
+//! Bulk catch-up: records exported by another replica are appended directly to sealed runs.
 //!
-//! The runs are imported first, oldest first. Each is ingested and then made durable by its
-//! metadata row. Then the snapshot is installed in one step, as part of the write that carries it.
+//! The records are imported first, oldest first. The imports of many groups share their syncs and
+//! one row update. Then the snapshot is installed in one step, as part of the write that carries it.
 //! A crash between steps leaves committed records, which the next attempt need not fetch again, and
 //! possibly an uncommitted tail in the log, which the snapshot or the leader's entries replace.
 //!
 //! **Invariant:** imported records are committed, so a run may extend past the start or even the
 //! end of this replica's own log. Records that are already in a run are not sealed again.
 
+use super::aborted;
 use super::error::Error;
-use super::keys;
-use super::log_dir::LogDir;
-use super::rows::{GroupRow, SealedRun};
+use super::log_dir::{GroupStorage, LogDir};
+use super::runs::{self, FileBatch, RunEnd, RunWriter};
+use super::seal::{self, RowUpdate, SealReport};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::BatchHeader;
+use std::sync::Arc;
 
 /// Consecutive committed entries from another replica, where they may or may not be sealed.
 #[derive(Clone, Debug)]
@@ -39,7 +41,7 @@ pub fn start_offset(
     header: &SnapshotHeader,
 ) -> Result<Option<Offset>, Error> {
     let group = log_dir.groups.get(group)?;
-    let sealed_to = group.sealed.lock().sealed_end_offset();
+    let sealed_to = group.sealed.lock().runs.end_offset();
     let from = sealed_to.max(header.log_start);
     Ok((from < header.next_offset).then_some(from))
 }
@@ -50,113 +52,119 @@ pub fn start_offset(
 pub fn is_unfinished(log_dir: &LogDir, group: RaftGroupId) -> Result<bool, Error> {
     let group = log_dir.groups.get(group)?;
     let sealed = group.sealed.lock();
-    let sealed_to = sealed.sealed_end_offset();
+    let sealed_to = sealed.runs.end_offset();
     let applied = sealed.row.applied.index();
     drop(sealed);
     let committed = group.log.hard_state().commit.max(applied);
     Ok(sealed_to > group.log.next_offset_at(committed))
 }
 
-/// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
-/// and returns false if all of them are. The source may have removed tombstones or transaction
-/// markers below `purged_to`.
-pub fn import_run(
+/// The records that one group imports.
+pub struct GroupImport {
+    pub group: Arc<GroupStorage>,
+    pub batch: ImportBatch,
+    /// The source may have removed tombstones or transaction markers below this offset.
+    pub purged_to: Option<Offset>,
+}
+
+/// Stores the imports of distinct groups, durable on return, and skips records that are already
+/// sealed. Returns a result for each import, in the same order.
+pub fn store(log_dir: &LogDir, imports: &[GroupImport]) -> Vec<Result<(), Error>> {
+    store_together(log_dir, imports).unwrap_or_else(|error| vec![Err(error); imports.len()])
+}
+
+fn store_together(
     log_dir: &LogDir,
-    id: RaftGroupId,
-    import: ImportBatch,
-    purged_to: Option<Offset>,
-) -> Result<bool, Error> {
-    let group = log_dir.groups.get(id)?;
-    let _updates = log_dir.runs.lock_updates();
-    let _placement = log_dir.runs.lock_placement();
-    let sealed_to = group.sealed.lock().sealed_end_offset();
-    if import.next_offset <= sealed_to {
-        return Ok(false);
+    imports: &[GroupImport],
+) -> Result<Vec<Result<(), Error>>, Error> {
+    let groups = Vec::from_iter(imports.iter().map(|import| import.group.clone()));
+    let _run_locks = runs::lock_all(&groups);
+
+    let files = FileBatch::begin(log_dir)?;
+    let mut updates = Vec::new();
+    let mut results = Vec::new();
+    for import in imports {
+        results.push(append(&files, import).map(|update| updates.extend(update)));
+    }
+    files.sync()?;
+    let rejected = seal::write_rows(log_dir, updates, &mut SealReport::default())?;
+
+    for (group, result) in groups.iter().zip(&mut results) {
+        let id = group.id();
+        log_dir.erasure.note_import(id);
+        if group.sealed.lock().deleted {
+            *result = Err(Error::UnknownGroup(id));
+        } else if rejected.contains(&id) {
+            *result = Err(Error::Moving(id));
+        }
+    }
+    Ok(results)
+}
+
+/// Appends the records that are not sealed yet. Returns `None` if there are none.
+fn append(
+    files: &FileBatch<'_>,
+    import: &GroupImport,
+) -> Result<Option<RowUpdate<'static>>, Error> {
+    let GroupImport {
+        group,
+        batch,
+        purged_to,
+    } = import;
+    let id = group.id();
+    let sealed_to = group.sealed.lock().runs.end_offset();
+    let offsets = batch.base_offset.max(sealed_to)..batch.next_offset;
+    if offsets.is_empty() {
+        return Ok(None);
+    }
+    validate(id, batch, offsets.start)?;
+
+    let entries = batch
+        .entries
+        .iter()
+        .filter(|(base, _)| offsets.contains(base));
+    let bytes = entries
+        .clone()
+        .map(|(_, batches)| batches.len() as u64)
+        .sum();
+    let mut writer = RunWriter::at(files, group, offsets.start, bytes)?;
+    for (base, batches) in entries {
+        writer.push(*base, batches)?;
     }
 
-    log_dir.erasure.note_import(id);
-    log_dir.sweep_orphans(&group)?;
-    // The generation is what records the purge across a restart.
-    let generation = match purged_to {
-        Some(_) => group.sealed.lock().row.generation + 1,
-        None => 0,
-    };
-    let base = import.base_offset.max(sealed_to);
+    let mut update = RowUpdate::new(group.clone());
+    update.written = writer.finish(offsets.end, RunEnd::Open)?;
+    update.aborted = aborted::rows(id, &offsets, &batch.aborted);
+    update.cleanup.purged_to = *purged_to;
+    Ok(Some(update))
+}
 
-    // Validate the entries, and keep those that are not sealed yet.
-    let mut rows = Vec::with_capacity(import.entries.len());
-    let mut bytes = 0;
-    let mut max_timestamp_ms = -1;
-    let mut at = import.base_offset;
-    for (entry, data) in import.entries {
+/// Checks that the entries are whole batches in order, and that none straddles `start`.
+fn validate(group: RaftGroupId, import: &ImportBatch, start: Offset) -> Result<(), Error> {
+    let mut end = import.base_offset;
+    for (base, batches) in &import.entries {
         let malformed = |reason: &str| Error::Group {
-            group: id,
-            reason: format!("imported entry at offset {entry} {reason}"),
+            group,
+            reason: format!("imported entry at offset {base} {reason}"),
         };
-        if entry < at || entry >= import.next_offset {
+        if *base < end || *base >= import.next_offset {
             return Err(malformed("is out of order"));
         }
-        let mut rest = &data[..];
+
+        let mut rest = &batches[..];
         while !rest.is_empty() {
             let header =
                 BatchHeader::decode(rest).map_err(|_| malformed("is not a valid record batch"))?;
-            max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
-            at = Offset(header.next_offset());
+            end = Offset(header.next_offset());
             rest = &rest[header.size_bytes..];
         }
-        if at > import.next_offset {
+
+        if end > import.next_offset {
             return Err(malformed("extends past the end of its run"));
         }
-        if entry >= base {
-            bytes += data.len() as u64;
-            rows.push((keys::record(id, generation, entry), data));
-        } else if at > base {
+        if *base < start && end > start {
             return Err(malformed("partly overlaps an existing run"));
         }
     }
-
-    let excluded = group.sealed.lock().excluded.clone();
-    let run = SealedRun {
-        generation,
-        base_offset: base,
-        next_offset: import.next_offset,
-        bytes,
-        max_timestamp_ms,
-        placement: log_dir.runs.choose_placement(id, bytes, &excluded)?,
-    };
-    if let Some(family) = keys::column_family(id, &run).filter(|_| !rows.is_empty()) {
-        group.sealed.lock().swept = false;
-        log_dir.runs.ingest(family, rows, &mut |_| ())?;
-    }
-
-    let mut rows = log_dir.rows.lock()?;
-    let mut sealed = group.sealed.lock();
-    if sealed.deleted {
-        drop(sealed);
-        log_dir.drop_late_ingest(id)?;
-        return Err(Error::UnknownGroup(id));
-    }
-    if sealed.frozen {
-        // The ingested records are now orphans. They are swept before the next run is created.
-        return Err(Error::Moving(id));
-    }
-
-    let mut changes = crate::aborted::rows(id, &run, &import.aborted);
-    changes.push((keys::run(id, &run), Some(run.encode())));
-    if purged_to.is_some() {
-        let row = GroupRow {
-            generation,
-            ..sealed.row.clone()
-        };
-        changes.push((keys::group(id), Some(row.encode())));
-    }
-    rows.commit(&changes)?;
-
-    if let Some(purged_to) = purged_to {
-        sealed.row.generation = generation;
-        sealed.purges.record(generation, purged_to);
-    }
-    sealed.runs.push(run);
-    sealed.swept = true;
-    Ok(true)
+    Ok(())
 }

@@ -3,14 +3,15 @@
 //!
 //! A [`log_dir`] holds one [`log`] that all its raft groups share, a set of [`column_families`],
 //! and one [`group_log`] per group, which `raft` reads. New entries are appended to the shared log.
-//! Later, *sealing* copies a range of a partition's committed entries into a column family, where
-//! it is called a *sealed run*, so that log segments can be recycled.
+//! Later, *sealing* appends a partition's committed entries to a file of its own, called a *sealed
+//! run*, so that log segments can be recycled. A complete run becomes part of a column family.
 //!
 //! - [`seal`] moves committed entries from the log into sealed runs.
+//! - [`runs`] writes, closes and rewrites them, and [`run_file`] defines their files.
 //! - [`indexed`] describes the runs of short-lived records, which are not copied.
 //! - [`read`] finds records in either place.
 //! - [`aborted`] stores the index of aborted transactions for sealed runs.
-//! - [`retention`] and [`compact`] reclaim space, by the sizes and ages in [`spans`].
+//! - [`retention`] reclaims space, by the sizes and ages in [`spans`].
 //! - [`erase`] limits how long removed records stay in files.
 //! - [`export`] and [`import`] transfer records to another replica.
 //! - [`purge`] tracks the tombstones that such a transfer can no longer carry.
@@ -18,13 +19,12 @@
 //! - [`inspect`] gives tools read-only access.
 //! - [`writer`] runs the write and sync threads of a log directory. The simulation does not use it.
 //!
-//! **Invariant:** this layer does not decide what an offset means to a client. Record batches pass
-//! through it as bytes, except for the batch that erasure cuts at the log start offset.
+//! **Invariant:** this layer does not decide what an offset means to a client. It reads only the
+//! headers of record batches, except for the batch that erasure cuts at the log start offset.
 
 pub mod aborted;
 pub mod cache;
 pub mod column_families;
-pub mod compact;
 pub mod disk;
 pub mod erase;
 pub mod error;
@@ -42,6 +42,8 @@ pub mod read;
 pub mod reserve;
 pub mod retention;
 pub mod rows;
+pub mod run_file;
+pub mod runs;
 pub mod seal;
 pub mod spans;
 pub mod stats;

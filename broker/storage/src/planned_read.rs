@@ -1,7 +1,7 @@
 //! Reads whose size is known before any record is read.
 //!
-//! A fetch response starts with the size of its records. The log's index and the file of a sealed
-//! run have the *extent* of each entry, which is its position and exact size. The records can
+//! A fetch response starts with the size of its records. The indexes of the log and of a run have
+//! the *extent* of each entry or block, which is its position and exact size. The records can
 //! therefore be read piece by piece while the response is sent, and each piece is still in the CPU
 //! cache when it is written to the socket. See docs/design/fetch-path.md.
 
@@ -11,14 +11,20 @@ use super::log::LogReader;
 use super::log_dir::LogDir;
 use super::read::{self, ReadRange};
 use super::rows::SealedRun;
+use super::run_file::{BlockHandle, RunFileReader};
+use super::runs::RunStore;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
+use millrace_wire::batch::headers;
 use std::collections::VecDeque;
 
-/// Reads and verifies a fixed sequence of entries. A read that returns `None` does not advance.
-pub trait ExtentReader: Send + Sync {
-    /// Returns the next entry's data if it is in memory and intact.
+/// Blocks below this average size are not worth a system call each.
+const MIN_AVERAGE_BLOCK_BYTES: u64 = 8 << 10;
+
+/// Reads and verifies a fixed sequence of extents. A read that returns `None` does not advance.
+trait ExtentReader: Send + Sync {
+    /// Returns the next extent's batches if it is in memory and intact.
     fn read_cached(&mut self) -> Option<Bytes>;
     /// Like [`ExtentReader::read_cached`], but waits for the disk. Only a reader that keeps its
     /// file from being reused supports this.
@@ -27,10 +33,10 @@ pub trait ExtentReader: Send + Sync {
     }
 }
 
-/// Consecutive whole entries of a group's log or of one sealed run.
+/// Consecutive entries of a group's log, or blocks of one sealed run.
 pub struct PlannedRead {
     reader: Box<dyn ExtentReader>,
-    /// The base offset of each entry that has not been read.
+    /// The first offset of each extent that has not been read.
     bases: VecDeque<Offset>,
     end_offset: Offset,
     remaining_bytes: u64,
@@ -84,8 +90,8 @@ pub fn plan(
         }))
 }
 
-/// Like [`plan`], for large entries in a run that has a file of its own. Waits until they are in
-/// the page cache. The read ends with the run at the latest.
+/// Like [`plan`], for the blocks of a run's file. Waits until they are in the page cache. The read
+/// ends with the run at the latest.
 pub fn plan_sealed(
     log_dir: &LogDir,
     id: RaftGroupId,
@@ -95,35 +101,74 @@ pub fn plan_sealed(
         return Ok(None);
     }
     let group = log_dir.groups.get(id)?;
-    let run = group.sealed.lock().first_run_from(range.from);
-    let is_in_range =
-        |run: &SealedRun| run.base_offset <= range.from && run.next_offset <= range.upto;
-    let Some(run) = run.filter(is_in_range) else {
+    let run = group.sealed.lock().runs.from(range.from).first().cloned();
+    let Some(run) = run.filter(|run| run.base_offset <= range.from) else {
         return Ok(None);
     };
 
-    let mut bases = VecDeque::new();
-    let mut end_offset = run.next_offset;
-    let mut bytes = 0;
-    let mut select = |base: Offset, entry_bytes: u64| {
-        let skips_records = bases.is_empty() && base != range.from;
-        if skips_records || bytes + entry_bytes > range.max_bytes {
-            end_offset = base;
-            return false;
-        }
-        bases.push_back(base);
-        bytes += entry_bytes;
-        true
-    };
-    let opened = log_dir.runs.open_extents(id, &run, range.from, &mut select);
+    let planned = plan_blocks(&log_dir.runs, id, &run, range);
+    Ok(group.if_still_listed(&run, Ok(planned))?.flatten())
+}
 
-    let reader = group.if_still_listed(&run, Ok(opened))?.flatten();
-    Ok(reader.map(|reader| PlannedRead {
-        reader,
+/// Returns `None` after any failure, which `read::records` then reports.
+fn plan_blocks(
+    store: &RunStore,
+    group: RaftGroupId,
+    run: &SealedRun,
+    range: ReadRange,
+) -> Option<PlannedRead> {
+    let id = run.id(group);
+    let file = run.file()?;
+    let index = store.open(id).ok()?;
+    let mut blocks = index
+        .blocks_from(file, range.from)
+        .ok()?
+        .map_while(Result::ok)
+        .peekable();
+
+    // A consumer's first read can start inside a block. Its later reads start on a boundary.
+    let first = *blocks.peek()?;
+    let mut skipped_bytes = 0;
+    if first.base_offset < range.from {
+        let batches = index.read_batches(first.handle).ok()?;
+        let skipped = headers(&batches).take_while(|batch| batch.next_offset() <= range.from.0);
+        skipped_bytes = skipped.map(|batch| batch.size_bytes).sum();
+    }
+
+    let mut handles = VecDeque::new();
+    let mut bases = VecDeque::new();
+    let mut end_offset = range.from;
+    let mut bytes = 0;
+    for block in blocks {
+        let skipped = if handles.is_empty() { skipped_bytes } else { 0 };
+        let with_block = bytes + block.bytes - skipped as u64;
+        if with_block > range.max_bytes || block.next_offset > range.upto {
+            break;
+        }
+        handles.push_back(block.handle);
+        bases.push_back(end_offset);
+        end_offset = block.next_offset;
+        bytes = with_block;
+    }
+
+    // A batch keeps its whole block in memory, although a response is charged only for the batch.
+    let extent = first.handle.position..handles.back()?.end();
+    let is_dense = bytes >= (extent.end - extent.start) / 2;
+    if !is_dense || bytes < MIN_AVERAGE_BLOCK_BYTES * handles.len() as u64 {
+        return None;
+    }
+
+    let file = RunFileReader::new(store.files.lease_run(id, extent)?, id);
+    Some(PlannedRead {
+        reader: Box::new(RunExtents {
+            file,
+            handles,
+            skipped_bytes,
+        }),
         bases,
         end_offset,
         remaining_bytes: bytes,
-    }))
+    })
 }
 
 impl PlannedRead {
@@ -181,5 +226,32 @@ impl ExtentReader for LogExtents {
         }
         self.entries.pop_front();
         Some(data)
+    }
+}
+
+/// Blocks of a run's file.
+struct RunExtents {
+    file: RunFileReader,
+    handles: VecDeque<BlockHandle>,
+    /// The size of the next block's batches that precede the read.
+    skipped_bytes: usize,
+}
+
+impl RunExtents {
+    fn advance(&mut self, batches: &Bytes) -> Bytes {
+        self.handles.pop_front();
+        batches.slice(std::mem::take(&mut self.skipped_bytes)..)
+    }
+}
+
+impl ExtentReader for RunExtents {
+    fn read_cached(&mut self) -> Option<Bytes> {
+        let batches = self.file.read_cached_batches(*self.handles.front()?)?;
+        Some(self.advance(&batches))
+    }
+
+    fn read_blocking(&mut self) -> Option<Bytes> {
+        let batches = self.file.read_batches(*self.handles.front()?).ok()?;
+        Some(self.advance(&batches))
     }
 }

@@ -4,15 +4,14 @@
 //! deleted values from its older records in another way. It *prunes* them: it compares its records
 //! with the leader's, and keeps only those that both replicas have.
 //!
-//! This state is in memory only. After a restart, every run of a generation above 0 is assumed to
-//! have been purged, and pruning starts over.
+//! The progress of pruning is in memory only, so it starts over after a restart.
 //!
-//! **Invariant:** a run of generation 0 lacks no purged record.
+//! **Invariant:** the [`PurgeMark`] is stored in the same row update as the runs that lack the
+//! purged records.
 
 use crate::error::Error;
 use crate::import;
 use crate::log_dir::LogDir;
-use crate::rows::SealedRun;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
@@ -23,7 +22,7 @@ use std::collections::BTreeMap;
 pub struct PurgeMark {
     /// No record at or above this offset was purged.
     pub purged_to: Offset,
-    /// No later generation of runs purged a record.
+    /// The number of purges so far.
     pub generation: u32,
 }
 
@@ -34,8 +33,8 @@ pub struct ImportSource {
     pub mark: PurgeMark,
 }
 
+#[derive(Default)]
 pub(crate) struct PurgeState {
-    mark: PurgeMark,
     /// Below the offset, the runs hold no record that the source lacks.
     pruned: Option<(ImportSource, Offset)>,
     /// The hold of each follower that is being sent records.
@@ -50,29 +49,13 @@ struct PurgeHold {
     until_ms: i64,
 }
 
-impl PurgeState {
-    pub fn new(generation: u32, runs: &[SealedRun]) -> PurgeState {
-        let purged_to = runs
-            .iter()
-            .filter(|run| run.generation > 0)
-            .map(|run| run.next_offset)
-            .max();
-        PurgeState {
-            mark: PurgeMark {
-                purged_to: purged_to.unwrap_or_default(),
-                generation,
-            },
-            pruned: None,
-            holds: BTreeMap::new(),
+impl PurgeMark {
+    /// Returns the mark after records below `purged_to` were purged.
+    pub(crate) fn after_purge(self, purged_to: Offset) -> PurgeMark {
+        PurgeMark {
+            purged_to: purged_to.max(self.purged_to),
+            generation: self.generation.wrapping_add(1),
         }
-    }
-
-    /// Records that the runs of `generation` lack purged records below `purged_to`.
-    pub fn record(&mut self, generation: u32, purged_to: Offset) {
-        self.mark = PurgeMark {
-            purged_to: purged_to.max(self.mark.purged_to),
-            generation,
-        };
     }
 }
 
@@ -87,7 +70,7 @@ fn with_purges<T>(
 }
 
 pub fn mark(log_dir: &LogDir, id: RaftGroupId) -> Result<PurgeMark, Error> {
-    with_purges(log_dir, id, |purges| purges.mark)
+    Ok(log_dir.groups.get(id)?.sealed.lock().row.cleanup.purges)
 }
 
 /// Returns the offset from which `source` must send records. It is below
@@ -135,14 +118,11 @@ pub fn hold(
 
 /// Returns the offset from which log compaction should purge nothing, if there is a hold.
 pub fn limit(log_dir: &LogDir, id: RaftGroupId, now_ms: i64) -> Result<Option<Offset>, Error> {
+    let purged_to = mark(log_dir, id)?.purged_to;
     with_purges(log_dir, id, |purges| {
         purges.holds.retain(|_, hold| hold.until_ms > now_ms);
         let from = purges.holds.values().map(|hold| hold.from).min()?;
         // A transfer that is still below the mark starts over whenever the mark changes.
-        Some(if from < purges.mark.purged_to {
-            Offset(0)
-        } else {
-            from
-        })
+        Some(if from < purged_to { Offset(0) } else { from })
     })
 }

@@ -12,6 +12,7 @@ use super::{aborted, spans};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
+use std::collections::BTreeMap;
 
 /// `retention.ms` and `retention.bytes`. `None` means unlimited (-1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,7 +20,7 @@ pub struct Retention {
     pub max_age_ms: Option<i64>,
     pub max_bytes: Option<u64>,
     /// How far each limit may be exceeded before a part of a run expires, which requires reading
-    /// the run.
+    /// the run's index.
     pub slack_ms: i64,
     pub slack_bytes: u64,
 }
@@ -46,7 +47,7 @@ pub fn start_offset(
     }
     if let Some(max_age_ms) = retention.max_age_ms {
         let cutoff_ms = now_ms.saturating_sub(max_age_ms).saturating_sub(1);
-        start = spans.end_of_old_prefix(cutoff_ms, Some(retention.slack_ms));
+        start = spans.end_of_old_prefix(cutoff_ms, retention.slack_ms);
     }
     Ok((start > log_start).then_some(start))
 }
@@ -60,62 +61,43 @@ pub fn expire(log_dir: &LogDir, checkpoint: &Checkpoint) -> Result<u64, Error> {
 /// Like [`expire`] for several groups. Drops the oldest runs first, stops at about
 /// `max_bytes`, and returns the bytes dropped.
 ///
-/// All groups share one row update, and each group needs one file removal per column family.
-/// This matters because each of those is a sync that competes with the log's.
+/// All groups share one row update, because its syncs compete with the log's.
 pub fn expire_groups(
     log_dir: &LogDir,
     checkpoints: &[Checkpoint],
     max_bytes: u64,
 ) -> Result<u64, Error> {
-    let _updates = log_dir.runs.lock_updates();
     let mut bytes = 0;
+    let mut bytes_by_group = BTreeMap::new();
     let mut updates = Vec::new();
-    let mut expired = Vec::new();
     for checkpoint in checkpoints {
         // The group was deleted concurrently.
         let Ok(group) = log_dir.groups.get(checkpoint.group) else {
             continue;
         };
-        let log_start = checkpoint.log_start();
-        let mut removed = Vec::new();
-        for run in &group.sealed.lock().runs {
-            if run.next_offset > log_start || bytes >= max_bytes {
+
+        let runs = group.runs();
+        let mut update = RowUpdate::with_checkpoint(group, checkpoint);
+        for run in runs.below(checkpoint.log_start()) {
+            if bytes >= max_bytes {
                 break;
             }
             bytes += run.bytes;
-            removed.push(*run);
+            *bytes_by_group.entry(checkpoint.group).or_insert(0) += run.bytes;
+            update.removed.push(run.clone());
         }
-        if !removed.is_empty() {
-            let mut update = RowUpdate::new(group.clone(), checkpoint);
-            update.removed = removed.clone();
-            update.aborted_removals = aborted::removals(log_dir, checkpoint.group, &removed)?;
+
+        if !update.removed.is_empty() {
+            update.aborted = aborted::removals(log_dir, checkpoint.group, &update.removed)?;
             updates.push(update);
-            expired.push((group, removed));
         }
     }
 
-    seal::write_rows(log_dir, updates, &mut SealReport::default())?;
-
-    let mut bytes = 0;
-    let mut failed = None;
-    for (group, removed) in expired {
-        let sealed = group.sealed.lock();
-        // No row was written if the group was deleted or has advanced past its checkpoint.
-        if sealed.deleted || removed.iter().any(|run| sealed.runs.contains(run)) {
-            continue;
-        }
-        drop(sealed);
-        bytes += removed.iter().map(|run| run.bytes).sum::<u64>();
-        if let Err(error) = log_dir.runs.drop_runs(group.log.id(), &removed) {
-            failed.get_or_insert(error);
-        }
+    for rejected in seal::write_rows(log_dir, updates, &mut SealReport::default())? {
+        bytes -= bytes_by_group[&rejected];
     }
-
     log_dir.counters.expired(bytes);
-    match failed {
-        Some(error) => Err(error),
-        None => Ok(bytes),
-    }
+    Ok(bytes)
 }
 
 /// Returns the size of a group's records, sealed and unsealed.
@@ -125,14 +107,19 @@ pub fn group_bytes(log_dir: &LogDir, group: RaftGroupId) -> Result<u64, Error> {
 
 /// Like [`group_bytes`], without the runs and entries that are entirely below `from`.
 pub fn group_bytes_from(log_dir: &LogDir, group: RaftGroupId, from: Offset) -> Result<u64, Error> {
-    let append_times = AppendTimes::default();
-    let spans = spans::between(log_dir, group, from, Offset(i64::MAX), &append_times)?;
-    let sealed: u64 = spans.sealed().map(|span| span.bytes).sum();
-    let unsealed: u64 = spans.unsealed().iter().map(|span| span.bytes).sum();
-    Ok(sealed + unsealed)
+    let group = log_dir.groups.get(group)?;
+
+    // The lock keeps entries from moving to a run between the two counts.
+    let runs = &group.sealed.lock().runs;
+    let expired: u64 = runs.below(from).iter().map(|run| run.bytes).sum();
+    let unsealed_from = from.max(runs.end_offset());
+    let unsealed = group
+        .log
+        .bytes_between(unsealed_from, Offset(i64::MAX), u64::MAX);
+    Ok(runs.bytes() - expired + unsealed)
 }
 
-/// Estimates the size of the records in `offsets`, without reading them.
+/// Estimates the size of the records in `offsets`, from the indexes of their runs.
 pub fn estimate_bytes(
     log_dir: &LogDir,
     group: RaftGroupId,

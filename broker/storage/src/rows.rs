@@ -3,21 +3,26 @@
 //! The column families and the log become durable at different times, so a group row records the
 //! log positions from which replay continues. Every row ends with a CRC32C of its preceding bytes.
 
-use super::column_families::PACKED_FAMILIES;
+use super::column_families::RowChange;
+use super::keys::{self, RunId, RunNumber};
 use super::log::{Position, RecordLocation};
+use super::purge::PurgeMark;
+use super::run_file::RunFile;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Index, Term};
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, HardState};
 
 /// The row format version, stored as the first byte of each row.
 pub(crate) const VERSION: u8 = 1;
 
-/// The placement byte of an indexed run. It is 0 for a dedicated file, and 1 + n for the packed
-/// column family n.
-const INDEXED_PLACEMENT: u8 = u8::MAX;
+/// The stored forms of a [`Placement`].
+const EMPTY_PLACEMENT: u8 = 0;
+const OPEN_PLACEMENT: u8 = 1;
+const CLOSED_PLACEMENT: u8 = 2;
+const INDEXED_PLACEMENT: u8 = 3;
 
 /// The state from which a group starts before its log is replayed.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,13 +42,39 @@ pub struct GroupRow {
     pub entries_from: Position,
     /// The membership as of `applied`.
     pub conf_state: ConfState,
-    /// The newest generation that log compaction has created. Sealing always writes generation 0.
-    pub generation: u32,
-    /// The offset up to which the log is compacted. Records below it have unique keys.
-    pub cleaned_to: Offset,
+    pub cleanup: CleanupState,
     /// The index as of which `state_machine`, the serialized state machine, was taken.
     pub applied: Applied,
     pub state_machine: Bytes,
+}
+
+/// The progress of log compaction and erasure in a group's runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CleanupState {
+    /// The offset up to which the log is compacted. Records below it have unique keys.
+    pub cleaned_to: Offset,
+    pub purges: PurgeMark,
+    /// Erasure has removed the records below this offset from the runs.
+    pub trimmed_to: Offset,
+    pub deadline: ErasureDeadline,
+}
+
+/// The time until which expired records may wait for retention to remove their whole run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ErasureDeadline {
+    /// The deadline applies while the runs hold records below this offset.
+    pub below: Offset,
+    pub due_ms: i64,
+}
+
+/// A change to a [`CleanupState`]. `None` keeps the current value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CleanupUpdate {
+    pub cleaned_to: Option<Offset>,
+    /// Records that tombstones or transaction markers below this offset were removed.
+    pub purged_to: Option<Offset>,
+    pub trimmed_to: Option<Offset>,
+    pub deadline: Option<ErasureDeadline>,
 }
 
 /// The progress of the state machine that is stored in a [`GroupRow`].
@@ -56,9 +87,9 @@ pub enum Applied {
 }
 
 /// A sealed run: a range of a partition's committed entries that has left its raft log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedRun {
-    pub generation: u32,
+    pub number: RunNumber,
     pub base_offset: Offset,
     /// The offset after the last record.
     pub next_offset: Offset,
@@ -68,12 +99,14 @@ pub struct SealedRun {
 }
 
 /// The location of a run's records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// The run has its own file in its group's record column family.
-    Dedicated,
-    /// The run shares files in the packed column family with this number.
-    Packed(u8),
+    /// The run's file can still grow.
+    Open(RunFile),
+    /// The run's file is complete, and belongs in its group's column family.
+    Closed(RunFile),
+    /// Log compaction has removed all records, so the run only covers their offsets.
+    Empty,
     /// The records are still in the shared log. See [`crate::indexed`].
     Indexed(IndexLocation),
 }
@@ -144,8 +177,7 @@ impl GroupRow {
         out.put_u64(self.truncated_term);
         out.put_i64(self.next_offset.0);
         put_position(&mut out, self.entries_from);
-        out.put_u32(self.generation);
-        out.put_i64(self.cleaned_to.0);
+        self.cleanup.encode(&mut out);
         out.put_u64(self.applied.index());
         put_bytes(&mut out, &conf_state);
         put_bytes(&mut out, &self.state_machine);
@@ -164,8 +196,7 @@ impl GroupRow {
         let truncated_term = get_u64(row)?;
         let next_offset = Offset(get_u64(row)? as i64);
         let entries_from = get_position(row)?;
-        let generation = get_u32(row)?;
-        let cleaned_to = Offset(get_u64(row)? as i64);
+        let cleanup = CleanupState::decode(row)?;
         let applied = Applied::from_index(get_u64(row)?);
         let conf_state =
             ConfState::parse_from_bytes(get_bytes(row)?).map_err(|_| RowError::Malformed)?;
@@ -181,34 +212,95 @@ impl GroupRow {
             next_offset,
             entries_from,
             conf_state,
-            generation,
-            cleaned_to,
+            cleanup,
             applied,
             state_machine,
         })
     }
 }
 
+impl CleanupState {
+    pub(crate) fn updated(self, update: CleanupUpdate) -> CleanupState {
+        CleanupState {
+            cleaned_to: update.cleaned_to.unwrap_or(self.cleaned_to),
+            purges: update
+                .purged_to
+                .map_or(self.purges, |offset| self.purges.after_purge(offset)),
+            trimmed_to: update.trimmed_to.unwrap_or(self.trimmed_to),
+            deadline: update.deadline.unwrap_or(self.deadline),
+        }
+    }
+
+    fn encode(&self, out: &mut BytesMut) {
+        out.put_i64(self.cleaned_to.0);
+        out.put_i64(self.purges.purged_to.0);
+        out.put_u32(self.purges.generation);
+        out.put_i64(self.trimmed_to.0);
+        out.put_i64(self.deadline.below.0);
+        out.put_i64(self.deadline.due_ms);
+    }
+
+    fn decode(row: &mut &[u8]) -> Result<CleanupState, RowError> {
+        Ok(CleanupState {
+            cleaned_to: Offset(get_u64(row)? as i64),
+            purges: PurgeMark {
+                purged_to: Offset(get_u64(row)? as i64),
+                generation: get_u32(row)?,
+            },
+            trimmed_to: Offset(get_u64(row)? as i64),
+            deadline: ErasureDeadline {
+                below: Offset(get_u64(row)? as i64),
+                due_ms: get_u64(row)? as i64,
+            },
+        })
+    }
+}
+
 impl SealedRun {
+    pub fn id(&self, group: RaftGroupId) -> RunId {
+        RunId {
+            group,
+            number: self.number,
+        }
+    }
+
+    /// Returns the change that stores this run's row.
+    pub fn row(&self, group: RaftGroupId) -> RowChange {
+        (keys::run(self.id(group)), Some(self.encode()))
+    }
+
+    pub fn is_open(&self) -> bool {
+        matches!(self.placement, Placement::Open(_))
+    }
+
+    pub fn file(&self) -> Option<&RunFile> {
+        match &self.placement {
+            Placement::Open(file) | Placement::Closed(file) => Some(file),
+            Placement::Indexed(_) | Placement::Empty => None,
+        }
+    }
+
     /// Returns the location of the run's index, if its records are in the shared log.
     pub fn index_location(&self) -> Option<IndexLocation> {
         match self.placement {
             Placement::Indexed(location) => Some(location),
-            Placement::Dedicated | Placement::Packed(_) => None,
+            Placement::Open(_) | Placement::Closed(_) | Placement::Empty => None,
         }
     }
 
     pub fn encode(&self) -> Vec<u8> {
         let mut out = BytesMut::with_capacity(48);
         out.put_u8(VERSION);
-        out.put_u32(self.generation);
+        out.put_u64(self.number.0);
         out.put_i64(self.base_offset.0);
         out.put_i64(self.next_offset.0);
         out.put_u64(self.bytes);
         out.put_i64(self.max_timestamp_ms);
-        match self.placement {
-            Placement::Dedicated => out.put_u8(0),
-            Placement::Packed(n) => out.put_u8(n + 1),
+
+        match &self.placement {
+            Placement::Empty => out.put_u8(EMPTY_PLACEMENT),
+            Placement::Open(file) => put_file(&mut out, OPEN_PLACEMENT, file),
+            Placement::Closed(file) => put_file(&mut out, CLOSED_PLACEMENT, file),
             Placement::Indexed(location) => {
                 out.put_u8(INDEXED_PLACEMENT);
                 out.put_u64(location.first_segment);
@@ -223,14 +315,15 @@ impl SealedRun {
         let mut row = verify_row(row)?;
         let row = &mut row;
         let run = SealedRun {
-            generation: get_u32(row)?,
+            number: RunNumber(get_u64(row)?),
             base_offset: Offset(get_u64(row)? as i64),
             next_offset: Offset(get_u64(row)? as i64),
             bytes: get_u64(row)?,
             max_timestamp_ms: get_u64(row)? as i64,
             placement: match row.try_get_u8() {
-                Ok(0) => Placement::Dedicated,
-                Ok(n) if n <= PACKED_FAMILIES => Placement::Packed(n - 1),
+                Ok(EMPTY_PLACEMENT) => Placement::Empty,
+                Ok(OPEN_PLACEMENT) => Placement::Open(get_file(row)?),
+                Ok(CLOSED_PLACEMENT) => Placement::Closed(get_file(row)?),
                 Ok(INDEXED_PLACEMENT) => Placement::Indexed(IndexLocation {
                     first_segment: get_u64(row)?,
                     record: RecordLocation {
@@ -314,6 +407,21 @@ pub(crate) fn verify_row(row: &[u8]) -> Result<&[u8], RowError> {
     }
 }
 
+fn put_file(out: &mut BytesMut, placement: u8, file: &RunFile) {
+    out.put_u8(placement);
+    out.put_u64(file.len);
+    out.put_u64(file.entries);
+    put_bytes(out, &file.index_roots);
+}
+
+fn get_file(row: &mut &[u8]) -> Result<RunFile, RowError> {
+    Ok(RunFile {
+        len: get_u64(row)?,
+        entries: get_u64(row)?,
+        index_roots: Bytes::copy_from_slice(get_bytes(row)?),
+    })
+}
+
 fn put_position(out: &mut BytesMut, position: Position) {
     out.put_u64(position.segment);
     out.put_u32(position.offset);
@@ -380,8 +488,18 @@ mod tests {
                     voters,
                     ..Default::default()
                 },
-                generation,
-                cleaned_to: Offset(n[5] as i64),
+                cleanup: CleanupState {
+                    cleaned_to: Offset(n[5] as i64),
+                    purges: PurgeMark {
+                        purged_to: Offset(n[4] as i64),
+                        generation,
+                    },
+                    trimmed_to: Offset(n[3] as i64),
+                    deadline: ErasureDeadline {
+                        below: Offset(n[2] as i64),
+                        due_ms: n[1] as i64,
+                    },
+                },
                 applied: Applied::from_index(n[3]),
                 state_machine: state_machine.into(),
             })
@@ -397,8 +515,16 @@ mod tests {
                     record,
                 })
             });
-        let packed = (0..PACKED_FAMILIES).prop_map(Placement::Packed);
-        prop_oneof![Just(Placement::Dedicated), packed, indexed]
+        let file = || {
+            any::<(u64, u64, Vec<u8>)>().prop_map(|(len, entries, roots)| RunFile {
+                len,
+                entries,
+                index_roots: roots.into(),
+            })
+        };
+        let open = file().prop_map(Placement::Open);
+        let closed = file().prop_map(Placement::Closed);
+        prop_oneof![Just(Placement::Empty), open, closed, indexed]
     }
 
     proptest! {
@@ -408,8 +534,8 @@ mod tests {
         }
 
         #[test]
-        fn run_row_round_trips(generation: u32, base in 0i64..1 << 60, len in 0i64..1 << 30, bytes: u64, ts: i64, placement in any_placement()) {
-            let run = SealedRun { generation, base_offset: Offset(base), next_offset: Offset(base + len), bytes, max_timestamp_ms: ts, placement };
+        fn run_row_round_trips(number: u64, base in 0i64..1 << 60, len in 0i64..1 << 30, bytes: u64, ts: i64, placement in any_placement()) {
+            let run = SealedRun { number: RunNumber(number), base_offset: Offset(base), next_offset: Offset(base + len), bytes, max_timestamp_ms: ts, placement };
             prop_assert_eq!(SealedRun::decode(&run.encode()), Ok(run));
         }
 

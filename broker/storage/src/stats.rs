@@ -29,14 +29,13 @@ pub struct LogDirStats {
     pub sync_times: HistogramSnapshot,
     /// Durations of write stalls, in which a write waited for sealing.
     pub stall_times: HistogramSnapshot,
-    /// Bytes of records copied from the shared log to column families, and the number of their
-    /// runs.
+    /// Bytes of records copied from the shared log to runs, and the number of those appends.
     pub sealed_bytes: u64,
     pub sealed_runs: u64,
     /// Bytes of records that became indexed runs.
     pub indexed_bytes: u64,
-    /// Bytes ingested into column families: sealed, compacted, imported and moved runs, including
-    /// their indexes.
+    /// Bytes written to the files of sealed, compacted, imported and moved runs, including their
+    /// indexes.
     pub column_family_bytes: u64,
     /// Bytes of records that retention dropped from sealed runs.
     pub expired_bytes: u64,
@@ -74,7 +73,7 @@ impl Counters {
         self.indexed_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub fn ingested(&self, bytes: u64) {
+    pub fn wrote_to_run(&self, bytes: u64) {
         self.column_family_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 

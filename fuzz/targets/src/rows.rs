@@ -4,8 +4,12 @@
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
+use millrace_storage::keys::RunNumber;
 use millrace_storage::log::{Position, RecordLocation};
-use millrace_storage::rows::{Applied, GroupRow, IndexLocation, Placement, SealedRun};
+use millrace_storage::rows::{
+    Applied, CleanupState, GroupRow, IndexLocation, Placement, SealedRun,
+};
+use millrace_storage::run_file::RunFile;
 use raft::eraftpb::{ConfState, HardState};
 
 /// The row format version, which is the first byte of each row.
@@ -34,18 +38,17 @@ pub fn seeds() -> Vec<Vec<u8>> {
         next_offset: Offset(1_000),
         entries_from: position,
         conf_state: ConfState::default(),
-        generation: 1,
-        cleaned_to: Offset(500),
+        cleanup: CleanupState::default(),
         applied: Applied::Through(9),
         state_machine: Bytes::from_static(b"machine"),
     };
     let run = SealedRun {
-        generation: 1,
+        number: RunNumber(1),
         base_offset: Offset(1_000),
         next_offset: Offset(2_000),
         bytes: 1 << 20,
         max_timestamp_ms: 1_700_000_000_000,
-        placement: Placement::Packed(0),
+        placement: Placement::Open(RunFile::default()),
     };
     let header = EntryHeader {
         kind: EntryKind::Batches,
@@ -80,6 +83,8 @@ fn decode_all(bytes: &[u8]) -> bool {
     }
     if let Ok(run) = SealedRun::decode(bytes) {
         assert_eq!(run.encode(), bytes);
+        // This decodes the index in the row.
+        let _ = run.file().map(RunFile::first_timestamp_ms);
         accepted = true;
     }
     if let Ok(Some(header)) = EntryHeader::decode(bytes) {

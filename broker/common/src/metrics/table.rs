@@ -253,10 +253,15 @@ metrics! {
         "Bytes of records left in the shared log as indexed runs. Those that do not expire there \
          are sealed later.",
     SEALED_BYTES: Counter "millrace_sealed_bytes" ["directory"]
-        "Bytes of records sealed, that is, moved from the shared log into column families.",
+        "Bytes of records sealed, that is, moved from the shared log into the files of runs.",
     SEALED_RUNS: Counter "millrace_sealed_runs" ["directory"]
-        "Sealed runs (contiguous ranges of a partition's records) moved from the shared log into \
-         column families.",
+        "Appends to sealed runs. Sealing makes one for each active partition in each round, and \
+         each costs about two disk operations.",
+    OPEN_RUNS: Gauge "millrace_open_runs" ["directory"]
+        "Files of sealed runs that can still grow, usually one for each partition.",
+    CLOSED_RUNS: Gauge "millrace_closed_runs" ["directory"]
+        "Files of sealed runs that are complete and in a column family. Memory and the time of a \
+         restart grow with this number.",
     COLUMN_FAMILY_WRITTEN: Counter "millrace_column_family_written_bytes" ["directory"]
         "Bytes written to column families by sealing, compaction and replica copies, with indexes.",
     EXPIRED_BYTES: Counter "millrace_expired_bytes" ["directory"]
@@ -265,7 +270,8 @@ metrics! {
         "The longest time that a removed record may stay in a file: millrace.erase.delay.ms.",
     ERASURE_PENDING_AGE: Gauge "millrace_erasure_pending_age_seconds" ["directory"]
         "Time since the oldest removal of records that may still be in a file, or 0 if no erasure \
-         is due. Above millrace.erase.delay.ms, erasure is failing or too slow.",
+         is due. Expired records that wait for the rest of their run count from the end of that \
+         wait. Above millrace.erase.delay.ms, erasure is failing or too slow.",
     ERASURE_EXEMPT_REPLICAS: Gauge "millrace_erasure_exempt_replicas" ["directory"]
         "Replicas that are stored but not running, such as strays and corrupt replicas. Their \
          records are not erased.",

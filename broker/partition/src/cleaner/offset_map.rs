@@ -7,18 +7,21 @@ use siphasher::sip128::SipHasher13;
 /// The minimum table size, so that cleaning makes progress however little memory is configured.
 const MIN_SLOTS: usize = 16;
 const SLOT_BYTES: usize = size_of::<Slot>();
-/// The maximum load factor, as a fraction. A lookup of a missing key probes 13 slots on average at
-/// 4/5, and 50 at 9/10.
-const MAX_LOAD: (usize, usize) = (4, 5);
+/// The limits on the load factor. A lookup of a missing key probes 13 slots on average at 0.8, 50
+/// at 0.9, and 200 at 0.95.
+const MIN_LOAD_FACTOR: f64 = 0.1;
+const MAX_LOAD_FACTOR: f64 = 0.95;
 
 /// A key's 128-bit hash and its last offset + 1. An empty slot is all zeros, so the unused pages of
 /// a large table are never touched.
 type Slot = [u64; 3];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct OffsetMapSettings {
     /// The memory limit, like Kafka's `log.cleaner.dedupe.buffer.size`. Each key takes 24 bytes.
     pub memory_bytes: usize,
+    /// `log.cleaner.io.buffer.load.factor`: the part of the table that may be filled.
+    pub load_factor: f64,
     /// An upper bound on the number of keys, so that a short round allocates only what it needs.
     pub max_keys: u64,
     /// A new random key for each map. See [`OffsetMap`].
@@ -38,6 +41,7 @@ pub struct OffsetMapSettings {
 pub struct OffsetMap {
     slots: Vec<Slot>,
     keys: usize,
+    max_keys: usize,
     hasher: SipHasher13,
     from: i64,
     end: i64,
@@ -56,13 +60,16 @@ impl OffsetMap {
         batches: impl IntoIterator<Item = Result<Batch, E>>,
     ) -> Result<OffsetMap, E> {
         let [k0, k1] = settings.hash_key;
-        let needed = (settings.max_keys / MAX_LOAD.0 as u64 + 2).saturating_mul(MAX_LOAD.1 as u64);
+        let load_factor = settings.load_factor.clamp(MIN_LOAD_FACTOR, MAX_LOAD_FACTOR);
+        let needed = ((settings.max_keys as f64 + 2.0) / load_factor) as usize;
         let slots = (settings.memory_bytes / SLOT_BYTES)
-            .min(usize::try_from(needed).unwrap_or(usize::MAX))
+            .min(needed)
             .max(MIN_SLOTS);
+
         let mut map = OffsetMap {
             slots: vec![[0; 3]; slots],
             keys: 0,
+            max_keys: ((slots as f64 * load_factor) as usize).max(1),
             hasher: SipHasher13::new_with_keys(k0, k1),
             from: settings.from,
             end: settings.from,
@@ -127,7 +134,7 @@ impl OffsetMap {
                 let Some(key) = record.key.filter(|_| offset >= self.from) else {
                     continue;
                 };
-                if self.keys >= self.slots.len() / MAX_LOAD.1 * MAX_LOAD.0 {
+                if self.keys >= self.max_keys {
                     self.is_full = true;
                     self.end = offset;
                     return Ok(());

@@ -26,6 +26,7 @@ use super::tail::{PendingEntry, UncommittedTail};
 use super::view::{PartitionView, Positions, Role};
 use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
+use millrace_common::entry::EntryKind;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
 use raft::eraftpb::{Entry, Snapshot};
@@ -99,6 +100,7 @@ impl Partition {
             Positions {
                 log_start: committed.log_start,
                 local_start: committed.local_start,
+                deleted_to: committed.deleted_to,
                 tiered_end: committed.tiered_end(),
                 last_stable: committed.last_stable(),
                 high_watermark: committed.high_watermark,
@@ -314,7 +316,12 @@ impl StateMachine for Partition {
         self.pending_ends = ended_transactions(&command);
         let result = match command {
             Command::Append(append) => self.prepare_append(tail, append),
-            Command::SetLogStart(command) => self.prepare_log_start(tail, command),
+            Command::SetLogStart(command) => {
+                self.prepare_log_start(tail, command, EntryKind::LogStart)
+            }
+            Command::DeleteRecords(command) => {
+                self.prepare_log_start(tail, command, EntryKind::DeleteRecords)
+            }
             Command::Tiered(command) => self.prepare_tiered(tail, command),
             Command::Share(command) => share::prepare_share(tail, command),
             Command::Mirror(command) => self.prepare_mirror(tail, command),
@@ -339,7 +346,10 @@ impl StateMachine for Partition {
             Command::Append(append) => matches!(append.origin, AppendOrigin::Coordinator { .. }),
             // Consumers must be able to work off a backlog while producers are held back.
             Command::Share(_) => true,
-            Command::SetLogStart(_) | Command::Tiered(_) | Command::Mirror(_) => false,
+            Command::SetLogStart(_)
+            | Command::DeleteRecords(_)
+            | Command::Tiered(_)
+            | Command::Mirror(_) => false,
         }
     }
 

@@ -317,6 +317,7 @@ impl Partition {
         &self,
         tail: &UncommittedTail,
         command: SetLogStart,
+        kind: EntryKind,
     ) -> Result<(PreparedCommand<Output>, Option<PendingEntry>), PartitionRejection> {
         if !self.config.cleanup_policy.is_delete() {
             return Err(PartitionRejection::DeletionNotAllowed);
@@ -330,21 +331,27 @@ impl Partition {
                 high_watermark,
             });
         }
-        if offset <= self.committed.log_start {
+
+        // DeleteRecords needs an entry even below the log start, because expired records may still
+        // be on the disks.
+        let erases_more = kind == EntryKind::DeleteRecords && offset > self.committed.deleted_to;
+        if offset <= self.committed.log_start && !erases_more {
             let output = Output::LogStart(self.committed.log_start);
             return Ok((PreparedCommand::Done(output), None));
         }
         if offset <= tail.log_start
+            && !erases_more
             && let Some((index, log_start)) = tail.in_flight_log_start(offset)
         {
             let output = Output::LogStart(log_start);
             return Ok((PreparedCommand::After { index, output }, None));
         }
-        let header = EntryHeader::without_records(EntryKind::LogStart, offset);
+
+        let header = EntryHeader::without_records(kind, offset);
         let prepared = PreparedCommand::Entry {
             context: header.encode(),
             data: Bytes::new(),
-            output: Output::LogStart(offset),
+            output: Output::LogStart(offset.max(tail.log_start)),
         };
         Ok((prepared, Some(PendingEntry::LogStart(offset))))
     }

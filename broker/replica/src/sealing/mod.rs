@@ -1,7 +1,7 @@
 //! The sealing thread of a log directory, which keeps the shared log within its budget.
 //!
 //! When the replayed log exceeds its budget, a round seals its older half. The records of a
-//! short-lived partition become indexed runs, and all others are copied to the column families.
+//! short-lived partition become indexed runs, and all others are appended to their open runs.
 //! When the whole log exceeds its budget, the oldest indexed runs are copied too.
 //!
 //! Segments are recycled in order, so one small indexed run keeps all later segments on disk.

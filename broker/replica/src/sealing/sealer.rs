@@ -24,13 +24,14 @@ pub struct SealRound {
     pub stuck: Vec<RaftGroupId>,
 }
 
-/// The exclusive right to seal in one log directory, and to release its segments.
+/// The exclusive right to run rounds in one log directory, and to release its segments.
 pub struct Sealer<'a> {
     host: &'a LogDirHost,
     /// Disables throttling while it is set.
     urgent: &'a AtomicBool,
     min_bytes_per_second: u64,
-    _round: MutexGuard<'a, ()>,
+    /// `None` for [`Sealer::seal_early`], which runs beside the rounds.
+    round: Option<MutexGuard<'a, ()>>,
 }
 
 impl<'a> Sealer<'a> {
@@ -39,8 +40,24 @@ impl<'a> Sealer<'a> {
             host,
             urgent,
             min_bytes_per_second: 0,
-            _round: host.sealing.lock(),
+            round: Some(host.sealing.lock()),
         }
+    }
+
+    /// Seals the oldest records of a few groups before the log needs their space. It does not wait
+    /// for a round in progress, and does not limit producers.
+    pub fn seal_early(
+        host: &LogDirHost,
+        ids: Vec<RaftGroupId>,
+        urgent: &AtomicBool,
+    ) -> Result<SealRound, NoProgress> {
+        let sealer = Sealer {
+            host,
+            urgent,
+            min_bytes_per_second: 0,
+            round: None,
+        };
+        sealer.seal(ids, SealScope::All)
     }
 
     /// Lets copies run at least at this rate, for work that has a deadline.
@@ -49,7 +66,7 @@ impl<'a> Sealer<'a> {
         self
     }
 
-    /// Copies the oldest records of each group to the column families.
+    /// Copies the oldest records of each group to its open run.
     pub fn seal(&self, ids: Vec<RaftGroupId>, scope: SealScope) -> Result<SealRound, NoProgress> {
         self.seal_or_index(ids, Vec::new(), scope)
     }
@@ -117,9 +134,9 @@ impl<'a> Sealer<'a> {
     pub fn seal_all(&self) -> Result<(), NoProgress> {
         let log = &self.host.log_dir.log;
         let options = self.host.log_dir.options();
-        // Any two consecutive runs hold more than `run_bytes`. The rounds are bounded because
+        // Two rounds seal more than `base_run_bytes` of a group. The rounds are bounded because
         // concurrent appends could otherwise keep this running forever.
-        let rounds = 1 + 2 * log.replayed_bytes() / options.max_run_bytes.max(1);
+        let rounds = 1 + 2 * log.replayed_bytes() / options.base_run_bytes.max(1);
         for _ in 0..rounds {
             let before = log.replay_start();
             let round = self.seal(self.host.log_dir.groups.ids(), SealScope::All)?;
@@ -159,12 +176,7 @@ impl<'a> Sealer<'a> {
         let mut changes = self.logged("cannot drop expired records", expired)?;
         if changes == 0 {
             let throttle = IoThrottle::for_copy_out(log_dir, self.urgent, bytes);
-            // Imports need the sealing lock, and copying out a large log takes many minutes. On a
-            // full disk, only a complete copy frees the space that it has taken.
-            let should_yield = || scope != SealScope::OldestSegment && host.imports.has_queued();
-            let copy = |throttle: Throttle<'_>| {
-                indexed::copy_out_until(log_dir, scope, throttle, &should_yield)
-            };
+            let copy = |throttle: Throttle<'_>| indexed::copy_out_oldest(log_dir, scope, throttle);
             let report = self.logged("cannot seal records", self.paced(throttle, copy))?;
             let quarantined = host.quarantine_unreadable(report.corrupt);
             changes = report.runs + self.logged("cannot salvage records", quarantined)?;
@@ -191,6 +203,12 @@ impl<'a> Sealer<'a> {
 
     /// Releases unneeded log segments, letting the log thread run after each.
     pub fn release_segments(&self) -> Result<(), NoProgress> {
+        // A round in progress releases them when it ends.
+        let round = self.host.sealing.round.try_lock();
+        if self.round.is_none() && round.is_none() {
+            return Ok(());
+        }
+
         let needed = self.host.log_dir.needed_segments();
         while self.released(self.host.log_dir.release_next(needed))? {
             std::thread::sleep(SEGMENT_RELEASE_PAUSE);
@@ -214,6 +232,10 @@ impl<'a> Sealer<'a> {
     /// Runs `copy` at the pace of `throttle`, which also limits the producers meanwhile.
     fn paced<T>(&self, mut throttle: IoThrottle<'_>, copy: impl FnOnce(Throttle<'_>) -> T) -> T {
         throttle.raise_min_rate(self.min_bytes_per_second);
+        if self.round.is_none() {
+            return copy(&mut |bytes| throttle.pause(bytes));
+        }
+
         let log_thread = &self.host.log_thread;
         let result = copy(&mut |bytes| {
             throttle.pause(bytes);

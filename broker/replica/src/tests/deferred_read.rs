@@ -97,7 +97,7 @@ fn sealed_read_has_the_size_and_bytes_of_a_direct_read() {
 }
 
 #[test]
-fn sealed_read_is_deferred_only_from_the_start_of_an_entry() {
+fn deferred_sealed_read_starts_with_the_batch_that_contains_its_offset() {
     let dir = tempfile::tempdir().expect("a folder");
     let (engine, handle) = open_with_leader(&options(&[dir.path()]), &TopicConfig::default());
     for _ in 0..3 {
@@ -107,8 +107,11 @@ fn sealed_read_is_deferred_only_from_the_start_of_an_entry() {
 
     let isolation = FetchIsolation::HighWatermark;
     let defer_from = |from| handle.defer_sealed_read(Offset(from), isolation, MAX_SEALED_BYTES);
-    assert!(defer_from(1).is_none());
-    assert!(defer_from(2).is_some());
+    for from in 0..4 {
+        let parts = defer_from(from).expect("the batches are large").read_rest();
+        let expected = handle.read(Offset(from), isolation, MAX_SEALED_BYTES);
+        assert!(parts.expect("read").concat() == expected.expect("read"));
+    }
 }
 
 #[test]

@@ -106,7 +106,7 @@ fn append_aborted_transaction(handle: &PartitionHandle) {
 fn transaction_stays_aborted_when_a_stopped_replica_is_sealed() {
     let dir = tempfile::tempdir().expect("dir");
     let mut options = options(&[dir.path()]);
-    options.log_dir.max_run_bytes = 1;
+    options.log_dir.base_run_bytes = 1;
     let group = RaftGroupId(1);
     let seal_to = |engine: &Engine, end: Offset| {
         let host = &engine.log_dirs[0].host;

@@ -162,7 +162,7 @@ fn a_log_over_its_budget_is_sealed_and_everything_stays_readable() {
 fn seal_all_completes_when_runs_free_no_segment() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(&[dir.path()]);
-    options.log_dir.max_run_bytes = 30_000;
+    options.log_dir.base_run_bytes = 30_000;
     let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
     let value = "x".repeat(10_000);
     for _ in 0..10 {
@@ -259,7 +259,7 @@ fn retention_runs_while_producers_keep_the_log_over_budget() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = options(&[dir.path()]);
     // Appending a batch takes one sync and sealing it takes several, so sealing cannot keep up.
-    options.log_dir.max_run_bytes = 1;
+    options.log_dir.base_run_bytes = 1;
     let (engine, handle) = open_with_leader(&options, &small_retention());
     let batch = batch("k", &[&"v".repeat(32 << 10)]);
     let write = || append(&handle, batch.clone()).expect("append");

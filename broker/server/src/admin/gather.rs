@@ -369,6 +369,12 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::SEALED_RUNS, |directory| {
             Some(MetricValue::Integer(directory.stats.sealed_runs))
         }),
+        each(&table::OPEN_RUNS, |directory| {
+            Some(MetricValue::Integer(directory.run_files.open as u64))
+        }),
+        each(&table::CLOSED_RUNS, |directory| {
+            Some(MetricValue::Integer(directory.run_files.closed as u64))
+        }),
         each(&table::COLUMN_FAMILY_WRITTEN, |directory| {
             Some(MetricValue::Integer(directory.stats.column_family_bytes))
         }),

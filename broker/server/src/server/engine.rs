@@ -24,6 +24,10 @@ const MAX_DEFAULT_LOG_BUDGET_BYTES: u64 = 64 << 30;
 /// With this many sealing threads, the log thread is a directory's slowest stage.
 const MAX_SEAL_THREADS: usize = 4;
 
+/// The cleaner's key map may take this many times its share of the memory plan, which makes a
+/// quarter of `millrace.memory.bytes`. Only a round over millions of keys needs that much.
+const MAX_CLEANER_SHARES: usize = 8;
+
 pub(super) async fn open_engine(
     config: &Arc<BrokerConfig>,
     identity: &BrokerIdentity,
@@ -124,8 +128,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     let plan = memory::local_plan(config);
     let share_per_directory = |holder| plan.share(holder) / config.log_dirs.len();
     options.log_dir.cache_bytes = share_per_directory(MemoryHolder::TailCache);
-    options.log_dir.max_run_bytes = config.sealed_run_bytes;
-    options.log_dir.packed_below_bytes = config.pack_threshold_bytes;
+    options.log_dir.base_run_bytes = config.sealed_run_bytes;
     options.column_families.block_cache_bytes = share_per_directory(MemoryHolder::BlockCache);
     options.column_families.max_open_files = config.max_open_files;
     // One sealing round may move the whole shared log.
@@ -138,9 +141,16 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     maintenance.retention_check_interval = ms(config.log_retention_check_interval_ms);
     maintenance.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
     maintenance.erase_delay = ms(config.erase_delay_ms);
-    maintenance.cleaner_buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size)
-        .unwrap_or(usize::MAX)
-        .min(share_per_directory(MemoryHolder::Compaction));
+
+    // The directories share the cleaner's limits, as Kafka's cleaner threads do.
+    let directories = config.log_dirs.len();
+    let max_buffer_bytes = plan.share(MemoryHolder::Compaction) * MAX_CLEANER_SHARES;
+    let buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(usize::MAX);
+    maintenance.cleaner_buffer_bytes = buffer_bytes.min(max_buffer_bytes) / directories;
+    maintenance.cleaner_load_factor = config.log_cleaner_io_buffer_load_factor;
+    maintenance.cleaner_bytes_per_second =
+        config.log_cleaner_io_max_bytes_per_second / directories as f64;
+
     maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());
     options

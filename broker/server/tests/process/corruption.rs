@@ -31,7 +31,7 @@ fn options(dirs: &[&Path]) -> EngineOptions {
         spare_segments: 1,
         max_retained_bytes: 0,
     };
-    options.log_dir.packed_below_bytes = 16 << 10;
+    options.log_dir.base_run_bytes = 64 << 10;
     options.log_dir.min_free_bytes = 1 << 20;
     // Delay retention, because the records written here have old timestamps.
     options.maintenance.initial_delay = options.maintenance.retention_check_interval;
@@ -223,8 +223,8 @@ fn manifest_corruption_takes_its_directory_offline() {
 
 #[test]
 fn sealed_run_corruption_takes_only_its_partition_offline() {
-    // These IDs are equal modulo 16 and modulo 2, so all groups share one record and one packed
-    // column family.
+    // These IDs are equal modulo 16, so all groups share one column family. The corrupt record is
+    // in a closed run of the big partition, and in the open run of the small one.
     let (big, small, neighbors) = (316, 332, [348, 364]);
     let dir = temp_dir();
     {
@@ -274,11 +274,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
                 .partition(RaftGroupId(*neighbor))
                 .expect("the partition exists");
             wait_until_ready(&handle, *written);
-            // Small partitions share blocks, so they are corrupted together. The block size bounds
-            // the loss.
-            if (id, *neighbor) != (small, neighbors[1]) {
-                check_all_records(&handle, *written);
-            }
+            check_all_records(&handle, *written);
             append(&handle, *written).expect("the partition accepts appends");
             *written += 1;
         }
@@ -293,97 +289,6 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
             records + 1,
         );
     }
-}
-
-/// Appends to each partition and seals everything, which adds one file to each packed column
-/// family.
-fn seal_more(engine: &Engine, ids: &[u64], written: &mut usize) {
-    for id in ids {
-        let handle = engine
-            .partition(RaftGroupId(*id))
-            .expect("the partition exists");
-        wait_until_ready(&handle, *written);
-        for n in *written..*written + 12 {
-            append(&handle, n).expect("appended");
-        }
-    }
-    *written += 12;
-    engine.seal_all();
-}
-
-#[test]
-fn packed_file_corruption_found_by_compaction_spares_other_partitions() {
-    // The file's first block holds the corrupt partition's records and some of the next
-    // partition's.
-    let (corrupt, adjacent) = (500, 502);
-    let neighbors = [501, 503, 504, 506];
-    let dir = temp_dir();
-    let mut written = 0;
-    {
-        let engine = open(&[dir.path()]).expect("open");
-        let ids: Vec<u64> = [corrupt, adjacent].into_iter().chain(neighbors).collect();
-        create_filled(&engine, &ids, 0);
-        seal_more(&engine, &ids, &mut written);
-    }
-    let packed = dir.path().join("families").join("packed-00");
-    let (file, at) = find(&packed, &format!("{corrupt}:1:"));
-    flip_bit(&file, at);
-    let name = file.file_name().and_then(|name| name.to_str());
-    let name = name.expect("a name");
-    let stopped = || {
-        let lines = log().lines_with("packed column family stopped");
-        let here = |line: &String| line.contains(&packed.display().to_string());
-        lines.into_iter().filter(here).collect::<Vec<_>>()
-    };
-    let check_neighbors = |engine: &Engine, written| {
-        for id in neighbors {
-            check_all_records(
-                &engine
-                    .partition(RaftGroupId(id))
-                    .expect("the partition exists"),
-                written,
-            );
-        }
-    };
-    {
-        let engine = open(&[dir.path()]).expect("the directory opens");
-        // Each seal adds a file, until RocksDB compacts them.
-        wait_until("compaction to find the corruption", || {
-            seal_more(&engine, &neighbors, &mut written);
-            !stopped().is_empty()
-        });
-        assert_eq!(stopped().len(), 1);
-        assert!(stopped()[0].contains(name), "{:?}", stopped());
-        for _ in 0..6 {
-            seal_more(&engine, &neighbors, &mut written);
-        }
-        check_neighbors(&engine, written);
-    }
-    for _ in 0..2 {
-        let engine = open(&[dir.path()]).expect("the directory opens");
-        for _ in 0..6 {
-            seal_more(&engine, &neighbors, &mut written);
-        }
-        check_neighbors(&engine, written);
-        let handle = engine
-            .partition(RaftGroupId(corrupt))
-            .expect("the partition exists");
-        let error = contents(&handle).expect_err("the partition is corrupt");
-        assert!(error.to_string().contains(name), "{error}");
-    }
-    // Delete the affected partitions, so that the corrupt data is no longer needed.
-    let engine = open(&[dir.path()]).expect("the directory opens");
-    for id in [corrupt, adjacent] {
-        engine
-            .delete(RaftGroupId(id))
-            .expect("the partition can be deleted");
-    }
-    seal_more(&engine, &neighbors, &mut written);
-    check_neighbors(&engine, written);
-    drop(engine);
-    let engine = open(&[dir.path()]).expect("the directory opens");
-    assert_eq!(engine.partitions().len(), neighbors.len());
-    check_neighbors(&engine, written);
 }
 
 #[test]

@@ -6,7 +6,8 @@ use crate::support::wait::wait_until;
 use millrace_common::ports::RaftGroupId;
 use millrace_replica::Engine;
 use millrace_rocksdb::RocksColumnFamilies;
-use millrace_storage::column_families::{ColumnFamilies as _, ColumnFamily};
+use millrace_storage::column_families::ColumnFamilies as _;
+use millrace_storage::keys::{RunId, RunNumber};
 use millrace_wire::messages::{FindCoordinatorResponse, StrBytes};
 use millrace_wire::{ApiKey, encode_response};
 use rustix::process::Signal;
@@ -67,7 +68,7 @@ fn error_message_that_quotes_the_longest_string_does_not_panic() {
 }
 
 #[test]
-fn failed_ingest_takes_only_its_directory_offline() {
+fn failed_write_of_a_run_takes_only_its_directory_offline() {
     let root = tempfile::tempdir().expect("a directory");
     let mut options = options(&root.path().join("a"));
     options.directories.push(root.path().join("b"));
@@ -79,8 +80,8 @@ fn failed_ingest_takes_only_its_directory_offline() {
         wait_until_ready(handle, 0);
         append(handle, 0).expect("the directory is online");
     }
-    // Without the staging directory, no SST file can be written.
-    std::fs::remove_dir(root.path().join("a/families/ingest")).expect("remove the directory");
+    // Without its directory, no run's file can be written.
+    std::fs::remove_dir(root.path().join("a/families/runs")).expect("remove the directory");
     engine.seal_all();
     let failed = engine.directories().into_iter().map(|dir| dir.has_failed);
     assert_eq!(Vec::from_iter(failed), [true, false]);
@@ -92,14 +93,16 @@ fn failed_ingest_takes_only_its_directory_offline() {
 }
 
 #[test]
-fn failed_background_compaction_is_reported_but_rejected_ingest_is_not() {
+fn failed_background_compaction_is_reported_but_a_missing_run_is_not() {
     let dir = tempfile::tempdir().expect("a directory");
     let families = RocksColumnFamilies::open(dir.path()).expect("open");
     let (sender, failures) = channel();
     families.on_failure(move |error| drop(sender.send(error.to_string())));
-    let mut descending = [2, 1].into_iter().map(|key| (vec![key], "value".into()));
-    let rejected = families.ingest(ColumnFamily::Records(0), &mut descending);
-    assert!(rejected.is_err());
+    let missing = RunId {
+        group: RaftGroupId(1),
+        number: RunNumber(1),
+    };
+    assert!(families.append_to_run(missing, 100, 100).is_err());
     let flush_rows = || {
         let rows = Vec::from_iter((0..100).map(|key| (vec![key], Some(vec![0; 1000]))));
         families.put(&rows).and_then(|()| families.flush())

@@ -34,8 +34,7 @@ pub fn options(dir: &Path) -> EngineOptions {
     options.log_dir.log_budget_bytes = 4 << 20;
     options.log_dir.log_limit_bytes = 6 << 20;
     options.log_dir.cache_bytes = 1 << 20;
-    options.log_dir.max_run_bytes = 1 << 20;
-    options.log_dir.packed_below_bytes = 64 << 10;
+    options.log_dir.base_run_bytes = 1 << 20;
     options.log_dir.min_free_bytes = MIN_FREE_BYTES;
     options
 }

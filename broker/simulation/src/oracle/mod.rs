@@ -65,7 +65,9 @@ impl GroupModel {
     fn move_offsets(&mut self, header: &EntryHeader, entry: &Entry) -> CheckResult {
         let offset = header.base_offset;
         match header.kind {
-            EntryKind::LogStart => self.log_start = self.log_start.max(offset.0),
+            EntryKind::LogStart | EntryKind::DeleteRecords => {
+                self.log_start = self.log_start.max(offset.0)
+            }
             EntryKind::LocalStart => {
                 let uploaded = offset.min(self.manifest.end_offset());
                 self.local_start = self.local_start.max(uploaded.0);

@@ -3,16 +3,15 @@
 //!
 //! The [`Eraser`] does not track where removed records are, only when the oldest removal happened.
 //! After a third of the delay it runs a *pass*, which erases everything removed before its start.
+//! Only expired records in a run may stay until a deadline, which then counts as their removal.
 //!
 //! - `pass.rs`: the stages of a pass.
 //! - `trim.rs`: removing the records below the log start offset from sealed runs.
-//! - `sweep.rs`: dropping sealed records that no metadata row refers to.
 //!
 //! **Invariant:** the time of the oldest removal is kept, in memory and in a metadata row, until a
 //! pass that started after the removal has finished without any failure.
 
 mod pass;
-mod sweep;
 mod trim;
 
 use crate::column_families::RowChange;
@@ -24,7 +23,7 @@ use crate::{import, keys};
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, RaftGroupId};
 use parking_lot::Mutex;
-use pass::{ErasurePass, PassProgress};
+use pass::{ErasurePass, PassProgress, PassTimes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -39,17 +38,21 @@ const MAX_CHECK_AGE_MS: i64 = 10_000;
 pub trait ErasureHost {
     /// Returns whether the group is a partition replica that is running.
     fn is_running(&self, id: RaftGroupId) -> bool;
-    /// Returns whether, since the last call, a running replica has moved its log start offset, or a
-    /// replica has started with one above zero.
+    /// Returns whether, since the last call, a running replica has moved its log start offset or
+    /// applied DeleteRecords, or a replica has started with a log start offset above zero.
     fn take_log_start_moved(&self) -> bool;
+    /// Returns the offset below which DeleteRecords has removed a running replica's records.
+    fn deleted_to(&self, id: RaftGroupId) -> Offset;
     fn checkpoints(&self, ids: Vec<RaftGroupId>) -> Vec<Checkpoint>;
     /// Copies the oldest segment's entries to the column families or relocates them, and releases
     /// unneeded segments. Returns whether any entries left the segment. Throttling must allow at
     /// least `bytes_per_second`, or the pass would be late.
     fn vacate_oldest_segment(&self, bytes_per_second: u64) -> bool;
-    /// Removes dropped rows from the files of the column families. Unless `is_urgent` is set, it
-    /// may return false instead, to wait for files that are being deleted gradually.
-    fn purge_dropped_rows(&self, is_urgent: bool) -> Result<bool, Error>;
+    /// Receives the bytes that the rewrite of a run reads and writes, and may block.
+    fn throttle(&self, bytes: u64);
+    /// Deletes what is left of removed files. Unless `is_urgent` is set, it may return false
+    /// instead, to wait for files that are being deleted gradually.
+    fn empty_trash(&self, is_urgent: bool) -> Result<bool, Error>;
 }
 
 /// The state of erasure in one log directory, as of the eraser's last step.
@@ -77,10 +80,6 @@ impl ErasureStatus {
 pub struct ErasureSignals {
     /// Set by any thread that removes records.
     removed: AtomicBool,
-    /// Set when run rows are deleted. The eraser disregards its own deletions. In a group that
-    /// continues to exist, other threads delete only runs below the log start offset, whose move
-    /// is signaled separately.
-    runs_removed: AtomicBool,
     /// The time of the oldest removal that a replica may have brought from another directory.
     inherited_ms: Mutex<Option<i64>>,
     /// The groups that may have an unfinished import.
@@ -111,12 +110,10 @@ impl ErasureSignals {
         *inherited = earlier(*inherited, earlier(unpublished, published));
     }
 
-    /// Notes the groups and runs that `changes` delete.
+    /// Notes the groups that `changes` delete.
     pub(crate) fn note_row_changes(&self, changes: &[RowChange]) {
         for (key, _) in changes.iter().filter(|(_, value)| value.is_none()) {
-            if keys::parse_run(key).is_some() {
-                self.runs_removed.store(true, Ordering::SeqCst);
-            } else if keys::parse_group(key).is_some_and(|id| *key == keys::group(id)) {
+            if keys::parse_group(key).is_some_and(|id| *key == keys::group(id)) {
                 self.note_removal();
             }
         }
@@ -140,8 +137,7 @@ fn count_importing(log_dir: &LogDir, host: &dyn ErasureHost) -> usize {
     running
 }
 
-/// Notices removals in one log directory and schedules passes. It must run on the thread that
-/// imports and compacts.
+/// Notices removals in one log directory and schedules passes.
 pub struct Eraser {
     delay_ms: i64,
     started_ms: i64,
@@ -153,6 +149,8 @@ pub struct Eraser {
     pending_ms: Option<i64>,
     /// The running pass, and the time of the oldest removal that it covers.
     pass: Option<(ErasurePass, i64)>,
+    /// The earliest deadline of the expired records that passes have left in runs.
+    deadline_ms: Option<i64>,
     /// The value of the metadata row.
     stored_ms: Option<i64>,
     /// The time at which the last pass failed.
@@ -186,10 +184,11 @@ impl Eraser {
             started_ms: now_ms,
             checked_ms: now_ms,
             replaying: with_records
-                .map(|group| (group.log.id(), group.log.last_index()))
+                .map(|group| (group.id(), group.log.last_index()))
                 .collect(),
             pending_ms: stored_ms,
             pass: None,
+            deadline_ms: None,
             stored_ms,
             failed_ms: None,
         };
@@ -226,11 +225,12 @@ impl Eraser {
             return false;
         };
         let since_ms = *since_ms;
-        match pass.step(
-            log_dir,
-            host,
-            (self.delay_ms / 3 * 2).saturating_sub(now_ms - since_ms),
-        ) {
+        let times = PassTimes {
+            since_ms,
+            overdue_ms: since_ms.max(now_ms.saturating_sub(self.delay_ms / 3)),
+            max_wait_ms: (self.delay_ms / 3 * 2).saturating_sub(now_ms - since_ms),
+        };
+        match pass.step(log_dir, host, times) {
             PassProgress::Advanced => return true,
             PassProgress::Waiting => return false,
             PassProgress::Finished => {
@@ -244,6 +244,7 @@ impl Eraser {
             }
         }
 
+        self.deadline_ms = pass.deadline_ms;
         self.pass = None;
         self.store(log_dir);
         self.publish(log_dir, importing_replicas);
@@ -283,12 +284,15 @@ impl Eraser {
     }
 
     fn check_for_removals(&mut self, log_dir: &LogDir, now_ms: i64) {
-        let mut removed = log_dir.erasure.removed.swap(false, Ordering::SeqCst);
-        removed |= log_dir.erasure.runs_removed.swap(false, Ordering::SeqCst);
+        let removed = log_dir.erasure.removed.swap(false, Ordering::SeqCst);
         if removed && self.pending_ms.is_none() {
             // The removal may have happened right after the previous check.
             self.pending_ms = Some(self.checked_ms);
         }
+
+        let overdue_ms = self.deadline_ms.take_if(|due_ms| *due_ms <= now_ms);
+        self.pending_ms = earlier(self.pending_ms, overdue_ms);
+
         let mut inherited = log_dir.erasure.inherited_ms.lock();
         self.pending_ms = earlier(self.pending_ms, inherited.take());
         self.checked_ms = now_ms;

@@ -4,17 +4,17 @@
 //! any point. After a failure the pass continues, so that one bad replica or file does not keep the
 //! records of the others on disk.
 
-use super::{ErasureHost, sweep, trim};
+use super::trim::TrimBatch;
+use super::{ErasureHost, earlier};
 use crate::error::Error;
 use crate::log_dir::LogDir;
-use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES};
+use crate::runs::sweep;
 use millrace_common::ports::RaftGroupId;
-use std::sync::atomic::Ordering;
 
 /// A pass abandons a segment or a group after this many consecutive steps without progress.
 const MAX_STALLED_STEPS: u32 = 16;
 
-/// The rate of sealing on an otherwise idle broker, 64 MiB/s.
+/// The rate at which the log is assumed to be copied when a pass must hurry, 64 MiB/s.
 const MIN_COPIED_BYTES_PER_MS: u64 = 64 << 10;
 
 /// The number of groups that one step sweeps and trims, unless their runs are large.
@@ -41,7 +41,19 @@ enum PassStage {
     Vacate(u64),
     /// Sweeps and trims the sealed records of this group and all later ones.
     Runs(RaftGroupId),
+    /// Empties the trash.
     Purge,
+}
+
+/// The times by which one step of a pass decides.
+#[derive(Clone, Copy)]
+pub(super) struct PassTimes {
+    /// The time of the oldest removal that the pass covers.
+    pub since_ms: i64,
+    /// The pass erases the expired records whose deadline is not later than this.
+    pub overdue_ms: i64,
+    /// How much longer the pass may wait for records to go away by themselves.
+    pub max_wait_ms: i64,
 }
 
 pub(super) enum PassProgress {
@@ -57,28 +69,25 @@ pub(super) struct ErasurePass {
     stage: PassStage,
     stalled_steps: u32,
     first_failure: Option<ErasureError>,
+    /// The earliest deadline of the expired records that the pass has left in runs.
+    pub deadline_ms: Option<i64>,
 }
 
 impl ErasurePass {
-    /// `max_wait_ms` is how much longer the pass may wait for records to go away by themselves.
     pub fn step(
         &mut self,
         log_dir: &LogDir,
         host: &dyn ErasureHost,
-        max_wait_ms: i64,
+        times: PassTimes,
     ) -> PassProgress {
         if !log_dir.space.has_free_space() {
             return PassProgress::Failed(ErasureError::DiskFull);
         }
         let progress = match self.stage {
             PassStage::Roll => self.roll(log_dir),
-            PassStage::Vacate(below) => self.vacate(log_dir, host, below, max_wait_ms),
-            PassStage::Runs(from) => {
-                let progress = self.clean_runs(log_dir, host, from);
-                log_dir.erasure.runs_removed.store(false, Ordering::SeqCst);
-                progress
-            }
-            PassStage::Purge => self.purge(host, max_wait_ms <= 0),
+            PassStage::Vacate(below) => self.vacate(log_dir, host, below, times.max_wait_ms),
+            PassStage::Runs(from) => self.clean_runs(log_dir, host, from, times),
+            PassStage::Purge => self.purge(host, times.max_wait_ms <= 0),
         };
         progress.unwrap_or_else(|error| PassProgress::Failed(error.into()))
     }
@@ -129,54 +138,51 @@ impl ErasurePass {
         log_dir: &LogDir,
         host: &dyn ErasureHost,
         from: RaftGroupId,
+        times: PassTimes,
     ) -> Result<PassProgress, Error> {
-        let mut checkpoints = Vec::new();
-        let mut bytes = 0;
-        let mut next = Some(from);
-        let updates = log_dir.runs.lock_updates();
-        for _ in 0..MAX_GROUPS_PER_STEP {
-            let Some(at) = next.filter(|_| bytes < MAX_SEAL_BATCH_BYTES) else {
+        let groups = log_dir.groups.first_from(from, MAX_GROUPS_PER_STEP);
+        if groups.is_empty() {
+            if let Err(error) = sweep::files(log_dir) {
+                self.fail(error.into());
+            }
+            log_dir.runs.files.sync_run_names()?;
+            self.enter(PassStage::Purge);
+            return Ok(PassProgress::Advanced);
+        }
+
+        let mut batch = TrimBatch::begin(log_dir, host, times)?;
+        let mut next = from;
+        for group in &groups {
+            if batch.is_full() {
                 break;
-            };
-            let swept =
-                sweep::sweep_through_next_group(log_dir, at, &mut |error| self.fail(error.into()))?;
-            next = swept.map(|id| RaftGroupId(id.0 + 1));
+            }
+            let id = group.id();
+            next = RaftGroupId(id.0 + 1);
+
             // A replica that is not running is exempt.
-            let id = swept.filter(|id| host.is_running(*id));
-            if let Some(checkpoint) = id.and_then(|id| log_dir.groups.stored_checkpoint(id)) {
-                bytes += trim::bytes_to_trim(log_dir, &checkpoint);
-                checkpoints.push(checkpoint);
+            if host.is_running(id)
+                && let Err(error) = batch.add(group)
+            {
+                self.fail(error.into());
             }
         }
-        drop(updates);
-        if let Some(busy) = self.trim(log_dir, &checkpoints).into_iter().min() {
+        self.deadline_ms = earlier(self.deadline_ms, batch.deadline_ms);
+
+        if let Some(busy) = batch.commit()?.into_iter().min() {
             if busy != from {
                 self.enter(PassStage::Runs(busy));
             }
             if self.may_retry(ErasureError::GroupBusy(busy)) {
                 return Ok(PassProgress::Waiting);
             }
-            next = Some(RaftGroupId(busy.0 + 1));
+            next = RaftGroupId(busy.0 + 1);
         }
-        self.enter(next.map_or(PassStage::Purge, PassStage::Runs));
+        self.enter(PassStage::Runs(next));
         Ok(PassProgress::Advanced)
     }
 
-    /// Returns the busy groups. After a failure it tries each half, to isolate a bad group.
-    fn trim(&mut self, log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Vec<RaftGroupId> {
-        match trim::trim_runs(log_dir, checkpoints) {
-            Ok(busy) => return busy,
-            Err(error) => self.fail(error.into()),
-        }
-        if checkpoints.len() < 2 {
-            return Vec::new();
-        }
-        let (left, right) = checkpoints.split_at(checkpoints.len() / 2);
-        [self.trim(log_dir, left), self.trim(log_dir, right)].concat()
-    }
-
     fn purge(&mut self, host: &dyn ErasureHost, is_urgent: bool) -> Result<PassProgress, Error> {
-        if !host.purge_dropped_rows(is_urgent)? {
+        if !host.empty_trash(is_urgent)? {
             return Ok(PassProgress::Waiting);
         }
         let failure = self.first_failure.take();

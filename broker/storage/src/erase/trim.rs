@@ -3,120 +3,175 @@
 //! The run that contains the log start offset is rewritten, and so is the batch that contains it.
 //! As in log compaction, both keep their offset ranges. Transaction markers hold no user data and
 //! are kept, because the index of aborted transactions refers to them.
+//!
+//! Rewriting each partition's oldest run in every pass would take a large part of the disk's
+//! bandwidth. So records that retention has removed get a deadline, by which their whole run has
+//! normally expired. Records that DeleteRecords has removed get none.
 
-use crate::compact::{self, RunEntry, RunReplacement};
+use super::pass::PassTimes;
+use super::{ErasureHost, earlier};
 use crate::error::Error;
-use crate::log_dir::{LogDir, RunStore};
-use crate::retention;
-use crate::rows::SealedRun;
-use crate::seal::Checkpoint;
+use crate::log_dir::{GroupStorage, LogDir};
+use crate::rows::{ErasureDeadline, SealedRun};
+use crate::runs::rewrite::{RewritePlan, Rewriter};
+use crate::runs::{close, sweep};
+use crate::seal::{MAX_SEAL_BATCH_BYTES, RowUpdate};
+use crate::{aborted, retention};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
+use std::sync::Arc;
 
 /// A batch cannot be split or verified.
 type BatchError = Box<dyn std::error::Error>;
 
-/// Returns the size of the runs that trimming a group may drop or rewrite.
-pub(super) fn bytes_to_trim(log_dir: &LogDir, checkpoint: &Checkpoint) -> u64 {
-    let log_start = checkpoint.log_start();
-    log_dir
-        .groups
-        .sealed_runs(checkpoint.group)
-        .map_or(0, |(runs, _)| {
-            runs.iter()
-                .filter(|run| run.base_offset < log_start)
-                .map(|run| run.bytes)
-                .sum()
-        })
+/// The groups that are trimmed with one row update.
+pub(super) struct TrimBatch<'a> {
+    log_dir: &'a LogDir,
+    host: &'a dyn ErasureHost,
+    times: PassTimes,
+    rewriter: Rewriter<'a>,
+    updates: Vec<RowUpdate<'static>>,
+    busy: Vec<RaftGroupId>,
+    rewritten_bytes: u64,
+    /// The earliest deadline of the expired records that stay in their runs.
+    pub deadline_ms: Option<i64>,
 }
 
-/// Trims runs to the log start offsets of stored checkpoints, which no crash can move back. The
-/// groups share their syncs. Returns those that are busy.
-pub(super) fn trim_runs(
-    log_dir: &LogDir,
-    checkpoints: &[Checkpoint],
-) -> Result<Vec<RaftGroupId>, Error> {
-    retention::expire_groups(log_dir, checkpoints, u64::MAX)?;
-
-    let mut busy = Vec::new();
-    let mut replacements = Vec::new();
-    for checkpoint in checkpoints {
-        let id = checkpoint.group;
-        let log_start = checkpoint.log_start();
-        let Ok(group) = log_dir.groups.get(id) else {
-            continue;
-        };
-        let (first, cleaned_to) = {
-            let sealed = group.sealed.lock();
-            (sealed.runs.first().copied(), sealed.row.cleaned_to)
-        };
-        let Some(run) = first.filter(|run| run.base_offset < log_start) else {
-            continue;
-        };
-        if run.next_offset <= log_start {
-            busy.push(id);
-            continue;
-        }
-
-        match group.if_still_listed(&run, trim_run(&log_dir.runs, id, &run, log_start)) {
-            Ok(Some(Some(entries))) => replacements.push(RunReplacement {
-                group,
-                old: vec![run],
-                entries,
-                cleaned_to,
-                purged_to: None,
-            }),
-            Ok(Some(None)) | Err(Error::UnknownGroup(_)) => {}
-            // Sealing has copied or expired the run in the meantime.
-            Ok(None) => busy.push(id),
-            Err(error) => return Err(error),
-        }
+impl<'a> TrimBatch<'a> {
+    pub fn begin(
+        log_dir: &'a LogDir,
+        host: &'a dyn ErasureHost,
+        times: PassTimes,
+    ) -> Result<TrimBatch<'a>, Error> {
+        Ok(TrimBatch {
+            log_dir,
+            host,
+            times,
+            rewriter: Rewriter::begin(log_dir)?,
+            updates: Vec::new(),
+            busy: Vec::new(),
+            rewritten_bytes: 0,
+            deadline_ms: None,
+        })
     }
 
-    busy.extend(compact::replace_runs_of_groups(log_dir, replacements)?);
-    Ok(busy)
-}
+    pub fn is_full(&self) -> bool {
+        self.rewritten_bytes >= MAX_SEAL_BATCH_BYTES
+    }
 
-/// Returns what remains of a run, or `None` if it has no records below `log_start`.
-fn trim_run(
-    runs: &RunStore,
-    id: RaftGroupId,
-    run: &SealedRun,
-    log_start: Offset,
-) -> Result<Option<Vec<RunEntry>>, Error> {
-    let mut entries = Vec::new();
-    let mut is_changed = false;
-    let mut failure = None;
-    runs.scan(id, run, &mut |base, data| {
-        match trim_entry(data, log_start) {
-            Ok(kept) => {
-                is_changed |= kept != data;
-                if !kept.is_empty() {
-                    // The run keeps its timestamp, so that it expires when it would have.
-                    entries.push(RunEntry {
-                        base,
-                        batches: Bytes::from(kept),
-                        max_timestamp_ms: run.max_timestamp_ms,
-                    });
-                }
-            }
-            Err(error) => failure = Some(format!("cannot trim offset {base}: {error}")),
+    /// Trims a group to the log start offset of its stored checkpoint, which no crash moves back.
+    pub fn add(&mut self, group: &Arc<GroupStorage>) -> Result<(), Error> {
+        let id = group.id();
+        let log_start = group.stored_checkpoint().log_start();
+        let runs = group.runs();
+
+        let mut update = RowUpdate::new(group.clone());
+        update.removed = runs.below(log_start).to_vec();
+        update.aborted = aborted::removals(self.log_dir, id, &update.removed)?;
+
+        // The expired runs are dropped even if the next one cannot be rewritten.
+        let trimmed = match runs.from(log_start).first() {
+            Some(run) => self.trim_or_postpone(run, log_start, &mut update),
+            None => Ok(()),
+        };
+        if !update.removed.is_empty() || update.cleanup != Default::default() {
+            self.updates.push(update);
         }
-        // Stop early if an earlier pass has trimmed the run.
-        failure.is_none() && (is_changed || base < log_start)
-    })?;
-    match failure {
-        Some(reason) => Err(Error::Group { group: id, reason }),
-        None => Ok(is_changed.then_some(entries)),
+
+        match trimmed {
+            Err(Error::RunsChanged(_)) => self.busy.push(id),
+            Err(Error::UnknownGroup(_)) => {}
+            result => result?,
+        }
+        sweep::open_runs(self.log_dir, group)
+    }
+
+    /// Returns the groups whose runs have changed meanwhile.
+    pub fn commit(mut self) -> Result<Vec<RaftGroupId>, Error> {
+        self.busy.extend(self.rewriter.commit_all(self.updates)?);
+        Ok(self.busy)
+    }
+
+    fn trim_or_postpone(
+        &mut self,
+        run: &SealedRun,
+        log_start: Offset,
+        update: &mut RowUpdate<'_>,
+    ) -> Result<(), Error> {
+        let group = &update.group;
+        let cleanup = group.sealed.lock().row.cleanup;
+        let stored_from = run.base_offset.max(cleanup.trimmed_to);
+        if stored_from >= log_start {
+            return Ok(());
+        }
+
+        // An earlier deadline stays in force for as long as any of its records is stored.
+        let wait_ms = group.limits.lock().max_span_ms.unwrap_or(0);
+        let mut due_ms = self.times.since_ms.saturating_add(wait_ms);
+        if stored_from < cleanup.deadline.below {
+            due_ms = due_ms.min(cleanup.deadline.due_ms);
+        }
+
+        let has_deleted_records = stored_from < self.host.deleted_to(group.id());
+        if has_deleted_records || due_ms <= self.times.overdue_ms {
+            return self.trim(run, log_start, update);
+        }
+
+        let deadline = ErasureDeadline {
+            below: log_start,
+            due_ms,
+        };
+        update.cleanup.deadline = (deadline != cleanup.deadline).then_some(deadline);
+        self.deadline_ms = earlier(self.deadline_ms, Some(due_ms));
+        Ok(())
+    }
+
+    fn trim(
+        &mut self,
+        run: &SealedRun,
+        log_start: Offset,
+        update: &mut RowUpdate<'_>,
+    ) -> Result<(), Error> {
+        // A small run stays open, because it is cheap to rewrite again if an append interferes.
+        let group = update.group.id();
+        if !close::is_small(&self.log_dir.options, run) {
+            close::below(self.log_dir, group, log_start)?;
+        }
+        let runs = update.group.runs();
+        let run = runs.current(run).ok_or(Error::RunsChanged(group))?;
+        self.rewritten_bytes += run.bytes;
+
+        let mut plan = RewritePlan::new(group, std::slice::from_ref(run), log_start);
+        plan.max_bytes =
+            retention::estimate_bytes(self.log_dir, group, log_start..run.next_offset)?;
+        let mut throttle = |bytes| {
+            if self.times.max_wait_ms > 0 {
+                self.host.throttle(bytes);
+            }
+            Ok(())
+        };
+        let rewritten = self
+            .rewriter
+            .rewrite(plan, &mut throttle, &mut |base, batches| {
+                trim_entry(batches, log_start).map_err(|error| Error::Group {
+                    group,
+                    reason: format!("cannot trim offset {base}: {error}"),
+                })
+            })?;
+
+        update.written = rewritten.0.written;
+        update.removed.extend(rewritten.0.removed);
+        update.cleanup.trimmed_to = Some(log_start);
+        Ok(())
     }
 }
 
 /// Returns an entry's batches without the records below `log_start`.
-fn trim_entry(entry: &[u8], log_start: Offset) -> Result<Vec<u8>, BatchError> {
+fn trim_entry(entry: &Bytes, log_start: Offset) -> Result<Bytes, BatchError> {
     let mut kept = Vec::new();
-    for batch in split(Bytes::copy_from_slice(entry)) {
+    for batch in split(entry.clone()) {
         let batch = batch?;
         let header = batch.header();
         if header.base_offset >= log_start.0 || header.attributes.is_control() {
@@ -132,5 +187,5 @@ fn trim_entry(entry: &[u8], log_start: Offset) -> Result<Vec<u8>, BatchError> {
             kept.extend_from_slice(trimmed.as_ref().unwrap_or(batch.bytes()));
         }
     }
-    Ok(kept)
+    Ok(kept.into())
 }

@@ -60,7 +60,7 @@ mod slots;
 mod storage;
 mod tail;
 
-pub(super) use queries::{EntryData, EntryRef, EntryRefs, SealBounds, TruncationPoint};
+pub(super) use queries::{EntryData, EntryRef, SealBounds, TruncationPoint};
 pub(super) use tail::TailVersion;
 
 use self::slots::Slots;

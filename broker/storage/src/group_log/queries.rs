@@ -7,6 +7,7 @@ use crate::log::{self, Position, RecordLocation};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, Term};
+use millrace_wire::batch::headers;
 use raft::eraftpb::HardState;
 
 /// From this average size on, one system call for each entry costs less than the extra copy that
@@ -20,6 +21,7 @@ pub(crate) enum EntryRef {
         index: Index,
         location: RecordLocation,
         data_len: u32,
+        max_timestamp_ms: i64,
     },
 }
 
@@ -54,6 +56,18 @@ impl EntryRef {
         }
     }
 
+    /// Returns the entry's largest timestamp, or -1.
+    pub(crate) fn max_timestamp_ms(&self) -> i64 {
+        match self {
+            EntryRef::Cached(data) => headers(data)
+                .map(|batch| batch.max_timestamp_ms)
+                .fold(-1, i64::max),
+            EntryRef::OnDisk {
+                max_timestamp_ms, ..
+            } => *max_timestamp_ms,
+        }
+    }
+
     /// Returns the exact size of the entry's data.
     pub(crate) fn data_len(&self) -> u64 {
         match self {
@@ -78,7 +92,6 @@ pub(crate) struct EntryRefs {
     pub entries: Vec<(Offset, EntryRef)>,
     /// The offset after the last entry.
     pub next_offset: Offset,
-    pub max_timestamp_ms: i64,
 }
 
 /// A range of committed, persisted entries that can be sealed.
@@ -332,6 +345,7 @@ fn location_ref(slots: &Slots, index: Index) -> Option<(Offset, EntryRef)> {
         index,
         location: slot.location()?,
         data_len: slot.data_len,
+        max_timestamp_ms: slot.max_timestamp_ms,
     };
     Some((slots.next_offset_at(index - 1), entry))
 }
@@ -350,7 +364,6 @@ fn collect(
         refs: EntryRefs {
             entries: Vec::new(),
             next_offset: slots.next_offset_at(before),
-            max_timestamp_ms: -1,
         },
     };
     for (index, slot) in slots.iter_from(first) {
@@ -364,7 +377,6 @@ fn collect(
             found.bytes += size;
             found.refs.entries.extend(to_ref(slots, index));
             found.refs.next_offset = slot.next_offset;
-            found.refs.max_timestamp_ms = found.refs.max_timestamp_ms.max(slot.max_timestamp_ms);
         }
     }
     found

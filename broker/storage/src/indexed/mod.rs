@@ -6,7 +6,7 @@
 //! take no memory and a restart does not replay them. See docs/design/indexed-runs.md.
 //!
 //! - `format.rs`: the encoding of a run index.
-//! - `copy_out.rs`: copying a run into the column families, when its segment is needed.
+//! - `copy_out.rs`: copying a run to a file, when its segment is needed.
 //!
 //! **Invariants:** an index is durable before its row is written. A segment is not released while a
 //! listed run has entries in it, unless the run's records have been salvaged.
@@ -14,21 +14,22 @@
 mod copy_out;
 mod format;
 
-pub use copy_out::{copy_out_oldest, copy_out_until, pinning_oldest_segment};
+pub use copy_out::{copy_out_oldest, pinning_oldest_segment};
 
 use crate::error::Error;
 use crate::group_log::EntryRef;
 use crate::log::{LogReader, Record, RecordLocation, RecordRef};
 use crate::log_dir::{LogDir, LogDirOptions};
 use crate::rows::{IndexLocation, Placement, SealedRun};
-use crate::seal::PlannedRun;
+use crate::run_file::{BlockHandle, IndexEntry, IndexTarget};
+use crate::seal::SelectedEntries;
 use bytes::Bytes;
 use millrace_common::entry::EntryHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, RaftGroupId};
 use std::collections::BTreeMap;
 
-/// Each read of a run decodes its whole index, which this limit keeps at about 80 KiB.
+/// Each read of a run decodes its whole index, which this limit keeps at about 100 KiB.
 const MAX_ENTRIES_PER_RUN: u64 = 8192;
 
 /// Returns the most entries that an indexed run may have. Its index must fit in a segment.
@@ -41,35 +42,62 @@ pub fn total_bytes(log_dir: &LogDir) -> u64 {
     let mut bytes = 0;
     for group in log_dir.groups.all() {
         let runs = &group.sealed.lock().runs;
-        let indexed = runs.iter().filter(|run| run.index_location().is_some());
-        bytes += indexed.map(|run| run.bytes).sum::<u64>();
+        bytes += runs.indexed().map(|run| run.bytes).sum::<u64>();
     }
     bytes
 }
 
-/// Durably appends an index for each of `runs`, and sets their placements.
-pub(crate) fn write_indexes(log_dir: &LogDir, runs: &mut [PlannedRun]) -> Result<(), Error> {
-    if runs.is_empty() {
-        return Ok(());
+/// Durably appends an index for each of `selections`, and returns their runs.
+pub(crate) fn write_indexes(
+    log_dir: &LogDir,
+    selections: &[SelectedEntries],
+) -> Result<Vec<SealedRun>, Error> {
+    if selections.is_empty() {
+        return Ok(Vec::new());
     }
-    let encode = |planned: &PlannedRun| (planned.group.log.id(), format::encode(&planned.entries));
-    let indexes = Vec::from_iter(runs.iter().map(encode));
-    let records = indexes.iter().map(|(group, data)| RecordRef::RunIndex {
-        group: *group,
-        data,
-    });
+
+    let indexes = Vec::from_iter(
+        selections
+            .iter()
+            .map(|selected| format::encode(&selected.entries)),
+    );
+    let records = selections
+        .iter()
+        .zip(&indexes)
+        .map(|(selected, data)| RecordRef::RunIndex {
+            group: selected.group.id(),
+            data,
+        });
     let locations = log_dir
         .log
         .append_records(&mut log_dir.log.lock(), &Vec::from_iter(records))?;
     log_dir.log.sync()?;
-    for (planned, record) in runs.iter_mut().zip(locations) {
-        let first_segment = first_segment(&planned.entries).unwrap_or(record.position.segment);
-        planned.run.placement = Placement::Indexed(IndexLocation {
-            first_segment,
+
+    let runs = selections.iter().zip(locations).map(|(selected, record)| {
+        new_run(log_dir, &selected.entries, selected.offsets.end, record)
+    });
+    Ok(runs.collect())
+}
+
+/// Describes an indexed run of one or more `entries`, which the run index at `record` ends with.
+fn new_run(
+    log_dir: &LogDir,
+    entries: &[(Offset, EntryRef)],
+    next_offset: Offset,
+    record: RecordLocation,
+) -> SealedRun {
+    let timestamps = entries.iter().map(|(_, entry)| entry.max_timestamp_ms());
+    SealedRun {
+        number: log_dir.runs.new_number(),
+        base_offset: entries[0].0,
+        next_offset,
+        bytes: entries.iter().map(|(_, entry)| entry.data_len()).sum(),
+        max_timestamp_ms: timestamps.fold(-1, i64::max),
+        placement: Placement::Indexed(IndexLocation {
+            first_segment: first_segment(entries).unwrap_or(record.position.segment),
             record,
-        });
+        }),
     }
-    Ok(())
 }
 
 fn first_segment(entries: &[(Offset, EntryRef)]) -> Option<u64> {
@@ -102,6 +130,48 @@ pub(crate) fn entries(
         return Err(Error::Group { group, reason });
     }
     Ok(entries)
+}
+
+/// Returns a summary of each entry of an indexed run, for searches by time or size.
+pub(crate) fn summaries(
+    reader: &LogReader,
+    group: RaftGroupId,
+    run: &SealedRun,
+) -> Result<Vec<IndexEntry>, Error> {
+    let entries = entries(reader, group, run)?;
+    let ends = entries
+        .iter()
+        .skip(1)
+        .map(|(base, _)| *base)
+        .chain([run.next_offset]);
+    let summaries = entries
+        .iter()
+        .zip(ends)
+        .map(|((base, entry), next_offset)| IndexEntry {
+            base_offset: *base,
+            next_offset,
+            bytes: entry.data_len(),
+            first_timestamp_ms: -1,
+            max_timestamp_ms: entry.max_timestamp_ms(),
+            target: IndexTarget::Block,
+            handle: BlockHandle::default(),
+        });
+    Ok(summaries.collect())
+}
+
+/// Reads the batches of the entry that starts at `base`, which are none if there is no such entry.
+pub(crate) fn read_entry(
+    reader: &LogReader,
+    group: RaftGroupId,
+    run: &SealedRun,
+    base: Offset,
+) -> Result<Bytes, Error> {
+    let entries = entries(reader, group, run)?;
+    let entry = entries.iter().find(|(offset, _)| *offset == base);
+    match entry.and_then(|(_, entry)| entry.on_disk()) {
+        Some((index, location)) => Ok(reader.read(location, group, index)?.data),
+        None => Ok(Bytes::new()),
+    }
 }
 
 /// Returns the raft index and location of each entry of an indexed run. If the run index is

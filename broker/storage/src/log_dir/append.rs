@@ -3,11 +3,13 @@
 use super::{GroupStorage, LogDir};
 use crate::error::Error;
 use crate::keys;
-use crate::log::Position;
+use crate::log::{Position, SharedLog};
 use crate::rows::{Applied, GroupRow};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ports::{GroupWrite, RaftGroupId};
 use raft::eraftpb::{HardState, Snapshot};
+
+type PendingWrite<'a> = (&'a GroupStorage, &'a GroupWrite);
 
 impl LogDir {
     /// Writes a batch, which is durable after the next `DirectoryLog::sync`. Its entries must
@@ -15,7 +17,7 @@ impl LogDir {
     pub fn append(&self, batch: &[(RaftGroupId, GroupWrite)]) -> Result<(), Error> {
         let mut log = self.log.lock();
         let groups = self.groups.of_writes(batch);
-        let mut pending: Vec<(&GroupStorage, &GroupWrite)> = Vec::with_capacity(batch.len());
+        let mut pending: Vec<PendingWrite<'_>> = Vec::with_capacity(batch.len());
         for ((_, write), group) in batch.iter().zip(&groups) {
             // The group was deleted while this write was queued. The rest of the batch must still
             // be written.
@@ -25,16 +27,15 @@ impl LogDir {
             if group.log.take_rewound() {
                 self.erasure.note_removal();
             }
-            if let Some(snapshot) = &write.snapshot {
-                // Append the earlier writes first, so that they precede the position at which the
-                // group's log restarts.
-                self.log
-                    .append_writes(&mut log, &std::mem::take(&mut pending))?;
-                self.install_snapshot(group, snapshot, write.hard_state.as_ref(), log.position())?;
+
+            // A group's earlier writes must precede the position at which its log restarts.
+            let is_same_group = |(other, _): &PendingWrite<'_>| other.log.id() == group.id();
+            if write.snapshot.is_some() && pending.iter().any(is_same_group) {
+                self.write_pending(&mut log, &std::mem::take(&mut pending))?;
             }
             pending.push((group, write));
         }
-        self.log.append_writes(&mut log, &pending)
+        self.write_pending(&mut log, &pending)
     }
 
     /// Adds the entries of a synced batch to the tail cache.
@@ -47,49 +48,70 @@ impl LogDir {
             }));
     }
 
-    /// Installs a snapshot with one durable row update, leaving the group's log empty. The
-    /// snapshot's runs must already be imported.
-    fn install_snapshot(
+    fn write_pending(&self, log: &mut SharedLog, writes: &[PendingWrite<'_>]) -> Result<(), Error> {
+        if writes.iter().any(|(_, write)| write.snapshot.is_some()) {
+            self.install_snapshots(writes, log.position())?;
+        }
+        self.log.append_writes(log, writes)
+    }
+
+    /// Installs the snapshots among `writes` with one durable row update, leaving the logs of their
+    /// groups empty. Their runs must already be imported.
+    fn install_snapshots(
         &self,
-        group: &GroupStorage,
-        snapshot: &Snapshot,
-        hard_state: Option<&HardState>,
+        writes: &[PendingWrite<'_>],
         position: Position,
     ) -> Result<(), Error> {
-        let id = group.log.id();
         let mut rows = self.rows.lock()?;
-        let mut sealed = group.sealed.lock();
-        // The group was deleted while this call waited for the lock.
-        if sealed.deleted {
-            return Ok(());
+        let mut changes = Vec::new();
+        let mut installed = Vec::new();
+        for (group, write) in writes {
+            // The group may have been deleted while this call waited for the lock.
+            if let Some(snapshot) = &write.snapshot
+                && !group.sealed.lock().deleted
+            {
+                let row = row_of_snapshot(group, snapshot, write.hard_state.as_ref(), position)?;
+                changes.push((keys::group(group.id()), Some(row.encode())));
+                installed.push((group, row));
+            }
         }
 
-        let metadata = snapshot.get_metadata();
-        let mut hard_state = hard_state
-            .cloned()
-            .unwrap_or_else(|| group.log.hard_state());
-        // Later entries may be committed too, but they have not been written yet.
-        hard_state.commit = metadata.index;
-        let SnapshotHeader { next_offset, .. } = SnapshotHeader::decode(&snapshot.data)
-            .ok_or_else(|| Error::Group {
-                group: id,
-                reason: "snapshot has no header".to_owned(),
-            })?;
-        let row = GroupRow {
-            hard_state,
-            hard_state_from: position,
-            truncated_index: metadata.index,
-            truncated_term: metadata.term,
-            next_offset,
-            entries_from: position,
-            conf_state: metadata.get_conf_state().clone(),
-            applied: Applied::from_index(metadata.index),
-            state_machine: snapshot.data.clone(),
-            ..sealed.row.clone()
-        };
-
-        rows.commit(&[(keys::group(id), Some(row.encode()))])?;
-        sealed.row = row;
+        rows.commit(&changes)?;
+        for (group, row) in installed {
+            group.sealed.lock().row = row;
+        }
         Ok(())
     }
+}
+
+fn row_of_snapshot(
+    group: &GroupStorage,
+    snapshot: &Snapshot,
+    hard_state: Option<&HardState>,
+    position: Position,
+) -> Result<GroupRow, Error> {
+    let header = SnapshotHeader::decode(&snapshot.data).ok_or_else(|| Error::Group {
+        group: group.id(),
+        reason: "snapshot has no header".to_owned(),
+    })?;
+
+    // Later entries may be committed too, but they have not been written yet.
+    let metadata = snapshot.get_metadata();
+    let mut hard_state = hard_state
+        .cloned()
+        .unwrap_or_else(|| group.log.hard_state());
+    hard_state.commit = metadata.index;
+
+    Ok(GroupRow {
+        hard_state,
+        hard_state_from: position,
+        truncated_index: metadata.index,
+        truncated_term: metadata.term,
+        next_offset: header.next_offset,
+        entries_from: position,
+        conf_state: metadata.get_conf_state().clone(),
+        applied: Applied::from_index(metadata.index),
+        state_machine: snapshot.data.clone(),
+        cleanup: group.sealed.lock().row.cleanup,
+    })
 }

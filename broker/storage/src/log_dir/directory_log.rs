@@ -79,7 +79,7 @@ impl DirectoryLog {
     ) -> Result<(), Error> {
         let mut records = Vec::with_capacity(writes.len());
         for (group, write) in writes {
-            let group = group.log.id();
+            let group = group.id();
             let entries = write.entries.iter();
             records.extend(entries.map(|entry| RecordRef::Entry { group, entry }));
             // Write the hard state after the entries, because it may mark them committed. If a

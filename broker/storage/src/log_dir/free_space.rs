@@ -5,6 +5,7 @@ use super::LogDirOptions;
 use crate::column_families::{MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
 use crate::disk::Disk;
 use crate::reserve::SpaceReserve;
+use crate::run_file::PAGE_BYTES;
 use crate::stats::Counters;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -78,8 +79,10 @@ impl DiskSpace {
         }
     }
 
-    pub(crate) fn ensure_for_runs(&self, bytes: u64) {
+    /// Makes room for appending `bytes` to this many files, each of which may start another page.
+    pub(crate) fn ensure_for_runs(&self, bytes: u64, files: usize) {
         if let Some(reserve) = self.reserve.get() {
+            let bytes = bytes + (files * PAGE_BYTES) as u64;
             reserve.ensure_free_for_sealing(bytes + MIN_FREE_BYTES_FOR_RUNS + MARGIN_BYTES);
         }
     }

@@ -1,37 +1,33 @@
 //! The storage state of one raft group in a log directory.
 
-use crate::column_families::ColumnFamily;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::log::{Position, Record, RecordLocation};
 use crate::purge::PurgeState;
-use crate::rows::{Applied, GroupRow, SealedRun};
+use crate::rows::{Applied, CleanupState, GroupRow, SealedRun};
+use crate::runs::{RunLimits, RunList};
 use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId};
-use parking_lot::{Mutex, MutexGuard};
+use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId, RaftGroupId};
+use parking_lot::{Mutex, MutexGuard, ReentrantMutex};
 use raft::eraftpb::{ConfState, HardState};
 
 /// A group's log and its sealed state.
 pub struct GroupStorage {
     pub(crate) log: GroupLog,
     pub(crate) sealed: Mutex<SealedState>,
+    /// Held while the group's runs or its checkpoint change. See `runs/locks.rs`.
+    pub(crate) run_lock: ReentrantMutex<()>,
+    pub(crate) limits: Mutex<RunLimits>,
 }
 
 /// The in-memory view of the part of a group that is stored in the column families.
 pub(crate) struct SealedState {
     /// The group row as last written.
     pub row: GroupRow,
-    /// The sealed runs, oldest first. They do not overlap.
-    pub runs: Vec<SealedRun>,
+    pub runs: RunList,
     pub purges: PurgeState,
-    /// Whether orphaned records have been removed since the directory was opened or an ingest
-    /// failed.
-    pub swept: bool,
-    /// Column families that could not be checked for orphans because of corruption. No records of
-    /// this group may be added to them.
-    pub excluded: Vec<ColumnFamily>,
     /// Set when the group is deleted. Nothing more may be written.
     pub deleted: bool,
     /// Set while another directory takes the group over. Its rows and runs must not change.
@@ -48,23 +44,24 @@ pub struct GroupStartState {
     pub state_machine: Bytes,
 }
 
-impl SealedState {
-    /// Returns the run that contains `offset`, or else the first run after it.
-    pub(crate) fn first_run_from(&self, offset: Offset) -> Option<SealedRun> {
-        let at = self.runs.partition_point(|run| run.next_offset <= offset);
-        self.runs.get(at).copied()
-    }
-
-    /// Returns the offset after the last run. Imported runs can extend past the start of the log.
-    pub(crate) fn sealed_end_offset(&self) -> Offset {
-        self.runs.last().map_or(Offset(0), |run| run.next_offset)
-    }
-}
-
 impl GroupStorage {
+    pub fn id(&self) -> RaftGroupId {
+        self.log.id()
+    }
+
+    /// Applies the limits of the group's topic to its later runs. Never waits for the disk.
+    pub fn set_limits(&self, limits: RunLimits) {
+        *self.limits.lock() = limits;
+    }
+
+    /// Returns the current runs. Later changes do not affect the result.
+    pub(crate) fn runs(&self) -> RunList {
+        self.sealed.lock().runs.clone()
+    }
+
     /// Locks the sealed state, and fails if the group has been deleted. A reader must call this
-    /// after it has scanned a column family. A concurrent deletion drops the rows, which the reader
-    /// would otherwise take for a gap that compaction left, or for a lack of aborted transactions.
+    /// after it has read files or rows. A concurrent deletion removes both, which the reader would
+    /// otherwise take for corruption, or for a lack of aborted transactions.
     pub(crate) fn lock_unless_deleted(&self) -> Result<MutexGuard<'_, SealedState>, Error> {
         let sealed = self.sealed.lock();
         if sealed.deleted {
@@ -81,21 +78,19 @@ impl GroupStorage {
         run: &SealedRun,
         scanned: Result<T, Error>,
     ) -> Result<Option<T>, Error> {
-        let is_listed = self.lock_unless_deleted()?.runs.contains(run);
+        let is_listed = self.lock_unless_deleted()?.runs.current(run).is_some();
         is_listed.then_some(scanned).transpose()
     }
 
-    /// Even a new group starts unswept. A deleted group may have had the same ID, and a crash can
-    /// restore its dropped records.
     pub(crate) fn new(log: GroupLog, row: GroupRow, runs: Vec<SealedRun>) -> GroupStorage {
         GroupStorage {
             log,
+            run_lock: ReentrantMutex::new(()),
+            limits: Mutex::default(),
             sealed: Mutex::new(SealedState {
-                purges: PurgeState::new(row.generation, &runs),
+                purges: PurgeState::default(),
                 row,
-                runs,
-                swept: false,
-                excluded: Vec::new(),
+                runs: RunList::new(runs),
                 deleted: false,
                 frozen: false,
                 unreadable: None,
@@ -114,7 +109,7 @@ impl GroupStorage {
         let sealed = self.sealed.lock();
         let oldest = sealed
             .runs
-            .iter()
+            .indexed()
             .filter_map(SealedRun::index_location)
             .map(|index| index.first_segment)
             .min();
@@ -122,7 +117,7 @@ impl GroupStorage {
         oldest.filter(|_| !sealed.row.is_quarantined())
     }
 
-    pub(super) fn stored_checkpoint(&self) -> Checkpoint {
+    pub(crate) fn stored_checkpoint(&self) -> Checkpoint {
         let row = &self.sealed.lock().row;
         Checkpoint {
             group: self.log.id(),
@@ -177,8 +172,7 @@ pub(super) fn initial_row(voters: &[PeerId], position: Position) -> GroupRow {
             voters: voters.to_vec(),
             ..ConfState::default()
         },
-        generation: 0,
-        cleaned_to: Offset(0),
+        cleanup: CleanupState::default(),
         applied: Applied::Through(start),
         state_machine: Bytes::new(),
     }

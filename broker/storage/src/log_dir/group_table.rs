@@ -78,6 +78,11 @@ impl GroupTable {
             .ok_or(Error::UnknownGroup(id))
     }
 
+    /// Looks up those of `ids` that have not been deleted.
+    pub fn existing(&self, ids: &[RaftGroupId]) -> Vec<Arc<GroupStorage>> {
+        ids.iter().filter_map(|id| self.get(*id).ok()).collect()
+    }
+
     /// Returns the number of groups that are not corrupt.
     pub fn count(&self) -> usize {
         self.online.read().len()
@@ -89,6 +94,16 @@ impl GroupTable {
 
     pub(crate) fn all(&self) -> Vec<Arc<GroupStorage>> {
         self.online.read().values().cloned().collect()
+    }
+
+    /// Returns the first `count` groups whose IDs are at least `from`.
+    pub(crate) fn first_from(&self, from: RaftGroupId, count: usize) -> Vec<Arc<GroupStorage>> {
+        let online = self.online.read();
+        online
+            .range(from..)
+            .take(count)
+            .map(|(_, group)| group.clone())
+            .collect()
     }
 
     /// Looks up the group of each write. A deleted group gives `None`.
@@ -110,15 +125,6 @@ impl GroupTable {
 
     pub(crate) fn is_corrupt(&self, id: RaftGroupId) -> bool {
         self.corrupt.lock().contains_key(&id)
-    }
-
-    /// Returns true if the group exists here or is being copied in. A caller that holds a deleted
-    /// group with the same ID must not touch its data.
-    pub(crate) fn has_group_or_copy(&self, id: RaftGroupId) -> bool {
-        // Check the incoming copies first. A completed move adds the group before it removes the
-        // copy, so this order cannot miss it.
-        let is_arriving = self.incoming.lock().contains_key(&id);
-        is_arriving || self.online.read().contains_key(&id)
     }
 
     /// Returns a group's label. Never waits for the disk.
@@ -153,10 +159,7 @@ impl GroupTable {
     /// Returns the progress of a group's incoming copy, or `None` if there is none.
     pub fn copy_progress(&self, id: RaftGroupId) -> Option<CopyProgress> {
         let incoming = self.incoming.lock();
-        incoming.get(&id).map(|arrival| CopyProgress {
-            bytes: arrival.runs.iter().map(|run| run.bytes).sum(),
-            next_offset: arrival.runs.last().map_or(Offset(0), |run| run.next_offset),
-        })
+        incoming.get(&id).map(IncomingCopy::progress)
     }
 
     pub(crate) fn incoming_groups(&self) -> Vec<Arc<GroupStorage>> {
@@ -187,14 +190,19 @@ impl GroupTable {
     pub fn sealed_runs(&self, group: RaftGroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
         let group = self.get(group)?;
         let sealed = group.sealed.lock();
-        Ok((sealed.runs.clone(), sealed.row.cleaned_to))
+        Ok((sealed.runs.to_vec(), sealed.row.cleanup.cleaned_to))
+    }
+
+    /// Returns the offset up to which a group's runs are compacted.
+    pub fn cleaned_to(&self, id: RaftGroupId) -> Result<Offset, Error> {
+        Ok(self.get(id)?.sealed.lock().row.cleanup.cleaned_to)
     }
 
     /// Returns the offset after the group's last sealed run.
     pub fn sealed_end_offset(&self, id: RaftGroupId) -> Result<Offset, Error> {
         let group = self.get(id)?;
         let sealed = group.sealed.lock();
-        Ok(sealed.sealed_end_offset())
+        Ok(sealed.runs.end_offset())
     }
 
     /// Returns the approximate size of a group's unsealed records.

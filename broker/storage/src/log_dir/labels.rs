@@ -4,7 +4,7 @@
 //! the label, moves it and deletes it together with its group.
 
 use super::opening::READAHEAD_BYTES;
-use crate::column_families::{ColumnFamilies, ColumnFamily};
+use crate::column_families::ColumnFamilies;
 use crate::error::Error;
 use crate::keys;
 use crate::rows::{self, RowError};
@@ -111,22 +111,16 @@ pub(super) fn read_labels(
 ) -> Result<BTreeMap<RaftGroupId, Arc<ReplicaLabel>>, Error> {
     let mut labels = BTreeMap::new();
     let (from, to) = keys::labels();
-    column_families.scan(
-        ColumnFamily::Rows,
-        &from,
-        &to,
-        READAHEAD_BYTES,
-        &mut |key, value| {
-            if let Some(group) = keys::parse_group(key) {
-                match ReplicaLabel::decode(value) {
-                    Ok(label) => {
-                        labels.insert(group, Arc::new(label));
-                    }
-                    Err(error) => tracing::warn!(%group, %error, "ignoring the label of a replica"),
+    column_families.scan(&from, &to, READAHEAD_BYTES, &mut |key, value| {
+        if let Some(group) = keys::parse_group(key) {
+            match ReplicaLabel::decode(value) {
+                Ok(label) => {
+                    labels.insert(group, Arc::new(label));
                 }
+                Err(error) => tracing::warn!(%group, %error, "ignoring the label of a replica"),
             }
-            true
-        },
-    )?;
+        }
+        true
+    })?;
     Ok(labels)
 }

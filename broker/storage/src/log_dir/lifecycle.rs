@@ -1,7 +1,7 @@
-//! Creating, labeling, quarantining and deleting groups, and sweeping their orphaned records.
+//! Creating, labeling, quarantining and deleting groups.
 //!
 //! Each change is one durable row update, after which the state in memory follows. A deletion
-//! leaves a marker row until the group's records are dropped, so that the next start can finish it.
+//! removes the files last, and a [sweep](crate::runs::sweep) finds any that a crash has left.
 
 use super::group::initial_row;
 use super::{GroupStorage, LogDir, ReplicaLabel};
@@ -26,10 +26,8 @@ impl LogDir {
                 return Err(Error::GroupExists(*id));
             }
             let row = initial_row(voters, position);
-            // Remove leftover run rows, which the new group would treat as its own, and any
-            // deletion marker, which the next open would act on.
+            // Remove leftover run rows, which the new group would treat as its own.
             changes.extend(self.rows.run_removals(*id)?);
-            changes.push((keys::deleting(*id), None));
             changes.push((keys::group(*id), Some(row.encode())));
             let log = GroupLog::from_row(*id, &row, self.log.reader());
             created.push((*id, Arc::new(GroupStorage::new(log, row, Vec::new()))));
@@ -72,12 +70,12 @@ impl LogDir {
             ..sealed.row.clone()
         };
         rows.commit(&[(keys::group(id), Some(row.encode()))])?;
-        self.salvage.keep_runs(id, sealed.runs.clone());
+        self.salvage.keep_runs(id, sealed.runs.to_vec());
         sealed.row = row;
         Ok(())
     }
 
-    /// Deletes a group, which may be corrupt. Its column family files are freed immediately, and
+    /// Deletes a group, which may be corrupt. The files of its runs are freed immediately, and
     /// its log space when the segments are recycled. If a crash interrupts the deletion, the next
     /// `open` finishes it.
     pub fn delete(&self, id: RaftGroupId) -> Result<(), Error> {
@@ -86,10 +84,6 @@ impl LogDir {
             self.discard(id)?;
             self.groups.remove_corrupt(id);
             return Ok(());
-        }
-        if self.groups.get(id).is_err() && self.is_partly_deleted(id)? {
-            self.space.ensure_for_rows();
-            return self.runs.finish_deletion(id);
         }
         self.delete_all(&BTreeSet::from([id]))
     }
@@ -102,17 +96,16 @@ impl LogDir {
             .collect::<Result<_, _>>()?;
         let mut rows = self.rows.lock()?;
         for group in groups.iter().filter(|group| group.is_quarantined()) {
-            self.salvage.remove(group.log.id())?;
+            self.salvage.remove(group.id())?;
         }
         let mut sealed: Vec<_> = groups.iter().map(|group| group.sealed.lock()).collect();
         let mut changes = Vec::new();
         for (id, sealed) in ids.iter().zip(&sealed) {
             changes.push((keys::group(*id), None));
-            changes.push((keys::deleting(*id), Some(Vec::new())));
             changes.push((keys::leaving(*id), None));
             changes.push((keys::label(*id), None));
             changes.extend(self.rows.removals(keys::aborted_of(*id))?);
-            changes.extend(sealed.runs.iter().map(|run| (keys::run(*id, run), None)));
+            changes.extend(sealed.runs.iter().map(|run| (keys::run(run.id(*id)), None)));
         }
         rows.commit(&changes)?;
         sealed.iter_mut().for_each(|sealed| sealed.deleted = true);
@@ -121,15 +114,8 @@ impl LogDir {
         self.groups.remove_all(ids);
         ids.iter().for_each(|id| self.groups.cache_label(*id, None));
         drop((rows, sealed));
-        // If one fails, it and the remaining groups stay partly deleted, and a retry detects that.
-        for id in ids {
-            // Lock separately for each group, so that sealing and snapshot installation, which
-            // blocks the log, can run in between.
-            let _rows = self.rows.lock()?;
-            if !self.groups.has_group_or_copy(*id) {
-                self.runs.finish_deletion(*id)?;
-            }
-        }
+
+        self.remove_files_of(&changes);
         Ok(())
     }
 
@@ -143,7 +129,6 @@ impl LogDir {
             (keys::leaving(id), None),
             (keys::label(id), None),
             (keys::arriving(id), None),
-            (keys::deleting(id), Some(Vec::new())),
         ]);
         // Hold the group's lock from before its rows disappear until it is marked as deleted.
         // Otherwise a reader would take the missing rows for a lack of aborted transactions.
@@ -156,46 +141,15 @@ impl LogDir {
         self.groups.cache_label(id, None);
         self.groups.remove_all(&BTreeSet::from([id]));
         self.groups.remove_incoming(id);
-        self.runs.finish_deletion(id)
-    }
+        drop(rows);
 
-    /// Returns true if the group exists or is partly deleted.
-    pub fn has_data_of(&self, id: RaftGroupId) -> bool {
-        self.groups.get(id).is_ok() || self.is_partly_deleted(id).unwrap_or(true)
-    }
-
-    /// Returns true if the group's rows were deleted but a failure left its records behind.
-    fn is_partly_deleted(&self, id: RaftGroupId) -> Result<bool, Error> {
-        let marker = self.rows.get(&keys::deleting(id))?;
-        Ok(marker.is_some() && !self.groups.has_group_or_copy(id))
-    }
-
-    /// Removes a group's orphaned records. Does the work only once after the directory was opened
-    /// or an operation failed.
-    pub(crate) fn sweep_orphans(&self, group: &GroupStorage) -> Result<(), Error> {
-        if group.sealed.lock().swept {
-            return Ok(());
-        }
-        // Locking the rows completes any pending rollback, so that no row still refers to the
-        // orphans.
-        drop(self.rows.lock()?);
-        let mut sealed = group.sealed.lock();
-        // The records under a deleted group's ID may belong to its successor.
-        if !sealed.deleted {
-            sealed.excluded = self.runs.drop_orphans(group.log.id(), &sealed.runs)?;
-            sealed.swept = true;
-        }
+        self.remove_files_of(&changes);
         Ok(())
     }
 
-    /// Drops the records that were ingested for a group while it was being deleted. If the group
-    /// has been created again, its next sweep drops them instead. The rows must be locked.
-    pub(crate) fn drop_late_ingest(&self, id: RaftGroupId) -> Result<(), Error> {
-        if !self.groups.has_group_or_copy(id) {
-            self.runs.finish_deletion(id)?;
-        } else if let Ok(recreated) = self.groups.get(id) {
-            recreated.sealed.lock().swept = false;
-        }
-        Ok(())
+    /// Removes the files of the runs whose rows `deletions` has deleted.
+    pub(crate) fn remove_files_of(&self, deletions: &[RowChange]) {
+        let runs = deletions.iter().filter_map(|(key, _)| keys::parse_run(key));
+        self.runs.remove(&Vec::from_iter(runs));
     }
 }

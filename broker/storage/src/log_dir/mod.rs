@@ -18,8 +18,8 @@
 //! their own, and are functions in modules such as [`super::seal`], [`super::read`], [`relocate`]
 //! and [`rewrite`].
 //!
-//! **Lock order:** updates (`RunStore::lock_updates`), placement (`RunStore::lock_placement`), the
-//! log, the rows, a group's sealed state, and last the maps in `GroupTable`.
+//! **Lock order:** the groups' run locks, the log, the rows, a group's sealed state, and last the
+//! maps in `GroupTable`.
 
 mod append;
 mod directory_log;
@@ -33,7 +33,6 @@ mod release;
 pub mod relocate;
 pub mod rewrite;
 mod row_store;
-mod run_store;
 mod salvage;
 
 pub use directory_log::{DirectoryLog, LogBounds};
@@ -45,8 +44,6 @@ pub use release::NeededSegments;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
 pub(crate) use row_store::RowStore;
-pub(crate) use run_store::PackedRows;
-pub use run_store::RunStore;
 
 use super::cache::TailCache;
 use super::column_families::ColumnFamilies;
@@ -57,11 +54,10 @@ use super::group_log::GroupLog;
 use super::log::{LogOptions, Position, Record, RecordLocation, SharedLog};
 use super::reserve::SpaceReserve;
 use super::rows::SealedRun;
+use super::runs::{RunStore, sweep};
 use super::stats::{Counters, LogDirStats};
 use millrace_common::ports::{Index, RaftGroupId};
-use opening::{
-    check_format, check_indexed_runs, finish_deletions, read_replay_start, read_rows, read_runs,
-};
+use opening::{check_format, check_indexed_runs, read_replay_start, read_rows, read_runs};
 use salvage::SalvageFiles;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -82,10 +78,9 @@ pub struct LogDirOptions {
     pub seal_threads: usize,
     /// The size of the cache of the newest persisted entries.
     pub cache_bytes: usize,
-    /// The maximum size of a sealed run, unless a single entry is larger.
-    pub max_run_bytes: u64,
-    /// Runs smaller than this share a file with other runs, in the packed column families.
-    pub packed_below_bytes: u64,
+    /// The size at which the runs of a small or compacted partition are closed. It is also the most
+    /// that one round seals of a partition, unless a single entry is larger.
+    pub base_run_bytes: u64,
     /// New records are rejected while the disk has less free space than this. Raft's own writes are
     /// still accepted.
     pub min_free_bytes: u64,
@@ -101,8 +96,7 @@ impl Default for LogDirOptions {
             max_replayed_bytes: 1 << 30,
             seal_threads: 1,
             cache_bytes: 32 << 20,
-            max_run_bytes: 32 << 20,
-            packed_below_bytes: 1 << 20,
+            base_run_bytes: 32 << 20,
             min_free_bytes: 512 << 20,
         }
     }
@@ -144,17 +138,11 @@ impl LogDir {
         check_format(&*column_families)?;
         let counters = Arc::new(Counters::default());
         let reader = Arc::new(OnceLock::new());
-        let run_store = RunStore::new(
-            column_families.clone(),
-            reader.clone(),
-            &options,
-            counters.clone(),
-        );
-        finish_deletions(&*column_families, &run_store)?;
 
         let mut corrupt_groups = BTreeMap::new();
         let rows = read_rows(&*column_families, &mut corrupt_groups)?;
-        let mut runs = read_runs(&*column_families, &rows, &mut corrupt_groups)?;
+        let (mut runs, last_run) = read_runs(&*column_families, &rows, &mut corrupt_groups)?;
+        let run_store = RunStore::new(column_families.clone(), reader.clone(), last_run);
         let replay_start = read_replay_start(&*column_families)?;
 
         // Find the newest position in the shared log that the stored rows refer to.
@@ -208,12 +196,10 @@ impl LogDir {
                 } else if let Some(group) = groups.get(&record.group())
                     && let Err(reason) = group.replay(located, record)
                 {
-                    corrupt_groups
-                        .entry(group.log.id())
-                        .or_insert(Error::Group {
-                            group: group.log.id(),
-                            reason,
-                        });
+                    corrupt_groups.entry(group.id()).or_insert(Error::Group {
+                        group: group.id(),
+                        reason,
+                    });
                 }
                 Ok::<(), Error>(())
             },
@@ -230,6 +216,18 @@ impl LogDir {
                     .or_insert(Error::Group { group: *id, reason });
             }
         }
+
+        // Remove what a crash left of an append, and set aside the groups that lack a part of a run.
+        for (id, group) in &groups {
+            if corrupt_groups.contains_key(id) {
+                continue;
+            }
+            match run_store.truncate_open_runs(group) {
+                Err(error) if error.is_corruption() => _ = corrupt_groups.insert(*id, error),
+                result => result?,
+            }
+        }
+
         for (id, group) in groups.extract_if(.., |id, _| corrupt_groups.contains_key(id)) {
             let entries = rejected.entry(id).or_default();
             entries.splice(..0, group.log.locations());
@@ -264,6 +262,9 @@ impl LogDir {
             log_dir
                 .salvage
                 .keep_runs(id, runs.remove(&id).unwrap_or_default());
+        }
+        if let Err(error) = sweep::files(&log_dir) {
+            tracing::warn!(%error, "cannot remove the files of deleted runs; will retry");
         }
         log_dir.space.refresh();
         Ok(log_dir)

@@ -1,23 +1,22 @@
-//! Loading a log directory: checks the format version, finishes interrupted deletions, and reads
-//! the metadata rows.
+//! Loading a log directory: checks the format version, and reads the metadata rows.
 
-use super::{GroupStorage, RunStore};
-use crate::column_families::{ColumnFamilies, ColumnFamily};
+use super::GroupStorage;
+use crate::column_families::ColumnFamilies;
 use crate::error::Error;
-use crate::keys;
+use crate::keys::{self, RunNumber};
 use crate::log::SharedLog;
 use crate::rows::{GroupRow, SealedRun, decode_replay_start};
 use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
 
 /// The format version of the log directory as a whole.
-const FORMAT_VERSION: u8 = 4;
+const FORMAT_VERSION: u8 = 5;
 
 /// The rows are read once and then kept decoded. Reading ahead keeps them out of the block cache.
 pub(super) const READAHEAD_BYTES: usize = 256 << 10;
 
 pub(super) fn check_format(column_families: &dyn ColumnFamilies) -> Result<(), Error> {
-    match column_families.get(ColumnFamily::Rows, keys::FORMAT_VERSION_KEY)? {
+    match column_families.get(keys::FORMAT_VERSION_KEY)? {
         Some(version) if version[..] == [FORMAT_VERSION] => Ok(()),
         Some(version) => Err(Error::Version {
             found: version.first().copied().unwrap_or(0),
@@ -33,67 +32,37 @@ pub(super) fn check_format(column_families: &dyn ColumnFamilies) -> Result<(), E
     }
 }
 
-pub(super) fn finish_deletions(
-    column_families: &dyn ColumnFamilies,
-    runs: &RunStore,
-) -> Result<(), Error> {
-    let (from, to) = keys::all_deleting();
-    let mut unfinished = Vec::new();
-    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, _| {
-        unfinished.extend(keys::parse_group(key));
-        true
-    })?;
-    for group in unfinished {
-        // A failure is harmless, because the deletion marker remains.
-        if let Err(error) = runs.finish_deletion(group) {
-            tracing::error!(
-                %group,
-                %error,
-                "cannot remove the remaining data of a deleted replica; will retry at the next \
-                 start"
-            );
-        }
-    }
-    Ok(())
-}
-
 pub(super) fn read_rows(
     column_families: &dyn ColumnFamilies,
     corrupt: &mut BTreeMap<RaftGroupId, Error>,
 ) -> Result<BTreeMap<RaftGroupId, GroupRow>, Error> {
     let mut rows = BTreeMap::new();
     let (from, to) = keys::groups();
-    column_families.scan(
-        ColumnFamily::Rows,
-        &from,
-        &to,
-        READAHEAD_BYTES,
-        &mut |key, value| {
-            let Some(id) = keys::parse_group(key) else {
-                return true;
-            };
-            match GroupRow::decode(value) {
-                Ok(row) => {
-                    rows.insert(id, row);
-                }
-                Err(error) => {
-                    corrupt.insert(
-                        id,
-                        Error::Row {
-                            key: key.to_vec(),
-                            error,
-                        },
-                    );
-                }
+    column_families.scan(&from, &to, READAHEAD_BYTES, &mut |key, value| {
+        let Some(id) = keys::parse_group(key) else {
+            return true;
+        };
+        match GroupRow::decode(value) {
+            Ok(row) => {
+                rows.insert(id, row);
             }
-            true
-        },
-    )?;
+            Err(error) => {
+                corrupt.insert(
+                    id,
+                    Error::Row {
+                        key: key.to_vec(),
+                        error,
+                    },
+                );
+            }
+        }
+        true
+    })?;
     Ok(rows)
 }
 
 pub(super) fn read_replay_start(column_families: &dyn ColumnFamilies) -> Result<u64, Error> {
-    let row = column_families.get(ColumnFamily::Rows, keys::REPLAY_START_KEY)?;
+    let row = column_families.get(keys::REPLAY_START_KEY)?;
     Ok(row.map_or(0, |row| decode_replay_start(&row)))
 }
 
@@ -115,7 +84,8 @@ pub(super) fn check_indexed_runs(group: &GroupStorage, log: &SharedLog) -> Resul
         run.index_location()
             .is_some_and(|index| !reader.contains(index.record))
     };
-    match sealed.runs.iter().find(is_lost) {
+    let lost = sealed.runs.indexed().find(is_lost);
+    match lost {
         Some(run) => Err(format!(
             "the index of its run at offset {} is beyond the valid end of its segment",
             run.base_offset
@@ -124,39 +94,39 @@ pub(super) fn check_indexed_runs(group: &GroupStorage, log: &SharedLog) -> Resul
     }
 }
 
-/// Reads the sealed runs of each group, oldest first, including those of corrupt groups.
+/// Reads the sealed runs of each group, oldest first, including those of corrupt groups. Also
+/// returns the highest run number in any row.
 pub(super) fn read_runs(
     column_families: &dyn ColumnFamilies,
     rows: &BTreeMap<RaftGroupId, GroupRow>,
     corrupt: &mut BTreeMap<RaftGroupId, Error>,
-) -> Result<BTreeMap<RaftGroupId, Vec<SealedRun>>, Error> {
+) -> Result<(BTreeMap<RaftGroupId, Vec<SealedRun>>, RunNumber), Error> {
+    let mut last_number = RunNumber::default();
     let mut runs: BTreeMap<RaftGroupId, Vec<SealedRun>> = BTreeMap::new();
     let (from, to) = keys::runs();
-    column_families.scan(
-        ColumnFamily::Rows,
-        &from,
-        &to,
-        READAHEAD_BYTES,
-        &mut |key, value| {
-            let exists = |id: &RaftGroupId| rows.contains_key(id) || corrupt.contains_key(id);
-            let Some(id) = keys::parse_run(key).map(|key| key.group).filter(exists) else {
-                return true;
-            };
-            match SealedRun::decode(value) {
-                Ok(run) => runs.entry(id).or_default().push(run),
-                Err(error) => {
-                    corrupt.insert(
-                        id,
-                        Error::Row {
-                            key: key.to_vec(),
-                            error,
-                        },
-                    );
-                }
+    column_families.scan(&from, &to, READAHEAD_BYTES, &mut |key, value| {
+        let Some(keys::RunId { group: id, number }) = keys::parse_run(key) else {
+            return true;
+        };
+        last_number = last_number.max(number);
+        if !rows.contains_key(&id) && !corrupt.contains_key(&id) {
+            return true;
+        }
+
+        match SealedRun::decode(value) {
+            Ok(run) => runs.entry(id).or_default().push(run),
+            Err(error) => {
+                corrupt.insert(
+                    id,
+                    Error::Row {
+                        key: key.to_vec(),
+                        error,
+                    },
+                );
             }
-            true
-        },
-    )?;
+        }
+        true
+    })?;
 
     for (id, runs) in &mut runs {
         runs.sort_by_key(|run| run.base_offset);
@@ -171,5 +141,5 @@ pub(super) fn read_runs(
             corrupt.insert(*id, Error::Group { group: *id, reason });
         }
     }
-    Ok(runs)
+    Ok((runs, last_number))
 }

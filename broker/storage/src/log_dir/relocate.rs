@@ -20,6 +20,7 @@ use super::{GroupStorage, LogDir};
 use crate::error::Error;
 use crate::group_log::TailVersion;
 use crate::log::{self, RecordLocation, RecordRef};
+use crate::runs;
 use crate::seal::{self, RowUpdate, SealReport};
 use millrace_common::ports::RaftGroupId;
 
@@ -42,25 +43,23 @@ pub fn tails(
     ids: &[RaftGroupId],
     throttle: &mut dyn FnMut(u64),
 ) -> Result<RelocationReport, Error> {
-    let _updates = log_dir.runs.lock_updates();
     let mut report = RelocationReport::default();
     let Some(oldest) = log_dir.log.segment_to_vacate() else {
         return Ok(report);
     };
-    let mut groups: Vec<_> = ids
-        .iter()
-        .filter_map(|id| log_dir.groups.get(*id).ok())
-        .collect();
+    let mut groups = log_dir.groups.existing(ids);
     groups.retain(|group| {
         let first = group.log.location_of(group.log.first_index());
         first.is_some_and(|first| first.position.segment <= oldest)
     });
 
+    let _run_locks = runs::lock_all(&groups);
+
     // The segment is freed only after all of its tails have moved. Copying small tails frees
     // more space than it uses. Large tails are copied only if `min_free_bytes` stay free.
     let bytes: u64 = groups
         .iter()
-        .filter_map(|group| log_dir.groups.tail_bytes(group.log.id()).ok())
+        .filter_map(|group| log_dir.groups.tail_bytes(group.id()).ok())
         .sum();
     let needed = bytes.saturating_add(log_dir.options.min_free_bytes);
     let has_space = bytes <= log_dir.options.log.segment_bytes / 4
@@ -70,13 +69,13 @@ pub fn tails(
             .is_some_and(|free| free >= needed);
 
     let mut copied = Vec::new();
-    for group in groups {
-        match copy_tail(log_dir, &group, has_space, throttle) {
-            Ok(Some((version, copies))) => copied.push((group, version, copies)),
+    for group in &groups {
+        match copy_tail(log_dir, group, has_space, throttle) {
+            Ok(Some((version, copies))) => copied.push((group.clone(), version, copies)),
             Ok(None) | Err(Error::Log(log::Error::Full { .. })) => {}
             Err(error) if error.is_corruption() => {
                 group.sealed.lock().unreadable = Some(Box::new(error.clone()));
-                report.corrupt.push((group.log.id(), error));
+                report.corrupt.push((group.id(), error));
             }
             Err(error) => return Err(error),
         }
@@ -97,7 +96,7 @@ pub fn tails(
     }
     let updates = switched
         .iter()
-        .map(|(checkpoint, group)| RowUpdate::new(group.clone(), checkpoint));
+        .map(|(checkpoint, group)| RowUpdate::with_checkpoint(group.clone(), checkpoint));
     seal::write_rows(log_dir, updates.collect(), &mut SealReport::default())?;
     Ok(report)
 }
@@ -123,7 +122,7 @@ fn copy_tail(
     drop(sealed);
 
     let segment_bytes = log_dir.options.log.segment_bytes;
-    let id = group.log.id();
+    let id = group.id();
     let mut copies = Vec::new();
     loop {
         let next = first + copies.len() as u64;

@@ -4,7 +4,7 @@
 //! so the next holder finds the two in agreement.
 
 use super::DiskSpace;
-use crate::column_families::{self, ColumnFamilies, ColumnFamily, RowChange};
+use crate::column_families::{self, ColumnFamilies, RowChange};
 use crate::erase::ErasureSignals;
 use crate::error::Error;
 use crate::keys;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// The column family of metadata rows.
 pub(crate) struct RowStore {
     column_families: Arc<dyn ColumnFamilies>,
-    /// The previous values of a failed update, until they are restored.
+    /// The previous values of a failed update, until they are durably restored.
     pending_rollback: Mutex<Vec<RowChange>>,
     space: Arc<DiskSpace>,
     erasure: Arc<ErasureSignals>,
@@ -43,7 +43,7 @@ impl RowStore {
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, column_families::Error> {
-        self.column_families.get(ColumnFamily::Rows, key)
+        self.column_families.get(key)
     }
 
     /// Visits the rows with `from <= key < to`, until `visit` returns false.
@@ -53,8 +53,7 @@ impl RowStore {
         to: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), column_families::Error> {
-        self.column_families
-            .scan(ColumnFamily::Rows, from, to, 0, visit)
+        self.column_families.scan(from, to, 0, visit)
     }
 
     /// Changes rows without the flush and the rollback of [`RowsGuard::commit`].
@@ -81,6 +80,7 @@ impl RowStore {
     fn roll_back(&self, pending_rollback: &mut Vec<RowChange>) -> Result<(), Error> {
         if !pending_rollback.is_empty() {
             self.put(pending_rollback)?;
+            self.flush()?;
             pending_rollback.clear();
         }
         Ok(())
@@ -101,25 +101,16 @@ impl RowStore {
         changes.extend(self.removals(keys::aborted_of(id))?);
         Ok(changes)
     }
-
-    pub(crate) fn first_group_in(
-        &self,
-        from: &[u8],
-        to: &[u8],
-    ) -> Result<Option<RaftGroupId>, Error> {
-        let mut first = None;
-        self.scan(from, to, &mut |key, _| {
-            first = keys::parse_group(key);
-            first.is_none()
-        })?;
-        Ok(first)
-    }
 }
 
 impl RowsGuard<'_> {
     /// Writes and flushes `changes` atomically. If the flush fails, rolls them back. Otherwise a
-    /// later flush could make them durable after their records had been swept as orphans.
+    /// later flush could make them durable after their files had been removed or overwritten.
     pub(crate) fn commit(&mut self, changes: &[RowChange]) -> Result<(), Error> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+
         let before: Vec<RowChange> = changes
             .iter()
             .filter_map(|(key, _)| {

@@ -1,7 +1,7 @@
 //! The final step of a move, in which the target directory takes ownership of a group. The caller
 //! must have stopped the group, so that there are no concurrent writes.
 
-use super::incoming::runs_not_in;
+use super::incoming::{CopiedRuns, is_copied};
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::log_dir::{GroupStartState, GroupStorage, LogDir, ReplicaLabel};
@@ -163,7 +163,7 @@ fn freeze_source(
     from: &LogDir,
     source: &GroupStorage,
     checkpoint: &Checkpoint,
-    copied_runs: &[SealedRun],
+    copied_runs: &CopiedRuns,
 ) -> Result<TransferState, TakeOverError> {
     let _rows = from.rows.lock().map_err(TakeOverError::Aborted)?;
     let mut sealed = source.sealed.lock();
@@ -172,8 +172,8 @@ fn freeze_source(
     }
 
     let row = &sealed.row;
-    let same_runs = runs_not_in(copied_runs, &sealed.runs).is_empty()
-        && runs_not_in(&sealed.runs, copied_runs).is_empty();
+    let same_runs = copied_runs.len() == sealed.runs.len()
+        && sealed.runs.iter().all(|run| is_copied(run, copied_runs));
     // A snapshot that is staged but not yet installed also counts as a change.
     let same_truncation = source.log.first_index() == row.truncated_index + 1;
     let checkpoint_is_current =
@@ -200,7 +200,7 @@ fn freeze_source(
     let entries = source.log.tail_entries().map_err(Error::from)?;
     Ok(TransferState {
         row,
-        runs: copied_runs.to_vec(),
+        runs: copied_runs.values().cloned().collect(),
         write: GroupWrite {
             entries,
             ..GroupWrite::default()

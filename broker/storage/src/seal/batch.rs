@@ -1,17 +1,16 @@
-//! One batch of a sealing round: selects the entries of its groups, stores them as runs, and writes
+//! One batch of a sealing round: selects the entries of its groups, stores them in runs, and writes
 //! all rows in one update.
 
 use super::{
-    Checkpoint, MAX_SEAL_BATCH_GROUPS, PlannedRun, RowUpdate, SealReport, Throttle, copy_runs,
-    max_batch_bytes, write_rows,
+    Checkpoint, MAX_SEAL_BATCH_GROUPS, RowUpdate, SealReport, SelectedEntries, Throttle,
+    copy_to_runs, max_batch_bytes, write_rows,
 };
 use crate::error::Error;
-use crate::group_log::{EntryRefs, SealBounds};
-use crate::indexed;
+use crate::group_log::SealBounds;
 use crate::log_dir::{GroupStorage, LogDir};
-use crate::rows::{Placement, SealedRun};
+use crate::runs::FileBatch;
+use crate::{aborted, indexed};
 use millrace_common::ports::Index;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A batch takes no further group once it has this many entries. It bounds the batch's memory.
@@ -22,19 +21,20 @@ const MAX_INDEXED_RUNS_PER_GROUP: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SealMethod {
-    /// Copies the records into the column families.
+    /// Copies the records to the open runs.
     Copy,
     /// Leaves the records in the shared log, and stores their locations.
     Index,
 }
 
-/// The groups that share one row update. Its owner holds the update lock and the placement lock.
+/// The groups that share one row update. Its owner holds their run locks.
 pub(super) struct SealBatch<'a> {
     log_dir: &'a LogDir,
     method: SealMethod,
     last_segment: u64,
     updates: Vec<RowUpdate<'a>>,
-    runs: Vec<PlannedRun>,
+    /// The entries to store, in the order of `updates`.
+    selections: Vec<SelectedEntries>,
     bytes: u64,
     entries: usize,
 }
@@ -46,7 +46,7 @@ impl<'a> SealBatch<'a> {
             method,
             last_segment,
             updates: Vec::new(),
-            runs: Vec::new(),
+            selections: Vec::new(),
             bytes: 0,
             entries: 0,
         }
@@ -62,131 +62,111 @@ impl<'a> SealBatch<'a> {
     /// state may be pinning a segment.
     pub fn add(
         &mut self,
+        group: &Arc<GroupStorage>,
         checkpoint: &'a Checkpoint,
         report: &mut SealReport,
-    ) -> Result<(), Error> {
-        let Ok(group) = self.log_dir.groups.get(checkpoint.group) else {
-            return Ok(());
-        };
+    ) {
         if group.is_quarantined() {
-            return Ok(());
+            return;
         }
         // Retention may have stored a newer checkpoint, so the row update would be rejected.
         if group.sealed.lock().row.applied.index() > checkpoint.applied {
             report.busy += 1;
-            return Ok(());
+            return;
         }
-        let mut update = RowUpdate::new(group.clone(), checkpoint);
-        match self.plan_runs(&group, checkpoint) {
-            Ok((through_index, runs)) => {
-                update.through_index = through_index;
-                for planned in runs {
-                    self.bytes += planned.run.bytes;
-                    self.entries += planned.entries.len();
-                    self.runs.push(planned);
-                }
-            }
-            Err(error) if error.is_corruption() => report.corrupt.push((checkpoint.group, error)),
-            Err(error) => return Err(error),
+
+        let mut update = RowUpdate::with_checkpoint(group.clone(), checkpoint);
+        let (through_index, selections) = self.select(group, checkpoint);
+        update.through_index = through_index;
+        for selected in selections {
+            let aborted = aborted::rows(checkpoint.group, &selected.offsets, &checkpoint.aborted);
+            update.aborted.extend(aborted);
+            self.bytes += selected.bytes();
+            self.entries += selected.entries.len();
+            self.selections.push(selected);
         }
         self.updates.push(update);
-        Ok(())
     }
 
-    /// Divides a group's oldest entries into runs. Also returns the index of the last entry.
-    fn plan_runs(
+    /// Selects a group's oldest entries, for one append or for several indexed runs. Also returns
+    /// the index of the last entry.
+    fn select(
         &self,
         group: &Arc<GroupStorage>,
         checkpoint: &Checkpoint,
-    ) -> Result<(Index, Vec<PlannedRun>), Error> {
-        self.log_dir.sweep_orphans(group)?;
+    ) -> (Index, Vec<SelectedEntries>) {
         let options = &self.log_dir.options;
-        let (max_runs, max_entries) = match self.method {
-            SealMethod::Copy => (options.seal_threads, u64::MAX),
+        let (max_selections, max_entries) = match self.method {
+            SealMethod::Copy => (1, u64::MAX),
             SealMethod::Index => (MAX_INDEXED_RUNS_PER_GROUP, indexed::max_entries(options)),
         };
         let bounds = SealBounds {
             applied: checkpoint.applied,
             log_start: checkpoint.log_start(),
             last_segment: self.last_segment,
-            max_bytes: options.max_run_bytes,
+            max_bytes: options.base_run_bytes,
             max_entries,
             needs_locations: self.method == SealMethod::Index,
         };
+
+        let sealed_to = group.sealed.lock().runs.end_offset();
         let mut through_index = group.log.first_index() - 1;
-        let mut runs = Vec::new();
-        for _ in 0..max_runs {
+        let mut selections = Vec::new();
+        for _ in 0..max_selections {
             let Some(sealable) = group.log.sealable(through_index, bounds) else {
                 break;
             };
             through_index = sealable.through_index;
-            runs.extend(self.plan_run(group, sealable.refs)?);
-        }
-        Ok((through_index, runs))
-    }
 
-    fn plan_run(
-        &self,
-        group: &Arc<GroupStorage>,
-        mut refs: EntryRefs,
-    ) -> Result<Option<PlannedRun>, Error> {
-        let sealed = group.sealed.lock();
-        // Skip entries that an import has already stored in a run.
-        let sealed_to = sealed.sealed_end_offset();
-        refs.entries.retain(|(base, _)| *base >= sealed_to);
-        let Some((base_offset, _)) = refs.entries.first() else {
-            return Ok(None);
-        };
-        let bytes = refs.entries.iter().map(|(_, entry)| entry.data_len()).sum();
-        let runs = &self.log_dir.runs;
-        let id = group.log.id();
-        let run = SealedRun {
-            generation: 0,
-            base_offset: *base_offset,
-            next_offset: refs.next_offset,
-            bytes,
-            max_timestamp_ms: refs.max_timestamp_ms,
-            placement: match self.method {
-                SealMethod::Copy => runs.choose_placement(id, bytes, &sealed.excluded)?,
-                // `indexed::write_indexes` replaces this once the index has a location.
-                SealMethod::Index => Placement::Dedicated,
-            },
-        };
-        Ok(Some(PlannedRun {
-            group: group.clone(),
-            run,
-            entries: refs.entries,
-        }))
+            // Skip entries that an import has already stored in a run.
+            let mut entries = sealable.refs.entries;
+            entries.retain(|(base, _)| *base >= sealed_to);
+            if let Some((base, _)) = entries.first() {
+                selections.push(SelectedEntries {
+                    group: group.clone(),
+                    offsets: *base..sealable.refs.next_offset,
+                    entries,
+                });
+            }
+        }
+        (through_index, selections)
     }
 
     /// Draws on the space reserve if the disk has no room for the runs.
     pub fn ensure_space(&self) {
         if self.bytes > 0 {
-            self.log_dir.space.ensure_for_runs(self.bytes);
+            let files = self.selections.len();
+            self.log_dir.space.ensure_for_runs(self.bytes, files);
         }
     }
 
     pub fn write(mut self, throttle: Throttle<'_>, report: &mut SealReport) -> Result<(), Error> {
-        let corrupt = match self.method {
-            SealMethod::Copy => copy_runs(self.log_dir, &self.runs, throttle)?,
+        let files = FileBatch::begin(self.log_dir)?;
+        let results = match self.method {
+            SealMethod::Copy => copy_to_runs(self.log_dir, &files, &self.selections, throttle)?,
             SealMethod::Index => {
-                indexed::write_indexes(self.log_dir, &mut self.runs)?;
-                BTreeMap::new()
+                let runs = indexed::write_indexes(self.log_dir, &self.selections)?;
+                runs.into_iter().map(|run| Ok(vec![run])).collect()
             }
         };
-        let mut runs = self.runs.into_iter().peekable();
+
+        let mut results = self.selections.iter().zip(results).peekable();
         for update in &mut self.updates {
-            // The runs are in the order of the updates.
-            while let Some(planned) = runs.next_if(|next| Arc::ptr_eq(&next.group, &update.group)) {
-                update.added.push(planned.run);
+            while let Some((selected, result)) =
+                results.next_if(|(next, _)| Arc::ptr_eq(&next.group, &update.group))
+            {
+                if let Some(runs) = report.isolate_corruption(&update.group, result)? {
+                    update.written.extend(runs);
+                    report.bytes += selected.bytes();
+                } else {
+                    // The entries stay in the raft log.
+                    update.through_index = 0;
+                    update.aborted.clear();
+                }
             }
-            if corrupt.contains_key(&update.checkpoint.group) {
-                update.added.clear();
-                update.through_index = 0;
-            }
-            report.bytes += update.added.iter().map(|run| run.bytes).sum::<u64>();
         }
-        report.corrupt.extend(corrupt);
-        write_rows(self.log_dir, self.updates, report)
+
+        write_rows(self.log_dir, self.updates, report)?;
+        Ok(())
     }
 }

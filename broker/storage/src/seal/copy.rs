@@ -1,134 +1,105 @@
-//! Copies the entries of runs from the shared log into column family files, on several threads.
-//!
-//! Each file is written by one thread, which streams the entries through a small buffer. A run with
-//! a dedicated file is one such file, and so are all runs for the same packed column family.
+//! Copies entries from the shared log to the open runs of their groups, on several threads. Each
+//! group is written by one thread, which streams its entries through a small buffer.
 
-use crate::column_families::{ColumnFamily, RowWriter};
 use crate::error::Error;
 use crate::group_log::EntryRef;
-use crate::keys;
 use crate::log_dir::{GroupStorage, LogDir};
-use crate::rows::{Placement, SealedRun};
+use crate::rows::SealedRun;
+use crate::runs::{FileBatch, RunEnd, RunWriter};
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Receives a byte count before those bytes are written, and may block.
 pub type Throttle<'a> = &'a mut (dyn FnMut(u64) + Send);
 
-/// A run whose row has not been written yet, and its entries in the shared log.
-pub(crate) struct PlannedRun {
+/// Consecutive entries of one group in the shared log, which are about to be stored in runs.
+pub(crate) struct SelectedEntries {
     pub group: Arc<GroupStorage>,
-    pub run: SealedRun,
+    pub offsets: Range<Offset>,
     pub entries: Vec<(Offset, EntryRef)>,
 }
 
-/// The runs of one file, in key order.
-struct PlannedFile<'a> {
-    family: ColumnFamily,
-    runs: Vec<&'a PlannedRun>,
+impl SelectedEntries {
+    pub fn bytes(&self) -> u64 {
+        self.entries.iter().map(|(_, entry)| entry.data_len()).sum()
+    }
 }
 
-/// Writes and ingests the files of `runs`. Returns the groups that have a corrupt entry, whose
-/// copied records are orphans. The caller holds the update lock and the placement lock.
-pub(crate) fn copy_runs(
+/// The runs that one group's entries were written to, or the corruption that prevented that.
+pub(crate) type CopyResult = Result<Vec<SealedRun>, Error>;
+
+/// Writes and syncs the entries of distinct groups, whose run locks the caller holds. Returns the
+/// results in the same order. Any error other than corruption fails all groups.
+pub(crate) fn copy_to_runs(
     log_dir: &LogDir,
-    runs: &[PlannedRun],
+    files: &FileBatch<'_>,
+    selections: &[SelectedEntries],
     throttle: Throttle<'_>,
-) -> Result<BTreeMap<RaftGroupId, Error>, Error> {
-    for planned in runs {
-        planned.group.sealed.lock().swept = false;
-    }
-
-    let files = plan_files(runs);
-    let threads = log_dir.options.seal_threads.min(files.len());
-    let files = Mutex::new(files.into_iter());
+) -> Result<Vec<CopyResult>, Error> {
+    let mut results = vec![Ok(Vec::new()); selections.len()];
+    let queue = Mutex::new(selections.iter().zip(&mut results));
     let throttle = Mutex::new(throttle);
-    let unreadable = Mutex::new(BTreeMap::new());
-    let next_file = || files.lock().next();
+    let take_next = || queue.lock().next();
 
-    // An unreadable entry ends only its run, whereas a failed write ends the file.
-    let write_runs = |runs: &[&PlannedRun], writer: &mut dyn RowWriter| {
-        for planned in runs {
-            match copy_entries(planned, writer, &mut |bytes| throttle.lock()(bytes)) {
-                Ok(()) => {}
-                Err(Error::ColumnFamilies(error)) => return Err(error),
-                Err(error) => _ = unreadable.lock().insert(planned.group.log.id(), error),
+    let copy_queued = || {
+        while let Some((selected, result)) = take_next() {
+            *result = copy_entries(files, selected, &mut |bytes| throttle.lock()(bytes));
+            if let Err(error) = result
+                && !error.is_corruption()
+            {
+                // The other threads take no further groups.
+                queue.lock().by_ref().for_each(drop);
+                return Err(error.clone());
             }
         }
         Ok(())
     };
-    let write_files = || {
-        while let Some(file) = next_file() {
-            let ingested = log_dir
-                .runs
-                .ingest_from(file.family, &mut |writer| write_runs(&file.runs, writer));
-            // After a failure, the other threads take no further files.
-            ingested.inspect_err(|_| *files.lock() = Vec::new().into_iter())?;
-        }
-        Ok::<(), Error>(())
-    };
 
     std::thread::scope(|scope| {
-        // If a thread cannot be started, the others write its files.
+        // If a thread cannot be started, the others do its work.
         let spawn = |_| {
-            std::thread::Builder::new()
-                .name("seal".to_owned())
-                .spawn_scoped(scope, write_files)
-                .ok()
+            let builder = std::thread::Builder::new().name("seal".to_owned());
+            builder.spawn_scoped(scope, copy_queued).ok()
         };
+        let threads = log_dir.options.seal_threads.min(selections.len());
         let helpers = Vec::from_iter((1..threads).filter_map(spawn));
-        let own = write_files();
-        let joined = helpers
+
+        let own = copy_queued();
+        helpers
             .into_iter()
-            .map(|helper| helper.join().expect("sealing does not panic"));
-        joined.fold(own, Result::and)
+            .map(|helper| helper.join().expect("sealing does not panic"))
+            .fold(own, Result::and)
     })?;
 
-    let unreadable = unreadable.into_inner();
-    match unreadable.values().find(|error| !error.is_corruption()) {
-        Some(error) => Err(error.clone()),
-        None => Ok(unreadable),
-    }
+    files.sync()?;
+    Ok(results)
 }
 
-fn plan_files(runs: &[PlannedRun]) -> Vec<PlannedFile<'_>> {
-    let mut files = Vec::new();
-    let mut packed: BTreeMap<u8, Vec<&PlannedRun>> = BTreeMap::new();
-    for planned in runs {
-        match planned.run.placement {
-            Placement::Packed(n) => packed.entry(n).or_default().push(planned),
-            _ => files.push(PlannedFile {
-                family: keys::record_family(planned.group.log.id()),
-                runs: vec![planned],
-            }),
-        }
-    }
-    for (n, mut runs) in packed {
-        runs.sort_by_key(|planned| (planned.group.log.id(), planned.run.base_offset));
-        let family = ColumnFamily::Packed(n);
-        files.push(PlannedFile { family, runs });
-    }
-    files
-}
-
-/// Writes each entry of a run as soon as it is verified, while it is still in the CPU cache.
+/// Writes each entry as soon as it is verified, while it is still in the CPU cache.
 fn copy_entries(
-    planned: &PlannedRun,
-    writer: &mut dyn RowWriter,
+    files: &FileBatch<'_>,
+    selected: &SelectedEntries,
     throttle: &mut dyn FnMut(u64),
-) -> Result<(), Error> {
-    let log = &planned.group.log;
+) -> CopyResult {
+    let SelectedEntries {
+        group,
+        offsets,
+        entries,
+    } = selected;
+    let mut writer = RunWriter::at(files, group, offsets.start, selected.bytes())?;
+
     let mut copied = 0;
     let mut written = Ok(());
-    log.read_all(&planned.entries, &mut |entry| {
-        let (base, _) = &planned.entries[copied];
+    group.log.read_all(entries, &mut |entry| {
+        let (base, _) = entries[copied];
         copied += 1;
         throttle(entry.data().len() as u64);
-        written = writer.put(&keys::record(log.id(), 0, *base), entry.data());
+        written = writer.push(base, entry.data());
         written.is_ok()
     })?;
-    written.map_err(Error::ColumnFamilies)
+
+    written?;
+    writer.finish(offsets.end, RunEnd::Open)
 }

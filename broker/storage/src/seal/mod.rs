@@ -3,15 +3,15 @@
 //! A crash is safe after any of these steps:
 //!
 //! 1. Select entries that are committed and persisted (`batch.rs`).
-//! 2. Write them to a file, sync it and ingest it (`copy.rs`). For an
+//! 2. Append them to their groups' open runs, and sync the files (`copy.rs`). For an
 //!    [indexed run](crate::indexed), append their locations to the shared log and sync it instead.
 //! 3. Write the run row, truncation point, commit index and state machine as one update, and flush
 //!    (`row_update.rs`).
 //! 4. Advance `first_index` in memory.
 //! 5. Recycle the log segment, unless an indexed run needs it.
 //!
-//! A crash between steps 2 and 3 leaves an orphaned file, which is swept before the partition is
-//! sealed again. The commit index becomes durable together with the truncation point, so raft never
+//! A crash between steps 2 and 3 leaves bytes that no row refers to, which the next start
+//! removes. The commit index becomes durable together with the truncation point, so raft never
 //! starts with a commit index below `first_index - 1`.
 
 mod batch;
@@ -19,11 +19,12 @@ mod copy;
 mod row_update;
 
 pub use copy::Throttle;
-pub(crate) use copy::{PlannedRun, copy_runs};
+pub(crate) use copy::{SelectedEntries, copy_to_runs};
 pub(crate) use row_update::{RowUpdate, write_rows};
 
 use super::error::Error;
 use super::log_dir::{DirectoryLog, GroupStorage, LogDir};
+use super::runs::LockQueue;
 use batch::{SealBatch, SealMethod};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
@@ -33,7 +34,7 @@ use millrace_common::ports::{Index, RaftGroupId};
 use raft::eraftpb::ConfState;
 use std::sync::Arc;
 
-/// Runs totaling about this size for each sealing thread share one row update.
+/// Entries totaling about this size for each sealing thread share one row update.
 pub(super) const MAX_SEAL_BATCH_BYTES: u64 = 32 << 20;
 
 /// The most groups in one row update. Preparing the update blocks appends.
@@ -76,6 +77,7 @@ pub struct SealReport {
     /// The number of groups whose log was truncated. Entries below the log start offset are
     /// truncated without creating a run.
     pub truncated: u64,
+    /// The number of runs that were created or continued.
     pub runs: u64,
     pub bytes: u64,
     /// The number of groups that could not be truncated because their newest entries are still
@@ -83,6 +85,26 @@ pub struct SealReport {
     pub busy: u64,
     /// The groups whose records could not be sealed, with the error. Their records stay in the log.
     pub corrupt: Vec<(RaftGroupId, Error)>,
+}
+
+impl SealReport {
+    /// Lists `group` as corrupt if `result` says so, and returns only the errors that affect other
+    /// groups too. The files of a group that was deleted meanwhile are missing, but not corrupt.
+    pub(crate) fn isolate_corruption<T>(
+        &mut self,
+        group: &GroupStorage,
+        result: Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        match result {
+            Err(error) if error.is_corruption() => {
+                if !group.sealed.lock().deleted {
+                    self.corrupt.push((group.id(), error));
+                }
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
 }
 
 /// Returns the groups whose raft logs need the oldest segment that a restart would replay.
@@ -95,7 +117,7 @@ pub fn groups_pinning_oldest_segment(log_dir: &LogDir) -> Vec<RaftGroupId> {
         .all()
         .iter()
         .filter(|group| pins_oldest(group))
-        .map(|group| group.log.id())
+        .map(|group| group.id())
         .collect()
 }
 
@@ -107,7 +129,7 @@ pub fn max_bytes(log_dir: &LogDir, groups: usize, scope: SealScope) -> u64 {
         SealScope::OlderHalf => log_dir.log.replayed_bytes() / 2,
         SealScope::OldestSegment => options.log.segment_bytes,
     };
-    in_scope.min(options.max_run_bytes * (groups * options.seal_threads) as u64)
+    in_scope.min(options.base_run_bytes * groups as u64)
 }
 
 /// Returns about how many bytes of records are copied before one row update makes them durable.
@@ -125,7 +147,7 @@ fn last_segment_in_scope(log: &DirectoryLog, scope: SealScope) -> u64 {
     }
 }
 
-/// Seals committed entries, creating at most one run per group and sealing thread.
+/// Seals committed entries, at most [`crate::log_dir::LogDirOptions::base_run_bytes`] per group.
 ///
 /// A group whose records are corrupt is listed in the report and does not block the others.
 pub fn committed(log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Result<SealReport, Error> {
@@ -155,24 +177,28 @@ pub fn in_place(
     Ok(report)
 }
 
-fn seal(
+fn seal<'a>(
     log_dir: &LogDir,
-    checkpoints: &[Checkpoint],
+    checkpoints: &'a [Checkpoint],
     scope: SealScope,
     method: SealMethod,
     throttle: Throttle<'_>,
 ) -> Result<SealReport, Error> {
     let last_segment = last_segment_in_scope(&log_dir.log, scope);
+    let with_group =
+        |checkpoint: &'a Checkpoint| Some((log_dir.groups.get(checkpoint.group).ok()?, checkpoint));
+    let groups = Vec::from_iter(checkpoints.iter().filter_map(with_group));
+
     let mut report = SealReport::default();
-    let mut checkpoints = checkpoints.iter().peekable();
-    while checkpoints.peek().is_some() {
-        // Retention and log compaction get their turns between two batches.
-        let _updates = log_dir.runs.lock_updates();
-        let _placement = log_dir.runs.lock_placement();
+    let mut queue = LockQueue::new(groups.iter().map(|work| (&*work.0, work)));
+    while queue.start_batch() {
         let mut batch = SealBatch::new(log_dir, method, last_segment);
-        while let Some(checkpoint) = checkpoints.next_if(|_| !batch.is_full()) {
-            batch.add(checkpoint, &mut report)?;
+        while !batch.is_full()
+            && let Some((group, checkpoint)) = queue.lock_next()
+        {
+            batch.add(group, checkpoint, &mut report);
         }
+
         if scope == SealScope::OldestSegment {
             batch.ensure_space();
         }

@@ -33,6 +33,7 @@ pub(super) fn sealed() -> (Harness, Vec<AbortedTransaction>) {
             .runs
             > 0
         {}
+        harness.seal_and_close(&[1]).expect("close");
     }
     (harness, aborted)
 }

@@ -1,10 +1,11 @@
-//! Injects a crash at every operation of appending, sealing, retention, compaction and deletion.
+//! Injects a crash at every operation of appending, sealing, closing, retention, compaction and
+//! deletion.
 
 use super::harness::{Harness, group};
 use crate::Error;
+use crate::retention;
+use crate::runs::{close, rewrite};
 use crate::seal::{self, SealScope};
-use crate::{compact, retention};
-use bytes::Bytes;
 use millrace_common::ids::Offset;
 use std::collections::BTreeMap;
 
@@ -36,11 +37,15 @@ fn script(harness: &mut Harness, acked: &mut Acknowledged, indexes: bool) -> Res
             }
         }
         match round {
-            1 | 3 => seal(harness, &[1, 2])?,
+            1 => seal(harness, &[1, 2, 3])?,
+            3 => {
+                seal(harness, &[1, 2])?;
+                close::overdue(&harness.log_dir, &[group(2)], i64::MAX)?;
+            }
             2 => {
                 seal(harness, &[1])?;
-                harness.log_start.insert(group(1), Offset(8));
-                acked.log_start.insert(1, Offset(8));
+                harness.log_start.insert(group(1), Offset(14));
+                acked.log_start.insert(1, Offset(14));
                 retention::expire(&harness.log_dir, &harness.checkpoint(1))?;
             }
             4 => {
@@ -76,6 +81,7 @@ fn check(harness: &Harness, acked: &Acknowledged) {
                 continue;
             }
         }
+        harness.check_files(*id);
         let found = harness.log_end(*id);
         assert!(
             found >= *end,
@@ -122,7 +128,8 @@ fn crash_after(ops: u64, in_families: bool, indexes: bool) -> bool {
     } else {
         harness.disk.fail_after_ops(harness.disk.ops() + ops);
     }
-    let completed = script(&mut harness, &mut acked, indexes).is_ok();
+    let completed =
+        script(&mut harness, &mut acked, indexes).is_ok() && !harness.column_families.has_failed();
     let harness = harness
         .crash(seed)
         .unwrap_or_else(|error| panic!("ops {ops}, seed {seed}: {error}"));
@@ -184,61 +191,42 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
         }
         harness.seal(&[1]).expect("seal");
         harness.seal(&[1]).expect("seal the rest");
-        let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
-        let mut kept = Vec::new();
-        for run in &runs {
-            let keep = &mut |base: Offset, data: &[u8]| {
-                if base.0 % 4 == 0 {
-                    kept.push(compact::RunEntry {
-                        base,
-                        batches: Bytes::copy_from_slice(data),
-                        max_timestamp_ms: base.0,
-                    });
-                }
-                true
-            };
-            harness
-                .log_dir
-                .runs
-                .scan(group(1), run, keep)
-                .expect("scan");
-        }
-        let upto = runs.last().expect("a run").next_offset;
-        harness
-            .column_families
-            .fail_after_ops(harness.column_families.ops() + ops);
-        let done =
-            compact::replace_runs(&harness.log_dir, group(1), &runs, kept.clone(), upto, None)
-                .is_ok();
-        let harness = harness.crash(ops).expect("reopen");
-        let (now, cleaned_to) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
+        let runs = harness.runs(1);
+        let compact = |harness: &Harness| {
+            rewrite::retain_entries(&harness.log_dir, group(1), &harness.runs(1), |base| {
+                base.0 % 4 == 0
+            })
+        };
         let bases = |harness: &Harness| -> Vec<i64> {
-            let read = harness.read(1, Offset(0), upto, 1 << 20).expect("read");
+            let read = harness
+                .read(1, Offset(0), Offset(20), 1 << 20)
+                .expect("read");
             read.iter().map(|batch| batch.base_offset).collect()
         };
-        let found = bases(&harness);
-        if cleaned_to == upto {
-            assert_eq!(
-                found,
-                kept.iter().map(|entry| entry.base.0).collect::<Vec<_>>(),
-                "after {ops} operations"
-            );
-            let kept = kept.clone();
-            assert!(
-                compact::replace_runs(&harness.log_dir, group(1), &now, kept, upto, None)
-                    .expect("compaction can be repeated")
-            );
+
+        let families = &harness.column_families;
+        families.fail_after_ops(families.ops() + ops);
+        let is_complete = compact(&harness).is_ok() && !families.has_failed();
+        let harness = harness.crash(ops).expect("reopen");
+        harness.check_files(1);
+
+        if harness
+            .log_dir
+            .groups
+            .cleaned_to(group(1))
+            .expect("the group")
+            == Offset(20)
+        {
+            assert_eq!(bases(&harness), [0, 4, 8, 12, 16], "after {ops} operations");
         } else {
-            assert_eq!(now, runs);
-            assert_eq!(found.len(), 10, "after {ops} operations");
-            assert!(
-                compact::replace_runs(&harness.log_dir, group(1), &now, kept, upto, None)
-                    .expect("compaction can be retried")
-            );
-            assert_eq!(bases(&harness).len(), 5);
+            assert_eq!(harness.runs(1), runs);
+            assert_eq!(bases(&harness).len(), 10, "after {ops} operations");
         }
-        harness.check_no_orphans(1);
-        if done {
+
+        compact(&harness).expect("compaction can be repeated");
+        assert_eq!(bases(&harness), [0, 4, 8, 12, 16]);
+        harness.check_files(1);
+        if is_complete {
             assert!(ops >= 4, "compaction has only {ops} operations");
             return;
         }

@@ -5,12 +5,14 @@ use crate::Error;
 use crate::column_families::ColumnFamilies as _;
 use crate::column_families::fake::FakeColumnFamilies;
 use crate::disk::{Disk as _, FakeDisk, UnsyncedWrites};
+use crate::import::{self, GroupImport, ImportBatch};
+use crate::indexed;
 use crate::log::LogOptions;
 use crate::log_dir::{LogDir, LogDirOptions};
 use crate::read::{self, ReadRange};
 use crate::rows::SealedRun;
+use crate::runs::close;
 use crate::seal::{self, Checkpoint, SealReport, SealScope};
-use crate::{indexed, keys};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -20,7 +22,7 @@ use millrace_wire::builder::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(super) struct Harness {
@@ -41,8 +43,7 @@ pub(super) fn options() -> LogDirOptions {
         log_budget_bytes: 48 << 10,
         log_limit_bytes: 96 << 10,
         cache_bytes: 8 << 10,
-        max_run_bytes: 16 << 10,
-        packed_below_bytes: 4 << 10,
+        base_run_bytes: 16 << 10,
         min_free_bytes: 0,
         ..LogDirOptions::default()
     }
@@ -199,6 +200,22 @@ impl Harness {
         self.finish(seal::committed(&self.log_dir, &checkpoints)?)
     }
 
+    /// Like [`Harness::seal`], and then closes the runs.
+    pub fn seal_and_close(&self, ids: &[u64]) -> Result<(), Error> {
+        self.seal(ids)?;
+        ids.iter()
+            .try_for_each(|id| close::below(&self.log_dir, group(*id), Offset(i64::MAX)))
+    }
+
+    pub fn import(&self, id: u64, batch: ImportBatch) -> Result<(), Error> {
+        let import = GroupImport {
+            group: self.log_dir.groups.get(group(id))?,
+            batch,
+            purged_to: None,
+        };
+        import::store(&self.log_dir, &[import]).remove(0)
+    }
+
     /// Like [`Harness::seal`], but creates indexed runs.
     pub fn index(&self, ids: &[u64]) -> Result<(), Error> {
         let checkpoints: Vec<_> = ids.iter().map(|id| self.checkpoint(*id)).collect();
@@ -278,31 +295,38 @@ impl Harness {
         Ok(headers)
     }
 
-    /// Checks that every record in the column families belongs to a run.
-    pub fn check_no_orphans(&self, id: u64) {
-        let (runs, _) = self.log_dir.groups.sealed_runs(group(id)).expect("runs");
-        let from = keys::record(group(id), 0, Offset(0));
-        let to = keys::record(group(id + 1), 0, Offset(0));
-        for family in keys::column_families(group(id)) {
-            let check = &mut |key: &[u8], _: &[u8]| {
-                let keys::RecordKey {
-                    generation, base, ..
-                } = keys::parse_record(key).expect("a valid record key");
-                let covers = |run: &SealedRun| {
-                    run.generation == generation
-                        && run.base_offset <= base
-                        && base < run.next_offset
-                };
-                assert!(
-                    runs.iter().any(covers),
-                    "generation {generation}, offset {base} is in no run of {runs:?}"
-                );
-                true
-            };
-            self.column_families
-                .scan(family, &from, &to, 0, check)
-                .expect("scan");
+    pub fn runs(&self, id: u64) -> Vec<SealedRun> {
+        self.log_dir
+            .groups
+            .sealed_runs(group(id))
+            .expect("the group exists")
+            .0
+    }
+
+    /// Checks that a group's files are exactly those of its runs, with their committed lengths, and
+    /// that the closed ones are ingested.
+    pub fn check_files(&self, id: u64) {
+        let families = &self.column_families;
+        let mut files = BTreeSet::from_iter(families.list_runs());
+        files.retain(|file| file.group == group(id));
+
+        for run in self.runs(id) {
+            if let Some(file) = run.file() {
+                let id = run.id(group(id));
+                assert!(files.remove(&id), "{run:?} has no file");
+                assert_eq!(families.contents(id).len() as u64, file.len, "{run:?}");
+                assert_eq!(families.is_ingested(id), !run.is_open(), "{run:?}");
+            }
         }
+        assert!(files.is_empty(), "{files:?} belong to no run");
+    }
+
+    /// Corrupts the sealed entry that starts at `base`.
+    pub fn corrupt_entry(&self, id: u64, base: Offset) {
+        let mut keys = self.column_families.records().into_iter();
+        let key = keys.find(|key| key.run.group == group(id) && key.base == base);
+        self.column_families
+            .corrupt_record(key.expect("the entry is in a file"));
     }
 
     /// Reads everything from `from` in steps of `step_bytes`, and checks that the offsets have no

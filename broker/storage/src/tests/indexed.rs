@@ -4,8 +4,8 @@ use super::harness::{Harness, batch, group, options};
 use crate::disk::Disk as _;
 use crate::log::{ACCEPT_LOSS_FILE, Record};
 use crate::log_dir::{LogBounds, LogDirOptions};
-use crate::rows::{Placement, SealedRun};
-use crate::seal::{MAX_SEAL_BATCH_GROUPS, SealScope};
+use crate::rows::SealedRun;
+use crate::seal::SealScope;
 use crate::{export, indexed, moving, read, retention};
 use millrace_common::ids::Offset;
 
@@ -23,15 +23,6 @@ fn indexed_directory(options: LogDirOptions) -> Harness {
         harness.index(&[1, 2]).expect("index");
     }
     harness
-}
-
-fn runs(harness: &Harness, id: u64) -> Vec<SealedRun> {
-    harness
-        .log_dir
-        .groups
-        .sealed_runs(group(id))
-        .expect("runs")
-        .0
 }
 
 fn corrupt_index(harness: &Harness, run: &SealedRun) {
@@ -101,23 +92,19 @@ fn copying_out_frees_every_segment_and_changes_no_record() {
             harness = harness.crash(seed).expect("reopen");
             check_all(&harness);
         }
-        assert!(
-            runs(&harness, 1)
-                .iter()
-                .any(|run| run.placement == Placement::Dedicated)
-        );
-        harness.check_no_orphans(1);
+        assert!(harness.runs(1).iter().any(|run| run.file().is_some()));
+        harness.check_files(1);
     }
 }
 
 #[test]
 fn full_disk_copies_only_the_oldest_segment() {
     let harness = indexed_directory(LogDirOptions {
-        max_run_bytes: 1 << 20,
+        base_run_bytes: 1 << 20,
         ..options()
     });
     let before = harness.log_dir.log.bytes();
-    assert!(runs(&harness, 1)[0].bytes > 16 << 10);
+    assert!(harness.runs(1)[0].bytes > 16 << 10);
     harness
         .copy_out(SealScope::OldestSegment)
         .expect("copy out");
@@ -130,7 +117,7 @@ fn whole_runs_are_copied_only_if_that_leaves_the_minimum_free_space() {
     const MIN_FREE_BYTES: u64 = 1 << 20;
     let copied_bytes = |spare_bytes: u64| {
         let harness = indexed_directory(LogDirOptions {
-            max_run_bytes: 1 << 20,
+            base_run_bytes: 1 << 20,
             min_free_bytes: MIN_FREE_BYTES,
             ..options()
         });
@@ -181,7 +168,7 @@ fn salvage_all(harness: &Harness) -> u64 {
 fn corrupt_entry_is_reported_and_the_rest_is_salvaged() {
     for restarts in [false, true] {
         let mut harness = indexed_directory(options());
-        let bytes: u64 = runs(&harness, 1).iter().map(|run| run.bytes).sum();
+        let bytes: u64 = harness.runs(1).iter().map(|run| run.bytes).sum();
         harness.disk.flip_bit(OLDEST_SEGMENT, 4096 + 500, 0);
         let read = harness.read(1, Offset(0), Offset(60), 1 << 20);
         assert!(read.is_err_and(|error| error.is_corruption()));
@@ -205,11 +192,11 @@ fn entries_of_a_corrupt_run_index_are_salvaged() {
     let harness = indexed_directory(options());
     // The search for the entries must continue after this corrupt block of another group.
     let reader = harness.log_dir.log.lock().reader();
-    let (_, other) = indexed::locate_for_salvage(&reader, group(2), &runs(&harness, 2)[0])[0];
+    let (_, other) = indexed::locate_for_salvage(&reader, group(2), &harness.runs(2)[0])[0];
     let other_offset = u64::from(other.position.offset) + 12;
     harness.disk.flip_bit(OLDEST_SEGMENT, other_offset, 0);
     harness.log_dir.quarantine(group(2)).expect("quarantine");
-    let runs = runs(&harness, 1);
+    let runs = harness.runs(1);
     corrupt_index(&harness, &runs[0]);
     assert!(harness.copy_out(SealScope::All).is_err());
     harness.log_dir.quarantine(group(1)).expect("quarantine");
@@ -223,7 +210,7 @@ fn entries_of_a_corrupt_run_index_are_salvaged() {
 fn intact_entries_are_found_after_a_corrupt_one() {
     let harness = indexed_directory(options());
     let reader = harness.log_dir.runs.log_reader();
-    let run = runs(&harness, 1)[0];
+    let run = harness.runs(1).remove(0);
     harness.disk.flip_bit(OLDEST_SEGMENT, 4096 + 500, 0);
     for _ in 0..2 {
         let mut bases = Vec::new();
@@ -251,25 +238,6 @@ fn lookup_by_timestamp_does_not_read_deleted_entries() {
 }
 
 #[test]
-fn copying_out_yields_after_one_batch() {
-    let mut options = options();
-    options.log.segment_bytes = 4 << 20;
-    let harness = Harness::with(options);
-    let ids = Vec::from_iter(1..=MAX_SEAL_BATCH_GROUPS as u64 + 1);
-    harness.create(&ids);
-    for id in &ids {
-        harness.append_unsynced(*id, 1, 0).expect("append");
-    }
-    harness.log_dir.log.sync().expect("sync");
-    harness.index(&ids).expect("index");
-    for expected_runs in [MAX_SEAL_BATCH_GROUPS as u64, 1] {
-        let report =
-            indexed::copy_out_until(&harness.log_dir, SealScope::All, &mut |_| (), &|| true);
-        assert_eq!(report.expect("copy out").runs, expected_runs);
-    }
-}
-
-#[test]
 fn salvage_keeps_the_entries_that_follow_a_partly_relocated_tail() {
     let harness = Harness::new();
     harness.create(&[1]);
@@ -285,7 +253,7 @@ fn salvage_keeps_the_entries_that_follow_a_partly_relocated_tail() {
     };
     harness.log_dir.log.lock().append(&[copy]).expect("append");
     harness.index(&[1]).expect("index");
-    let run = runs(&harness, 1)[0];
+    let run = harness.runs(1).remove(0);
     corrupt_index(&harness, &run);
     let reader = harness.log_dir.runs.log_reader();
     assert!(indexed::entries(reader, group(1), &run).is_err());
@@ -296,7 +264,7 @@ fn salvage_keeps_the_entries_that_follow_a_partly_relocated_tail() {
 fn discarded_run_index_keeps_its_group_offline_at_every_start() {
     let mut harness = indexed_directory(options());
     harness.log_dir.log.sync_end_marker().expect("sync");
-    corrupt_index(&harness, runs(&harness, 1).last().expect("a run"));
+    corrupt_index(&harness, harness.runs(1).last().expect("a run"));
     harness.disk.create(ACCEPT_LOSS_FILE, 0).expect("accept");
     for seed in 0..2 {
         harness = harness.crash(seed).expect("reopen");

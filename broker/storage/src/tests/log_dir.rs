@@ -1,17 +1,14 @@
 //! Tests of a log directory's operations: reading, sealing, retention, compaction, deletion, and
 //! handling corruption.
 
-use super::harness::{Harness, batch, group, options};
+use super::harness::{Harness, group, options};
 use crate::Error;
-use crate::column_families::{ColumnFamilies as _, ColumnFamily};
-use crate::compact;
-use crate::keys;
+use crate::column_families::ColumnFamilies as _;
 use crate::log_dir::LogDirOptions;
 use crate::read::{self, ReadRange};
 use crate::retention::{self, Retention};
-use crate::rows::Placement;
+use crate::runs::rewrite;
 use crate::seal::{self, SealScope};
-use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
@@ -27,19 +24,6 @@ fn records_are_readable_before_and_after_sealing() {
     }
     harness.check_contiguous(1, Offset(0), 1);
     harness.seal(&[1, 2]).expect("seal");
-    let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
-    assert!(
-        runs.iter().any(|run| run.placement == Placement::Dedicated),
-        "a large partition gets a dedicated file: {runs:?}"
-    );
-    let (small, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
-    assert!(
-        small
-            .iter()
-            .all(|run| matches!(run.placement, Placement::Packed(_)))
-            && !small.is_empty(),
-        "a small partition shares a file: {small:?}"
-    );
     for step in [1, 2000, 1 << 20] {
         harness.check_contiguous(1, Offset(0), step);
         harness.check_contiguous(2, Offset(0), step);
@@ -75,7 +59,7 @@ fn old_checkpoint_does_not_lower_the_commit_index() {
 #[test]
 fn sealing_the_older_half_releases_only_that_half() {
     let harness = Harness::with(LogDirOptions {
-        max_run_bytes: 1 << 20,
+        base_run_bytes: 1 << 20,
         ..options()
     });
     harness.create(&[1, 2]);
@@ -215,26 +199,14 @@ fn compacted_run_does_not_hide_later_runs() {
         for _ in 0..10 {
             harness.append(1, 1, 1000).expect("append");
         }
-        harness.seal(&[1]).expect("seal");
+        harness.seal_and_close(&[1]).expect("seal");
     }
-    let clean = |kept: Vec<compact::RunEntry>| {
-        let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
-        let cleaned = compact::replace_runs(
-            &harness.log_dir,
-            group(1),
-            &runs[..1],
-            kept,
-            Offset(10),
-            None,
-        );
-        assert!(cleaned.expect("clean"));
+    let clean = |kept_to: Offset| {
+        let first = &harness.runs(1)[..1];
+        rewrite::retain_entries(&harness.log_dir, group(1), first, |base| base < kept_to)
+            .expect("clean");
     };
-    // The run's largest timestamp belongs to a removed record.
-    clean(vec![compact::RunEntry {
-        base: Offset(0),
-        batches: batch(Offset(0), 1, 1000),
-        max_timestamp_ms: 15,
-    }]);
+    clean(Offset(1));
     let range = ReadRange {
         from: Offset(0),
         upto: Offset(20),
@@ -245,7 +217,7 @@ fn compacted_run_does_not_hide_later_runs() {
     assert_eq!(header.base_offset, 12);
 
     // Leave an empty run, which has no timestamp.
-    clean(Vec::new());
+    clean(Offset(0));
     let by_age = Retention {
         max_age_ms: Some(5),
         max_bytes: None,
@@ -279,7 +251,7 @@ fn retention_by_size_and_age_reclaims_space() {
             harness.append(1, 1, 1000).expect("append");
         }
         if round < 3 {
-            harness.seal(&[1]).expect("seal");
+            harness.seal_and_close(&[1]).expect("seal");
         }
     }
     let end = harness.log_end(1);
@@ -405,75 +377,6 @@ fn records_below_the_log_start_are_not_sealed() {
 }
 
 #[test]
-fn small_runs_avoid_a_quarantined_family_until_it_is_reset() {
-    let mut harness = Harness::new();
-    harness.create(&[2]);
-    let [first, second] = [0, 1].map(ColumnFamily::Packed);
-    let seal_one = |harness: &Harness| {
-        harness.append(2, 1, 100).expect("append");
-        harness.seal(&[2]).expect("seal");
-        let (runs, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
-        runs.last().expect("a run").placement
-    };
-    assert_eq!(seal_one(&harness), Placement::Packed(0));
-    harness.column_families.quarantine(first);
-    assert_eq!(seal_one(&harness), Placement::Packed(1));
-    harness.column_families.quarantine(second);
-    assert_eq!(seal_one(&harness), Placement::Dedicated);
-    // Each column family still holds a run, so neither may be reset.
-    harness
-        .log_dir
-        .runs
-        .reset_quarantined_families()
-        .expect("reset");
-    harness.check_contiguous(2, Offset(0), 1 << 20);
-    assert!(
-        !harness.column_families.accepts_runs(first)
-            && !harness.column_families.accepts_runs(second)
-    );
-    harness.log_start.insert(group(2), Offset(1));
-    retention::expire(&harness.log_dir, &harness.checkpoint(2)).expect("expire");
-    harness
-        .log_dir
-        .runs
-        .reset_quarantined_families()
-        .expect("reset");
-    assert!(
-        harness.column_families.accepts_runs(first)
-            && !harness.column_families.accepts_runs(second)
-    );
-    assert_eq!(seal_one(&harness), Placement::Packed(0));
-    let harness = harness.crash(3).expect("reopen");
-    harness.check_contiguous(2, Offset(1), 1 << 20);
-}
-
-#[test]
-fn corrupt_orphan_redirects_new_runs_to_another_family() {
-    let harness = Harness::new();
-    harness.create(&[2]);
-    harness.append(2, 1, 100).expect("append");
-    harness.seal(&[2]).expect("seal");
-    // An orphan that a crash left before its row was written, and that was later corrupted.
-    let orphan = keys::record(group(2), 0, Offset(7));
-    let mut rows = [(orphan.clone(), Bytes::from_static(b"left"))].into_iter();
-    harness
-        .column_families
-        .ingest(ColumnFamily::Packed(0), &mut rows)
-        .expect("ingest");
-    harness
-        .column_families
-        .corrupt(ColumnFamily::Packed(0), &orphan);
-    let harness = harness.crash(4).expect("reopen");
-    for n in 1..10 {
-        harness.append(2, 1, 100).expect("append");
-        harness.seal(&[2]).expect("seal");
-        let (runs, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
-        assert_eq!(runs[n].placement, Placement::Packed(1));
-    }
-    harness.check_contiguous(2, Offset(0), 1 << 20);
-}
-
-#[test]
 fn expiry_of_several_groups_respects_the_byte_limit() {
     let mut harness = Harness::new();
     harness.create(&[1, 2]);
@@ -481,7 +384,7 @@ fn expiry_of_several_groups_respects_the_byte_limit() {
         for id in [1, 2] {
             harness.append(id, 1, 1000).expect("append");
         }
-        harness.seal(&[1, 2]).expect("seal");
+        harness.seal_and_close(&[1, 2]).expect("seal");
     }
     for id in [1, 2] {
         harness.log_start.insert(group(id), Offset(3));
@@ -503,7 +406,7 @@ fn expiry_of_several_groups_respects_the_byte_limit() {
     assert_eq!((runs(1), runs(2)), (1, 1));
     assert_eq!(step(u64::MAX).expect("expire"), 0);
     for id in [1, 2] {
-        harness.check_no_orphans(id);
+        harness.check_files(id);
         harness.check_contiguous(id, Offset(3), 1 << 20);
     }
 }
@@ -546,28 +449,9 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     let (runs, cleaned_to) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert_eq!(cleaned_to, Offset(0));
     // Keep every second entry.
-    let mut kept = Vec::new();
-    for run in &runs {
-        harness
-            .log_dir
-            .runs
-            .scan(group(1), run, &mut |base, data| {
-                if base.0 % 4 == 2 {
-                    kept.push(compact::RunEntry {
-                        base,
-                        batches: Bytes::copy_from_slice(data),
-                        max_timestamp_ms: base.0 + 1,
-                    });
-                }
-                true
-            })
-            .expect("scan");
-    }
+    rewrite::retain_entries(&harness.log_dir, group(1), &runs, |base| base.0 % 4 == 2)
+        .expect("replace");
     let upto = runs.last().expect("a run").next_offset;
-    assert!(
-        compact::replace_runs(&harness.log_dir, group(1), &runs, kept, upto, None)
-            .expect("replace")
-    );
     let check = |harness: &Harness| {
         let batches = harness
             .read(1, Offset(0), harness.log_end(1), 1 << 20)
@@ -606,15 +490,9 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     let harness = harness.crash(5).expect("reopen");
     check(&harness);
     let (new, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
-    assert!(
-        !compact::replace_runs(&harness.log_dir, group(1), &runs, Vec::new(), upto, None)
-            .expect("replace"),
-        "the old runs are gone"
-    );
-    assert!(
-        compact::replace_runs(&harness.log_dir, group(1), &new, Vec::new(), upto, None)
-            .expect("replace")
-    );
+    let empty = |runs| rewrite::retain_entries(&harness.log_dir, group(1), runs, |_| false);
+    assert!(matches!(empty(&runs), Err(Error::RunsChanged(_))));
+    empty(&new).expect("replace");
     assert_eq!(
         harness
             .read(1, Offset(0), harness.log_end(1), 1)
@@ -637,17 +515,7 @@ fn a_read_whose_whole_range_was_compacted_away_is_empty() {
     let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert!(runs.len() > 1, "more runs follow the range");
     let upto = runs[0].next_offset;
-    assert!(
-        compact::replace_runs(
-            &harness.log_dir,
-            group(1),
-            &runs[..1],
-            Vec::new(),
-            upto,
-            None
-        )
-        .expect("replace")
-    );
+    rewrite::retain_entries(&harness.log_dir, group(1), &runs[..1], |_| false).expect("replace");
     // A read_committed consumer reads like this while the last stable offset is at `upto`.
     assert!(
         harness
@@ -679,7 +547,7 @@ fn corrupt_row_takes_only_its_group_offline() {
 #[test]
 fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
     let harness = Harness::with(LogDirOptions {
-        max_run_bytes: 1 << 20,
+        base_run_bytes: 1 << 20,
         ..options()
     });
     harness.create(&[1]);
@@ -702,13 +570,13 @@ fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
     // Once the disk reads correctly again, the partly written run does not block sealing.
     flip();
     harness.seal(&[1]).expect("seal");
-    assert!(matches!(runs()[..], [run] if run.next_offset == Offset(800)));
+    assert!(matches!(&runs()[..], [run] if run.next_offset == Offset(800)));
     harness.check_contiguous(1, Offset(0), 1 << 20);
 }
 
 #[test]
 fn directory_of_another_format_version_is_rejected() {
-    for version in [2, 3, 5] {
+    for version in [3, 4, 6] {
         let harness = Harness::new();
         let row = (
             crate::keys::FORMAT_VERSION_KEY.to_vec(),

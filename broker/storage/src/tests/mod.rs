@@ -13,4 +13,5 @@ mod moving;
 mod planned_read;
 mod relocation;
 mod replicas;
+mod runs;
 mod writer;

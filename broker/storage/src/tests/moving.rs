@@ -2,15 +2,15 @@
 
 use super::harness::{Harness, group};
 use crate::Error;
-use crate::column_families::{ColumnFamilies as _, ColumnFamily};
+use crate::column_families::ColumnFamilies as _;
 use crate::erase::Eraser;
 use crate::keys;
 use crate::moving::{
     self, CopyStep, DuplicatePolicy, OfflineReplica, TakeOverError, resolve_moves,
 };
+use crate::retention;
 use crate::rows::MoveId;
-use crate::{compact, retention};
-use bytes::Bytes;
+use crate::runs::rewrite;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
@@ -211,35 +211,17 @@ fn check_log(harness: &Harness, id: u64, acked: &Acknowledged) {
     harness.check_contiguous(id, from.min(found), 3000);
 }
 
-/// Checks that no data of the moved group remains. Ignores packed column families, where a crash
-/// can undo a drop. The next incoming copy removes those records.
+/// Checks that no data of the moved group remains.
 fn check_nothing_is_left(harness: &Harness) {
     let id = group(MOVED);
-    let mut found = Vec::new();
-    let mut scan_range = |family, from: &[u8], to: &[u8]| {
-        let mut push = |key: &[u8], _: &[u8]| {
-            found.push((family, key.to_vec()));
-            true
-        };
-        harness
-            .column_families
-            .scan(family, from, to, 0, &mut push)
-            .expect("scan");
-    };
-    let record = |id| keys::record(group(id), 0, Offset(0));
-    scan_range(keys::record_family(id), &record(MOVED), &record(MOVED + 1));
-    let (from, to) = keys::runs_of(id);
-    scan_range(ColumnFamily::Rows, &from, &to);
-    for key in [
-        keys::group(id),
-        keys::arriving(id),
-        keys::leaving(id),
-        keys::deleting(id),
-    ] {
-        let end = [&key[..], &[0]].concat();
-        scan_range(ColumnFamily::Rows, &key, &end);
+    let rows = &harness.log_dir.rows;
+    assert_eq!(rows.run_removals(id).expect("scan"), []);
+    for key in [keys::group(id), keys::arriving(id), keys::leaving(id)] {
+        assert_eq!(rows.get(&key).expect("get"), None);
     }
-    assert_eq!(found, [], "leftovers of the moved group");
+
+    let files = harness.column_families.list_runs();
+    assert!(files.iter().all(|file| file.group != id), "{files:?}");
 }
 
 /// Opens one directory without the other. The group must not resume there unless all acknowledged
@@ -280,14 +262,14 @@ fn crash_after(device: Device, ops: u64, seed: u64) -> bool {
     let (owner, other) = pair.owner_and_other();
     append(owner, MOVED, 1000, &mut acked).expect("append");
     owner.seal(&[MOVED]).expect("seal");
-    owner.check_no_orphans(MOVED);
+    owner.check_files(MOVED);
     let id = group(MOVED);
     moving::begin_incoming(&other.log_dir, id, MoveId(9)).expect("begin the incoming copy");
     copy_all(owner, other).expect("copy");
     moving::take_over(&other.log_dir, &owner.log_dir, &owner.checkpoint(MOVED))
         .expect("the group can be moved again");
     owner.log_dir.delete(id).expect("delete");
-    other.check_no_orphans(MOVED);
+    other.check_files(MOVED);
     check(&pair, &acked);
     let pair = pair.crash(seed + 2);
     assert!(pair.resolve_moves().is_empty());
@@ -441,7 +423,7 @@ fn partial_copy_is_kept_while_a_directory_is_missing() {
     moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
     let has_marker = |pair: &DirPair| {
         let key = keys::arriving(id);
-        let row = pair.b.column_families.get(ColumnFamily::Rows, &key);
+        let row = pair.b.column_families.get(&key);
         row.expect("the directory is readable").is_some()
     };
     let pair = pair.crash(1);
@@ -506,37 +488,45 @@ fn runs_compacted_during_a_move_reach_the_target() {
     moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
     let (runs, _) = pair.a.log_dir.groups.sealed_runs(id).expect("runs");
-    let mut kept = Vec::new();
-    for run in &runs {
-        let keep = &mut |base: Offset, data: &[u8]| {
-            if base.0 % 4 == 0 {
-                kept.push(compact::RunEntry {
-                    base,
-                    batches: Bytes::copy_from_slice(data),
-                    max_timestamp_ms: base.0,
-                });
-            }
-            true
-        };
-        pair.a.log_dir.runs.scan(id, run, keep).expect("scan");
-    }
     let upto = runs.last().expect("a run").next_offset;
-    let bases: Vec<i64> = kept.iter().map(|entry| entry.base.0).collect();
-    assert!(compact::replace_runs(&pair.a.log_dir, id, &runs, kept, upto, None).expect("compact"));
+    rewrite::retain_entries(&pair.a.log_dir, id, &runs, |base| base.0 % 4 == 0).expect("compact");
     copy_all(&pair.a, &pair.b).expect("copy");
     moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &pair.a.checkpoint(MOVED))
         .expect("the takeover succeeds");
     pair.a.log_dir.delete(id).expect("delete");
     let pair = pair.crash(1);
     assert!(pair.resolve_moves().is_empty());
-    let (moved_runs, cleaned_to) = pair.b.log_dir.groups.sealed_runs(id).expect("runs");
-    assert!(
-        moved_runs.iter().all(|run| run.generation == 1),
-        "{moved_runs:?}"
-    );
+    let (_, cleaned_to) = pair.b.log_dir.groups.sealed_runs(id).expect("runs");
     assert_eq!(cleaned_to, upto);
     let read = pair.b.read(MOVED, Offset(0), upto, 1 << 20).expect("read");
     let found: Vec<i64> = read.iter().map(|batch| batch.base_offset).collect();
-    assert_eq!(found, bases);
-    pair.b.check_no_orphans(MOVED);
+    assert_eq!(found, [0, 4, 8, 12, 16]);
+    pair.b.check_files(MOVED);
+}
+
+#[test]
+fn large_growing_run_is_copied_once_and_in_steps() {
+    let mut acked = Acknowledged::default();
+    let pair = DirPair::new();
+    let id = group(MOVED);
+    moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
+
+    let mut copied = 0;
+    for round in 0..150 {
+        append(&pair.a, MOVED, 1000, &mut acked).expect("append");
+        pair.a.seal(&[MOVED]).expect("seal");
+        let step = || moving::copy_runs(&pair.b.log_dir, &pair.a.log_dir, id, &mut |_| ());
+        while round > 120
+            && let CopyStep::Partial(bytes) = step().expect("copy")
+        {
+            assert!(bytes < 20_000);
+            copied += bytes;
+        }
+    }
+
+    assert_eq!(copied, pair.a.log_dir.stats().sealed_bytes);
+    moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &pair.a.checkpoint(MOVED))
+        .expect("the takeover succeeds");
+    check_log(&pair.b, MOVED, &acked);
+    pair.b.check_files(MOVED);
 }

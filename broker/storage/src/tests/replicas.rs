@@ -2,8 +2,9 @@
 //! staged snapshots, deleted and recreated groups, and imported records.
 
 use super::harness::{Harness, batch, group};
-use crate::import::{self, ImportBatch};
-use crate::{Error, compact, export, read, retention, seal};
+use crate::import::{self, GroupImport, ImportBatch};
+use crate::runs::rewrite::{RewritePlan, Rewriter};
+use crate::{Error, export, purge, read, retention, seal};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -89,10 +90,10 @@ fn orphans_of_a_crashed_seal_are_swept_after_retention() {
     harness.append(1, 2, 100).expect("append");
     harness.seal(&[1]).expect("seal");
     harness.append(1, 2, 100).expect("append");
-    // Fail after the file is ingested but before its row is written.
+    // Fail after the file is written but before its row is written.
     harness
         .column_families
-        .fail_after_ops(harness.column_families.ops() + 1);
+        .fail_after_ops(harness.column_families.ops() + 3);
     assert!(harness.seal(&[1]).is_err());
     harness = harness.crash(1).expect("reopen");
     harness.log_start.insert(group(1), Offset(2));
@@ -405,13 +406,8 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
     let import_start =
         import::start_offset(&harness.log_dir, group(1), &header).expect("query the import start");
     assert_eq!(import_start, Some(Offset(0)));
-    for (expect_imported, import) in [
-        (true, import(0, 5)),
-        (false, import(1, 5)),
-        (true, import(3, 8)),
-    ] {
-        let done = import::import_run(&harness.log_dir, group(1), import, None).expect("import");
-        assert_eq!(done, expect_imported);
+    for import in [import(0, 5), import(1, 5), import(3, 8)] {
+        harness.import(1, import).expect("import");
     }
     assert_eq!(
         import::start_offset(&harness.log_dir, group(1), &header).expect("query the import start"),
@@ -452,25 +448,13 @@ fn import_into_a_deleted_group_keeps_the_records_of_its_successor() {
     let harness = std::sync::Arc::new(Harness::new());
     harness.create(&[1]);
     let shared = harness.clone();
-    harness.column_families.after_next_ingest(move || {
+    harness.column_families.after_next_file_sync(move || {
         shared.log_dir.delete(group(1)).expect("delete");
         shared.create(&[1]);
         shared.append(1, 3, 100).expect("append");
     });
-    assert!(import::import_run(&harness.log_dir, group(1), import(0, 5), None).is_err());
-    // Sealing waits for the import, so it cannot run in the hook.
+    assert!(harness.import(1, import(0, 5)).is_err());
     harness.seal(&[1]).expect("seal");
-    harness.check_contiguous(1, Offset(0), 300);
-}
-
-#[test]
-fn sweep_of_a_deleted_group_keeps_the_records_of_its_successor() {
-    let harness = Harness::new();
-    harness.create(&[1]);
-    let deleted = harness.log_dir.groups.get(group(1)).expect("the group");
-    deleted.sealed.lock().swept = false;
-    recreate_with_records(&harness);
-    harness.log_dir.sweep_orphans(&deleted).expect("sweep");
     harness.check_contiguous(1, Offset(0), 300);
 }
 
@@ -479,19 +463,14 @@ fn compaction_of_a_deleted_group_keeps_the_records_of_its_successor() {
     let harness = Harness::new();
     harness.create(&[1]);
     recreate_with_records(&harness);
-    let groups = &harness.log_dir.groups;
-    let replacement = compact::RunReplacement {
-        group: groups.get(group(1)).expect("the group"),
-        old: groups.sealed_runs(group(1)).expect("runs").0,
-        entries: Vec::new(),
-        cleaned_to: Offset(0),
-        purged_to: None,
-    };
+    let old = harness.runs(1);
+    let rewriter = Rewriter::begin(&harness.log_dir).expect("begin");
+    let plan = RewritePlan::new(group(1), &old, Offset(3));
+    let emptied = rewriter.rewrite::<Error>(plan, &mut |_| Ok(()), &mut |_, _| Ok(Bytes::new()));
+
     recreate_with_records(&harness);
-    harness.append(1, 3, 100).expect("append");
-    harness.seal(&[1]).expect("seal");
-    let stale = compact::replace_runs_of_groups(&harness.log_dir, vec![replacement]);
-    assert_eq!(stale.expect("compact"), [group(1)]);
+    let committed = rewriter.commit(emptied.expect("rewrite"), Default::default());
+    assert!(matches!(committed, Err(Error::RunsChanged(_))));
     harness.check_contiguous(1, Offset(0), 300);
 }
 
@@ -502,7 +481,7 @@ fn records_before_skipped_ones_are_not_served() {
     let harness = Harness::new();
     harness.create(&[1]);
     for import in [import(0, 2), import(5, 8)] {
-        import::import_run(&harness.log_dir, group(1), import, None).expect("import");
+        harness.import(1, import).expect("import");
     }
     let check = |from| read::check_no_hole(&harness.log_dir, group(1), Offset(from));
     for from in [0, 3] {
@@ -518,7 +497,7 @@ fn records_before_skipped_ones_are_not_served() {
 fn imported_bytes_count_as_ingested() {
     let harness = Harness::new();
     harness.create(&[1]);
-    import::import_run(&harness.log_dir, group(1), import(0, 5), None).expect("import");
+    harness.import(1, import(0, 5)).expect("import");
     let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert!(harness.log_dir.stats().column_family_bytes >= runs[0].bytes);
 }
@@ -530,7 +509,7 @@ fn imported_records_are_not_sealed_again() {
     for _ in 0..3 {
         harness.append(1, 1, 100).expect("append");
     }
-    import::import_run(&harness.log_dir, group(1), import(0, 2), None).expect("import");
+    harness.import(1, import(0, 2)).expect("import");
     let harness = harness.crash(1).expect("reopen");
     harness.append(1, 1, 100).expect("append");
     harness.seal(&[1]).expect("seal");
@@ -540,22 +519,76 @@ fn imported_records_are_not_sealed_again() {
         .iter()
         .map(|run| (run.base_offset.0, run.next_offset.0))
         .collect();
-    assert_eq!(ranges, [(0, 2), (2, 4)]);
+    assert_eq!(ranges, [(0, 4)]);
 }
 
 #[test]
-fn import_can_be_retried_after_a_crash() {
-    for ops in 0..3 {
+fn import_of_several_groups_is_atomic_and_can_be_retried_after_a_crash() {
+    // Group 1 continues a run, closes it and starts another. Group 2 gets its first run.
+    let import_both = |harness: &Harness| {
+        let imports = [(1, import(5, 150)), (2, import(0, 5))].map(|(id, batch)| GroupImport {
+            group: harness.log_dir.groups.get(group(id)).expect("the group"),
+            batch,
+            purged_to: Some(Offset(3)),
+        });
+        import::store(&harness.log_dir, &imports)
+    };
+
+    for ops in 0.. {
         let harness = Harness::new();
-        harness.create(&[1]);
-        harness
-            .column_families
-            .fail_after_ops(harness.column_families.ops() + ops);
-        assert!(import::import_run(&harness.log_dir, group(1), import(0, 5), None).is_err());
+        harness.create(&[1, 2]);
+        harness.import(1, import(0, 5)).expect("import");
+        let families = &harness.column_families;
+        let flushes = families.flushes();
+        families.fail_after_ops(families.ops() + ops);
+        let is_acknowledged = import_both(&harness).iter().any(Result::is_ok);
+        let is_complete = !families.has_failed();
+        assert!(families.flushes() <= flushes + 1);
+
         let harness = harness.crash(ops).expect("reopen");
-        import::import_run(&harness.log_dir, group(1), import(0, 5), None).expect("import");
-        harness.append(1, 1, 100).expect("append");
+        let is_imported = !harness.runs(2).is_empty();
+        assert!(is_imported || !is_acknowledged, "after {ops} operations");
+        for id in [1, 2] {
+            let mark = purge::mark(&harness.log_dir, group(id)).expect("the group");
+            assert_eq!(mark.purged_to == Offset(3), is_imported);
+            harness.check_files(id);
+        }
+
+        assert!(import_both(&harness).iter().all(Result::is_ok));
+        let stored = export::entries(&harness.log_dir, group(1), Offset(0), Offset(150), u64::MAX);
+        assert_eq!(
+            stored.expect("read").expect("runs").entries,
+            import(0, 150).entries
+        );
+        if is_complete {
+            assert!(ops > 10, "the import has only {ops} operations");
+            return;
+        }
     }
+}
+
+#[test]
+fn snapshots_of_one_write_share_a_commit() {
+    let harness = Harness::new();
+    harness.create(&[1, 2, 3]);
+    let writes = [1, 2, 3].map(|id| {
+        let write = GroupWrite {
+            snapshot: Some(snapshot(50, Offset(90), Offset(90))),
+            entries: vec![entry(51, Offset(90), 0)],
+            ..GroupWrite::default()
+        };
+        let start = harness.log_dir.groups.start_state(group(id));
+        start.expect("start").log.stage(&write);
+        (group(id), write)
+    });
+
+    let flushes = harness.column_families.flushes();
+    harness.log_dir.append(&writes).expect("append");
+    harness.log_dir.log.sync().expect("sync");
+    assert_eq!(harness.column_families.flushes(), flushes + 1);
+
+    let harness = harness.crash(1).expect("reopen");
+    assert_eq!([1, 2, 3].map(|id| harness.log_end(id)), [Offset(91); 3]);
 }
 
 /// Exports everything from `from` to `upto`. Returns the base offsets of the entries and the end
@@ -591,7 +624,7 @@ fn export_returns_whole_entries_once_and_in_order() {
         entries.push(harness.append(1, 3, 400).expect("append").0);
         // Create runs of several sizes, and leave an unsealed tail.
         if [1, 2, 20, 30].contains(&n) {
-            harness.seal(&[1]).expect("seal");
+            harness.seal_and_close(&[1]).expect("seal");
         }
     }
     let (runs, _) = harness
@@ -630,7 +663,7 @@ fn export_below_the_log_start_returns_none() {
     harness.create(&[1]);
     for _ in 0..10 {
         harness.append(1, 1, 400).expect("append");
-        harness.seal(&[1]).expect("seal");
+        harness.seal_and_close(&[1]).expect("seal");
     }
     harness.append(1, 1, 400).expect("append");
     harness.log_start.insert(group(1), Offset(5));
@@ -680,7 +713,7 @@ fn export_and_import_round_trip() {
             let chunk = export::entries(&source.log_dir, group(1), from, end, max_bytes)
                 .expect("the read succeeds")
                 .expect("the range exists");
-            assert!(import::import_run(&target.log_dir, group(1), chunk, None).expect("import"));
+            target.import(1, chunk).expect("import");
         }
         let target = target.crash(7).expect("open");
         // Compare exports, because ordinary reads use the log until the snapshot is installed.

@@ -99,14 +99,15 @@ settings! {
     "log.cleaner.backoff.ms", Long, "15000", AtLeast(0), Medium, ClusterWide, Supported,
         "How long compaction pauses when there is nothing to compact.";
     "log.cleaner.dedupe.buffer.size", Long, "134217728", Any, Medium, ClusterWide, Supported,
-        "The memory available for the key map in one round of compaction. At most a sixteenth of \
-         millrace.memory.bytes is used.";
+        "The memory for the key map in one round of compaction, at 24 bytes for each key. It is \
+         limited to a quarter of millrace.memory.bytes, and divided among the log directories.";
     "log.cleaner.io.buffer.size", Int, "524288", AtLeast(0), Medium, ClusterWide, Ignored(CLEANER),
         "The buffer size for compaction's reads and writes.";
-    "log.cleaner.io.buffer.load.factor", Double, "0.9", Any, Medium, ClusterWide, Ignored(CLEANER),
-        "How full compaction's key map may get.";
-    "log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308", Any, Medium, ClusterWide, Ignored(CLEANER),
-        "The rate limit for compaction's reads and writes.";
+    "log.cleaner.io.buffer.load.factor", Double, "0.9", Any, Medium, ClusterWide, Supported,
+        "How full compaction's key map may get. A value below 0.1 or above 0.95 counts as that limit.";
+    "log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308", Any, Medium, ClusterWide, Supported,
+        "The rate limit for compaction's reads and writes together. It is divided among the log \
+         directories.";
     "log.cleaner.min.cleanable.ratio", Double, "0.5", Within(0.0, 1.0), Medium, ClusterWide, Supported,
         "The fraction of a log that must be uncompacted before compaction runs.";
     "log.cleaner.min.compaction.lag.ms", Long, "0", AtLeast(0), Medium, ClusterWide, Supported,

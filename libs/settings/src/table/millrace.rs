@@ -33,14 +33,14 @@ settings! {
     "millrace.max.open.files", Int, "1000", AtLeast(64), Low, ReadOnly, Supported,
         "How many RocksDB files each log directory keeps open.";
     "millrace.sealed.run.bytes", Long, "33554432", AtLeast(1_048_576), Low, ReadOnly, Supported,
-        "The size limit for a sealed run, which is a file that one partition's records move into \
-         from the shared log.";
-    "millrace.pack.threshold.bytes", Long, "1048576", AtLeast(0), Low, ReadOnly, Supported,
-        "Partitions with fewer bytes than this to seal are packed together into a shared file.";
+        "The size at which a sealed run is closed, which is a file that one partition's records \
+         move into from the shared log. Unless the topic is compacted, a run may also grow to a \
+         quarter of its partition. No run exceeds segment.bytes.";
     "millrace.erase.delay.ms", Long, "21600000", AtLeast(1000), Medium, ReadOnly, Supported,
-        "The longest time that a record stays in any file of a running broker after retention, \
-         compaction or a deletion has removed it. Strays, salvage files and offline replicas are \
-         exempt. A shorter delay causes more disk writes.";
+        "The longest time that a record stays in any file of a running broker after compaction or \
+         a deletion has removed it. After retention, it may stay longer by the smaller of \
+         segment.ms and an eighth of the retention time. Strays, salvage files and offline replicas \
+         are exempt. A shorter delay causes more disk writes.";
     "millrace.metadata.max.bytes", Long, "-1", BetweenOr(1_048_576, 1_073_741_824, -1), Medium, ReadOnly, Supported,
         "The limit on the estimated memory for topics, configs and quotas, which every broker \
          holds. Changes that would grow them further are rejected. With -1, it is a sixteenth of \

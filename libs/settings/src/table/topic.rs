@@ -70,13 +70,13 @@ settings! {
     "retention.ms", Long, "604800000", AtLeast(-1), Medium, Topic, Supported,
         "How long records are kept. With -1, there is no time limit." => ["log.retention.ms", "log.retention.minutes" * 60_000, "log.retention.hours" * 3_600_000];
     "segment.bytes", Int, "1073741824", AtLeast(1_048_576), Medium, Topic, Supported,
-        "How many bytes of a compacted partition's newest records are held back from compaction. It also limits how far a partition exceeds its retention size." => ["log.segment.bytes"];
+        "The size limit for each of a partition's files. It also limits how many bytes of the newest records are held back from compaction, and how far a partition exceeds its retention size." => ["log.segment.bytes"];
     "segment.index.bytes", Int, "10485760", AtLeast(4), Medium, Topic, Ignored(SHARED_LOG),
         "The size limit for a partition's index files." => ["log.index.size.max.bytes"];
     "segment.jitter.ms", Long, "0", AtLeast(0), Medium, Topic, Ignored(SHARED_LOG),
         "The largest random amount subtracted from segment.ms." => ["log.roll.jitter.ms", "log.roll.jitter.hours" * 3_600_000];
     "segment.ms", Long, "604800000", AtLeast(1), Medium, Topic, Supported,
-        "The longest time that a compacted partition's newest records are held back from compaction. It also limits how long expired records stay readable." => ["log.roll.ms", "log.roll.hours" * 3_600_000];
+        "The longest time that a compacted partition's newest records are held back from compaction. It also limits the time that one file covers, and how long expired records stay readable or on disk." => ["log.roll.ms", "log.roll.hours" * 3_600_000];
     "unclean.leader.election.enable", Boolean, "false", Any, Medium, Topic,
         Ignored("unclean elections are never automatic: use kafka-leader-election.sh"),
         "Whether an out-of-sync replica may become leader when no in-sync replica is available." => ["unclean.leader.election.enable"];

@@ -259,7 +259,7 @@ pub fn spec(broker: BrokerId) -> ReplicaSpec {
 pub fn small_run_options(dir: &TempDir) -> EngineOptions {
     let mut options = options(&[dir.path()]);
     options.tick = Duration::from_millis(100);
-    options.log_dir.max_run_bytes = 200 << 10;
+    options.log_dir.base_run_bytes = 200 << 10;
     options
 }
 

@@ -105,6 +105,7 @@ impl Log {
         let settings = OffsetMapSettings {
             memory_bytes,
             max_keys: (next_offset - from).unsigned_abs(),
+            load_factor: 0.8,
             hash_key: [1, 2],
             from,
             limit_bytes: LIMIT_BYTES,

@@ -7,6 +7,7 @@ mod replica;
 use millrace_common::ids::Offset;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy::{self, Compact, CompactAndDelete, Delete};
+use millrace_storage::runs::RunEntries;
 use replica::{FakeReplica, GROUP};
 
 const RUN_BYTES: u64 = 1 << 20;
@@ -58,6 +59,7 @@ fn younger_records_do_not_delay_an_overdue_compaction() {
         let mut replica = FakeReplica::new(config(Compact), RUN_BYTES);
         replica.config.min_compaction_lag_ms = 5_000;
         replica.config.max_compaction_lag_ms = 30_000;
+        replica.config.min_cleanable_dirty_ratio = 0.9;
         replica.append(replica.now_ms, &[(0, Some(1)), (0, None)]);
         for second in 1..=30 {
             tick(&mut replica, 1);
@@ -68,6 +70,24 @@ fn younger_records_do_not_delay_an_overdue_compaction() {
         }
         assert_eq!(replica.offsets(), [1, 26, 27, 28, 29, 30, 31]);
     }
+}
+
+#[test]
+fn run_is_not_rewritten_for_each_record_that_passes_the_minimum_lag() {
+    let mut replica = FakeReplica::new(config(Compact), RUN_BYTES);
+    replica.config.min_compaction_lag_ms = 100_000;
+    for _ in 0..400 {
+        tick(&mut replica, 0);
+        replica.seal();
+        replica.run_compaction();
+    }
+
+    let stats = replica.log_dir.stats();
+    assert!(
+        stats.column_family_bytes < 5 * stats.sealed_bytes,
+        "{stats:?}"
+    );
+    assert!(replica.offsets().len() <= 210);
 }
 
 #[test]
@@ -119,5 +139,6 @@ fn run_of_a_deleted_replica_is_not_read_as_empty() {
     replica.seal();
     let (runs, _) = replica.log_dir.groups.sealed_runs(GROUP).expect("runs");
     replica.log_dir.delete(GROUP).expect("delete");
-    assert!(crate::compaction::read_batches(&replica.log_dir, GROUP, &runs[0]).is_err());
+    let mut entries = RunEntries::new(&replica.log_dir, GROUP, &runs, runs[0].base_offset);
+    assert!(entries.next().is_some_and(|entry| entry.is_err()));
 }

@@ -49,10 +49,9 @@ pub struct FakeReplica {
 }
 
 impl FakeReplica {
-    pub fn new(config: TopicConfig, max_run_bytes: u64) -> FakeReplica {
+    pub fn new(config: TopicConfig, base_run_bytes: u64) -> FakeReplica {
         let mut options = LogDirOptions {
-            max_run_bytes,
-            packed_below_bytes: 2 << 10,
+            base_run_bytes,
             min_free_bytes: 0,
             ..LogDirOptions::default()
         };
@@ -175,6 +174,7 @@ impl FakeReplica {
                 append_times: self.partition.append_times().clone(),
                 delete_horizon_ms: self.delete_horizon_ms,
                 buffer_bytes: self.buffer_bytes,
+                load_factor: 0.8,
                 step_bytes: 8 << 10,
                 hash_key: [1, 2],
                 is_overdue: false,
@@ -195,7 +195,7 @@ impl FakeReplica {
                 &params,
                 &HashMap::new(),
                 &|_, _| Ok(Vec::new()),
-                &mut || true,
+                &mut |_| true,
             );
             let Some(report) = report.expect("compact") else {
                 return;

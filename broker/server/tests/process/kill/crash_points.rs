@@ -187,7 +187,7 @@ fn crash_at_any_operation_loses_nothing_acknowledged() {
         "ingest",
         "put",
         "flush",
-        "drop_range",
+        "remove_runs",
         "rename",
         "remove",
         "set_len",

@@ -8,11 +8,11 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::Error;
-use millrace_storage::compact;
 use millrace_storage::disk::OsDisk;
 use millrace_storage::log::LogOptions;
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
 use millrace_storage::read::{self, ReadRange};
+use millrace_storage::runs::rewrite;
 use millrace_storage::seal::{self, Checkpoint};
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
@@ -36,8 +36,7 @@ fn options() -> LogDirOptions {
         log_budget_bytes: 48 << 10,
         log_limit_bytes: 96 << 10,
         cache_bytes: 4 << 10,
-        max_run_bytes: 12 << 10,
-        packed_below_bytes: 4 << 10,
+        base_run_bytes: 12 << 10,
         min_free_bytes: 0,
         ..LogDirOptions::default()
     }
@@ -153,26 +152,7 @@ impl Harness {
     /// Compacts all sealed runs of a group, keeping every other entry.
     pub fn halve(&self, id: u64) -> Result<(), Error> {
         let (runs, _) = self.log_dir.groups.sealed_runs(RaftGroupId(id))?;
-        let mut kept = Vec::new();
-        for run in &runs {
-            self.log_dir
-                .runs
-                .scan(RaftGroupId(id), run, &mut |base, data| {
-                    if is_kept(base) {
-                        kept.push(compact::RunEntry {
-                            base,
-                            batches: Bytes::copy_from_slice(data),
-                            max_timestamp_ms: base.0,
-                        });
-                    }
-                    true
-                })?;
-        }
-        let upto = runs.last().expect("something is sealed").next_offset;
-        let replaced =
-            compact::replace_runs(&self.log_dir, RaftGroupId(id), &runs, kept, upto, None)?;
-        assert!(replaced, "the runs are not modified concurrently");
-        Ok(())
+        rewrite::retain_entries(&self.log_dir, RaftGroupId(id), &runs, is_kept)
     }
 
     pub fn log_end(&self, id: u64) -> Result<Offset, Error> {

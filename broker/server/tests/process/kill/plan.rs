@@ -89,8 +89,7 @@ pub fn options(dir: &Path) -> EngineOptions {
     options.log_dir.log_budget_bytes = 128 << 10;
     options.log_dir.log_limit_bytes = 256 << 10;
     options.log_dir.cache_bytes = 16 << 10;
-    options.log_dir.max_run_bytes = 48 << 10;
-    options.log_dir.packed_below_bytes = 12 << 10;
+    options.log_dir.base_run_bytes = 48 << 10;
     options.log_dir.min_free_bytes = 1 << 20;
     options.maintenance.retention_check_interval = Duration::from_millis(25);
     options.maintenance.cleaner_backoff = Duration::from_millis(40);

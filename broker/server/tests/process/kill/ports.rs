@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use millrace_rocksdb::RocksColumnFamilies;
-use millrace_storage::column_families::{
-    ColumnFamilies, ColumnFamily, Error, RowChange, RowSource,
-};
+use millrace_storage::column_families::{ColumnFamilies, Error, RowChange, RunAppender, RunReader};
 use millrace_storage::disk::{Disk, DiskFile, OsDisk};
+use millrace_storage::keys::RunId;
 use parking_lot::Mutex;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Counts the operations that modify the disk, and aborts at the chosen one.
@@ -123,20 +123,6 @@ impl DiskFile for CrashingFile {
 pub struct CrashingColumnFamilies(pub RocksColumnFamilies, pub CrashInjector);
 
 impl ColumnFamilies for CrashingColumnFamilies {
-    fn accepts_runs(&self, family: ColumnFamily) -> bool {
-        self.0.accepts_runs(family)
-    }
-
-    fn reset(&self, family: ColumnFamily) -> Result<(), Error> {
-        self.1.atomic_operation("renew");
-        self.0.reset(family)
-    }
-
-    fn ingest_from(&self, family: ColumnFamily, rows: RowSource<'_>) -> Result<u64, Error> {
-        self.1.atomic_operation("ingest");
-        self.0.ingest_from(family, rows)
-    }
-
     fn put(&self, changes: &[RowChange]) -> Result<(), Error> {
         self.1.atomic_operation("put");
         self.0.put(changes)
@@ -147,36 +133,95 @@ impl ColumnFamilies for CrashingColumnFamilies {
         self.0.flush()
     }
 
-    fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.0.get(family, key)
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.0.get(key)
     }
 
     fn scan(
         &self,
-        family: ColumnFamily,
         from: &[u8],
         to: &[u8],
         readahead_bytes: usize,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), Error> {
-        self.0.scan(family, from, to, readahead_bytes, visit)
+        self.0.scan(from, to, readahead_bytes, visit)
     }
 
-    fn last_at_or_before(
+    fn append_to_run(
         &self,
-        family: ColumnFamily,
-        from: &[u8],
-        at: &[u8],
-    ) -> Result<Option<(Vec<u8>, Bytes)>, Error> {
-        self.0.last_at_or_before(family, from, at)
+        id: RunId,
+        committed_len: u64,
+        position: u64,
+    ) -> Result<Box<dyn RunAppender + '_>, Error> {
+        self.1.atomic_operation("open_run");
+        Ok(Box::new(CrashingAppender {
+            file: self.0.append_to_run(id, committed_len, position)?,
+            buffer: Vec::new(),
+            injector: &self.1,
+        }))
     }
 
-    fn drop_range(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Result<(), Error> {
-        self.1.atomic_operation("drop_range");
-        self.0.drop_range(family, from, to)
+    fn truncate_run(&self, id: RunId, committed_len: u64) -> Result<(), Error> {
+        self.0.truncate_run(id, committed_len)
+    }
+
+    fn sync_run_names(&self) -> Result<(), Error> {
+        self.0.sync_run_names()
+    }
+
+    fn ingest_runs(&self, ids: &[RunId]) -> Result<(), Error> {
+        if !ids.is_empty() {
+            self.1.atomic_operation("ingest");
+        }
+        self.0.ingest_runs(ids)
+    }
+
+    fn remove_runs(&self, ids: &[RunId]) -> Result<(), Error> {
+        if !ids.is_empty() {
+            self.1.atomic_operation("remove_runs");
+        }
+        self.0.remove_runs(ids)
+    }
+
+    fn list_runs(&self) -> Vec<RunId> {
+        self.0.list_runs()
+    }
+
+    fn read_run(&self, id: RunId) -> Result<Box<dyn RunReader>, Error> {
+        self.0.read_run(id)
+    }
+
+    fn lease_run(&self, id: RunId, range: Range<u64>) -> Option<Box<dyn RunReader>> {
+        self.0.lease_run(id, range)
     }
 
     fn disk_bytes(&self) -> Result<u64, Error> {
         self.0.disk_bytes()
+    }
+}
+
+struct CrashingAppender<'a> {
+    file: Box<dyn RunAppender + 'a>,
+    buffer: Vec<u8>,
+    injector: &'a CrashInjector,
+}
+
+impl RunAppender for CrashingAppender<'_> {
+    fn append(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        self.buffer.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), Error> {
+        let bytes = std::mem::take(&mut self.buffer);
+        let mut write = |bytes| self.file.append(bytes).and_then(|()| self.file.flush());
+        let half = &bytes[..bytes.len() / 2];
+        self.injector
+            .tearable_operation("write", || write(half).map_err(io::Error::other));
+        write(&bytes)
+    }
+
+    fn sync(&mut self) -> Result<(), Error> {
+        self.file.sync()
     }
 }

@@ -3,10 +3,8 @@
 mod model;
 
 use super::harness::group;
-use crate::column_families::{ColumnFamilies as _, ColumnFamily};
-use crate::keys;
-use crate::{export, import, read};
-use bytes::Bytes;
+use crate::runs::RunLimits;
+use crate::{export, read};
 use millrace_common::ids::Offset;
 use model::{DELAY_SECONDS, ErasureModel, FIRST_TIMESTAMP_MS};
 use rand::rngs::SmallRng;
@@ -152,29 +150,97 @@ fn stopped_replica_keeps_its_records_and_is_erased_once_it_runs() {
 }
 
 #[test]
-fn records_leaked_by_a_crash_are_erased() {
-    let model = ErasureModel::new();
-    let families = &model.host.harness.column_families;
-    // Group 2 exists but has no runs, and group 9 does not exist.
-    for id in [group(2), group(9)] {
-        for family in [keys::record_family(id), ColumnFamily::Packed(1)] {
-            let row = (keys::record(id, 0, Offset(0)), Bytes::from_static(b"leak"));
-            families
-                .ingest(family, &mut std::iter::once(row))
-                .expect("ingest");
-        }
+fn records_that_a_failed_append_has_left_are_erased() {
+    let mut model = ErasureModel::new();
+    model.append(1, 2, 10);
+    model.host.harness.seal(&[1]).expect("seal");
+    for id in [1, 2] {
+        model.append(id, 2, 10);
+        model.host.harness.column_families.fail_next_flush();
+        model
+            .host
+            .harness
+            .seal(&[id])
+            .expect_err("the rows are not written");
+        model.advance_log_start(id, 8);
     }
-    let mut model = model.crash(0);
+
     model.run_seconds(DELAY_SECONDS);
     assert!(model.host.harness.column_families.records().is_empty());
+}
+
+const WAIT_SECONDS: u64 = 5 * DELAY_SECONDS;
+
+fn allow_waiting(model: &ErasureModel) {
+    let storage = model.host.harness.log_dir.groups.get(group(1));
+    storage.expect("the group").set_limits(RunLimits {
+        max_span_ms: Some(WAIT_SECONDS as i64 * 1000),
+        ..RunLimits::default()
+    });
+}
+
+/// Returns a directory with two runs of 20 records, whose expired records may wait.
+fn with_waiting_runs() -> ErasureModel {
+    let mut model = ErasureModel::new();
+    allow_waiting(&model);
+    for _ in 0..2 {
+        model.append(1, 10, 10);
+        model.host.harness.seal_and_close(&[1]).expect("seal");
+    }
+    model
+}
+
+#[test]
+fn runs_that_expire_in_time_are_never_rewritten() {
+    let mut model = with_waiting_runs();
+    let written = |model: &ErasureModel| model.host.harness.log_dir.stats().column_family_bytes;
+    let before = written(&model);
+    for _ in 0..10 {
+        model.advance_log_start(1, 4);
+        model.run_seconds(DELAY_SECONDS);
+        assert!(model.pending_seconds() < DELAY_SECONDS);
+    }
+    assert_eq!(model.unerased_seconds(), None);
+    assert_eq!(written(&model), before);
+}
+
+#[test]
+fn run_that_outstays_its_deadline_is_rewritten_despite_restarts() {
+    for restarts in [false, true] {
+        let mut model = with_waiting_runs();
+        for _ in 0..3 {
+            model.advance_log_start(1, 1);
+            model.run_seconds(DELAY_SECONDS);
+            if restarts {
+                model = model.crash(0);
+                allow_waiting(&model);
+            }
+        }
+        assert_eq!(model.unerased_seconds(), Some(3 * DELAY_SECONDS));
+
+        model.run_seconds(WAIT_SECONDS - 2 * DELAY_SECONDS);
+        assert_eq!(model.unerased_seconds(), None);
+        model.check_kept();
+    }
+}
+
+#[test]
+fn delete_records_ends_the_wait_of_expired_records() {
+    let mut model = with_waiting_runs();
+    model.advance_log_start(1, 5);
+    model.run_seconds(DELAY_SECONDS);
+    assert!(model.unerased_seconds().is_some());
+
+    model.host.deleted_to.insert(group(1), Offset(2));
+    model.run_seconds(DELAY_SECONDS);
+    assert_eq!(model.unerased_seconds(), None);
+    model.check_kept();
 }
 
 #[test]
 fn age_grows_while_erasure_fails_or_does_not_run() {
     let mut model = with_removals();
-    let family = keys::record_family(group(1));
-    let key = keys::record(group(1), 0, Offset(24));
-    model.host.harness.column_families.corrupt(family, &key);
+    model.host.harness.corrupt_entry(1, Offset(24));
     model.run_seconds(2 * DELAY_SECONDS);
     assert_eq!(model.pending_seconds(), 2 * DELAY_SECONDS);
     model.delete(1);
@@ -188,7 +254,7 @@ fn age_grows_while_erasure_fails_or_does_not_run() {
 }
 
 #[test]
-fn small_partitions_share_ingests_and_flushes() {
+fn small_partitions_share_flushes() {
     let mut model = ErasureModel::new();
     let ids: Vec<u64> = (4..104).collect();
     model.host.harness.create(&ids);
@@ -196,18 +262,16 @@ fn small_partitions_share_ingests_and_flushes() {
         for id in &ids {
             model.append(*id, 2, 0);
         }
-        model.host.harness.seal(&ids).expect("seal");
+        model.host.harness.seal_and_close(&ids).expect("seal");
     }
     // The first run expires, and the second is rewritten.
     for id in &ids {
         model.advance_log_start(*id, 5);
     }
-    let before = model.host.harness.column_families.ops();
+    let before = model.host.harness.column_families.flushes();
     model.run_seconds(DELAY_SECONDS / 2);
-    // Dropping a packed run needs no sync. The other operations are puts, flushes and ingests.
-    let drops = 2 * ids.len() as u64;
-    let others = model.host.harness.column_families.ops() - before - drops;
-    assert!(others < ids.len() as u64, "{others} operations");
+    let flushes = model.host.harness.column_families.flushes() - before;
+    assert!(flushes < 20, "{flushes} flushes");
     assert_eq!(model.unerased_seconds(), None);
     model.check_kept();
 }
@@ -240,7 +304,7 @@ fn replica_in_a_snapshot_transfer_is_reported() {
     let end = log_dir.groups.get(group(1)).expect("a group").log.log_end();
     let exported = export::entries(log_dir, group(1), Offset(0), end, u64::MAX);
     let batch = exported.expect("export").expect("the records exist");
-    import::import_run(log_dir, group(2), batch, None).expect("import");
+    model.host.harness.import(2, batch).expect("import");
     model.run_seconds(1);
     assert_eq!(
         model

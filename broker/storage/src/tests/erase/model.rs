@@ -3,11 +3,11 @@
 
 use crate::Error;
 use crate::column_families::ColumnFamilies as _;
-use crate::compact;
 use crate::disk::Disk as _;
 use crate::erase::{Eraser, ErasureHost};
 use crate::log_dir::relocate;
 use crate::read::{self, ReadRange};
+use crate::runs::rewrite;
 use crate::seal::{self, Checkpoint, SealScope};
 use crate::tests::harness::{Harness, group, options};
 use bytes::Bytes;
@@ -33,6 +33,7 @@ pub const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
 pub struct FakeHost {
     pub harness: Harness,
     pub stopped: BTreeSet<RaftGroupId>,
+    pub deleted_to: BTreeMap<RaftGroupId, Offset>,
     /// How often the eraser has asked about a replica.
     pub lookups: Cell<usize>,
     /// The rate of each call to vacate a segment, in bytes per second.
@@ -74,6 +75,7 @@ impl ErasureHost for FakeHost {
             .into_iter()
             .filter(|id| !self.stopped.contains(id))
             .map(|id| (id, self.harness.checkpoint(id.0).log_start()))
+            .chain(self.deleted_to.clone())
             .filter(|(_, start)| *start > Offset(0))
             .collect();
         let before = self.reported_starts.replace(starts.clone());
@@ -100,8 +102,13 @@ impl ErasureHost for FakeHost {
         self.try_vacate().unwrap_or(false)
     }
 
-    fn purge_dropped_rows(&self, _is_urgent: bool) -> Result<bool, Error> {
-        self.harness.column_families.flush()?;
+    fn deleted_to(&self, id: RaftGroupId) -> Offset {
+        self.deleted_to.get(&id).copied().unwrap_or_default()
+    }
+
+    fn throttle(&self, _bytes: u64) {}
+
+    fn empty_trash(&self, _is_urgent: bool) -> Result<bool, Error> {
         Ok(true)
     }
 }
@@ -129,6 +136,7 @@ impl ErasureModel {
             host: FakeHost {
                 harness,
                 stopped: BTreeSet::new(),
+                deleted_to: BTreeMap::new(),
                 lookups: Cell::new(0),
                 requested_rates: RefCell::default(),
                 reported_starts: RefCell::default(),
@@ -264,11 +272,10 @@ impl ErasureModel {
     /// Compacts all records out of the newest run.
     pub fn compact(&mut self, id: u64) {
         let log_dir = self.host.harness.log_dir.clone();
-        let (runs, cleaned_to) = log_dir.groups.sealed_runs(group(id)).expect("runs");
+        let (runs, _) = log_dir.groups.sealed_runs(group(id)).expect("runs");
         if let Some(run) = runs.last() {
-            let replaced =
-                compact::replace_runs(&log_dir, group(id), &[*run], Vec::new(), cleaned_to, None);
-            assert!(replaced.expect("replace"));
+            rewrite::retain_entries(&log_dir, group(id), std::slice::from_ref(run), |_| false)
+                .expect("replace");
             self.remove(id, run.base_offset.0, run.next_offset.0);
         }
     }
@@ -312,11 +319,8 @@ impl ErasureModel {
         for name in disk.list().expect("list") {
             found.extend(values_in(&disk.contents(&name).expect("the file exists")));
         }
-        for (family, key) in column_families.records() {
-            // A corrupt row is left out.
-            if let Ok(Some(row)) = column_families.get(family, &key) {
-                found.extend(values_in(&row));
-            }
+        for id in column_families.list_runs() {
+            found.extend(values_in(&column_families.contents(id)));
         }
         let oldest_ms = found
             .iter()

@@ -197,6 +197,7 @@ impl<'a, W: Write> Printer<'a, W> {
             Ok(None) => "empty".to_owned(),
             Ok(Some(header)) => match header.kind {
                 EntryKind::Batches => "batches".to_owned(),
+                EntryKind::DeleteRecords => format!("deleteRecords {}", header.base_offset),
                 EntryKind::LogStart => format!("logStart {}", header.base_offset),
                 EntryKind::LocalStart => format!("localStart {}", header.base_offset),
                 EntryKind::Manifest => format!("tieredEnd {}", header.base_offset),

@@ -27,6 +27,8 @@ pub enum DumpError {
     Log(#[from] log::Error),
     #[error(transparent)]
     ColumnFamilies(#[from] column_families::Error),
+    #[error(transparent)]
+    Storage(#[from] millrace_storage::Error),
 }
 
 pub fn dump<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
@@ -156,28 +158,22 @@ fn dump_table<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(),
         DumpError::Unknown(reason.to_owned())
     })?;
     let directory = ReadOnlyLogDir::open(&parent)?;
-    let Some(table) = directory.table(path)? else {
-        let reason =
-            "the table file is not in the database: it was never added or has been removed";
+    let Some((group, run)) = directory.run_of_file(path) else {
+        let reason = "the table file belongs to no run: it holds only metadata rows, or it was never \
+             added or has been removed";
         return Err(DumpError::Unknown(reason.to_owned()));
     };
-    if table.family == column_families::ColumnFamily::Rows {
-        let reason = "the table file holds only metadata rows, not records";
-        return Err(DumpError::Unknown(reason.to_owned()));
-    }
+
     let mut names = PartitionNames::default();
     load_names(&directory, &mut names);
-    let mut current = None;
+    if !printer.is_selected(&names, group) {
+        return Ok(());
+    }
+
+    printer.section(path.display().to_string(), &names, group);
     let mut position = 0;
     let mut result = Ok(());
-    directory.scan_table(&table, &mut |group, _, batches| {
-        if !printer.is_selected(&names, group) {
-            return true;
-        }
-        if current.replace(group) != Some(group) {
-            printer.section(path.display().to_string(), &names, group);
-            position = 0;
-        }
+    directory.scan_run(group, run, &mut |_, _, batches| {
         result = printer.batches(&batches, position);
         position += batches.len() as u64;
         result.is_ok() && !printer.limit_reached()

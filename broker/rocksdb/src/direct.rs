@@ -2,15 +2,12 @@
 //! cost an allocation, a copy and an eviction for each page, and displace newer records.
 
 use memmap2::MmapMut;
+use millrace_storage::run_file::PAGE_BYTES;
 use rustix::io::Errno;
 use std::cell::Cell;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
-
-/// The alignment of direct writes, in memory and in the file.
-pub(super) const SECTOR_BYTES: usize = 4096;
 
 /// The size of each write. A sync of the shared log may have to wait for one of them.
 const WRITE_BYTES: usize = 1 << 20;
@@ -23,70 +20,88 @@ thread_local! {
     static SPARE_BUFFER: Cell<Option<AlignedBuffer>> = const { Cell::new(None) };
 }
 
+/// The end of a file. A write uses the page cache only if it is not aligned to pages, or if the
+/// file system does not support direct I/O.
 pub(super) struct DirectFile {
     file: File,
-    is_direct: bool,
-    buffer: AlignedBuffer,
+    /// Present from the first append until the flush.
+    buffer: Option<AlignedBuffer>,
     buffered: usize,
-    written: u64,
+    /// The position of the buffer's first byte.
+    position: u64,
 }
 
 impl DirectFile {
-    /// Creates the file. It uses the page cache if its file system does not support direct I/O.
-    pub fn create(path: &Path) -> io::Result<DirectFile> {
-        let file = File::create(path)?;
-        Ok(DirectFile {
-            is_direct: set_direct(&file, true).is_ok(),
+    pub fn new(file: File, position: u64) -> DirectFile {
+        DirectFile {
             file,
-            buffer: SPARE_BUFFER.take().map_or_else(AlignedBuffer::map, Ok)?,
+            buffer: None,
             buffered: 0,
-            written: 0,
-        })
+            position,
+        }
     }
 
     pub fn len(&self) -> u64 {
-        self.written + self.buffered as u64
+        self.position + self.buffered as u64
     }
 
     pub fn append(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
-            let free = &mut self.buffer.bytes()[self.buffered..];
+            let buffer = match &mut self.buffer {
+                Some(buffer) => buffer,
+                empty => empty.insert(SPARE_BUFFER.take().map_or_else(AlignedBuffer::map, Ok)?),
+            };
+
+            let free = &mut buffer.bytes()[self.buffered..];
             let part;
             (part, bytes) = bytes.split_at(free.len().min(bytes.len()));
             free[..part.len()].copy_from_slice(part);
             self.buffered += part.len();
             if self.buffered == WRITE_BYTES {
-                self.write_buffer()?;
+                self.flush()?;
             }
         }
         Ok(())
     }
 
-    /// Writes the remaining bytes and syncs the file. Returns its size.
-    pub fn finish(mut self) -> io::Result<u64> {
-        self.write_buffer()?;
-        self.file.sync_data()?;
-        SPARE_BUFFER.set(Some(self.buffer));
-        Ok(self.written)
+    /// Writes the buffered bytes, and leaves the buffer to this thread's next append.
+    pub fn flush(&mut self) -> io::Result<()> {
+        let Some(mut buffer) = self.buffer.take() else {
+            return Ok(());
+        };
+        self.write(&buffer.bytes()[..self.buffered])?;
+        self.position += std::mem::take(&mut self.buffered) as u64;
+        SPARE_BUFFER.set(Some(buffer));
+        Ok(())
     }
 
-    fn write_buffer(&mut self) -> io::Result<()> {
-        let bytes = &self.buffer.bytes()[..self.buffered];
-        let mut result = self.file.write_all_at(bytes, self.written);
-        // The file system needs a larger alignment, or accepted the flag without supporting it.
-        let is_invalid = |error: &io::Error| Errno::from_io_error(error) == Some(Errno::INVAL);
-        if self.is_direct && result.as_ref().is_err_and(is_invalid) {
+    pub fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn write(&self, bytes: &[u8]) -> io::Result<()> {
+        let is_aligned = self.position.is_multiple_of(PAGE_BYTES as u64)
+            && bytes.len().is_multiple_of(PAGE_BYTES);
+        if is_aligned && set_direct(&self.file, true).is_ok() {
+            let result = self.file.write_all_at(bytes, self.position);
             set_direct(&self.file, false)?;
-            self.is_direct = false;
-            result = self.file.write_all_at(bytes, self.written);
+
+            // The file system may need a larger alignment, or accept the flag without support.
+            if result.as_ref().err().and_then(Errno::from_io_error) != Some(Errno::INVAL) {
+                return result;
+            }
         }
-        result?;
-        if !self.is_direct {
-            // Otherwise a file system with ordered journaling would write the whole file during the
-            // next sync of the shared log.
-            self.file.sync_data()?;
-        }
-        self.written += std::mem::take(&mut self.buffered) as u64;
+
+        // This advice starts the writeback. Otherwise each file's sync would need a journal commit
+        // of its own, and a large file would reach the disk in one burst.
+        self.file.write_all_at(bytes, self.position)?;
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(
+            &self.file,
+            self.position,
+            None,
+            rustix::fs::Advice::DontNeed,
+        );
         Ok(())
     }
 }
@@ -144,15 +159,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn write_that_direct_io_rejects_uses_the_page_cache() {
+    fn unaligned_write_uses_the_page_cache() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let unaligned = Vec::from_iter((0..2 * WRITE_BYTES + 100).map(|at| (at % 251) as u8));
-        let mut file = DirectFile::create(&path).unwrap();
+        let mut file = DirectFile::new(File::create(&path).unwrap(), 0);
         for part in unaligned.chunks(300_001) {
             file.append(part).unwrap();
         }
-        assert_eq!(file.finish().unwrap(), unaligned.len() as u64);
+        file.flush().unwrap();
+        assert_eq!(file.len(), unaligned.len() as u64);
         assert!(std::fs::read(&path).unwrap() == unaligned);
     }
 }

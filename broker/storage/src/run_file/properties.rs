@@ -1,7 +1,9 @@
 //! The properties block of an SST file.
 
-use super::FORMAT_VERSION;
+use crate::keys::RunNumber;
 use millrace_common::varint;
+
+pub(super) const FORMAT_VERSION: u32 = 6;
 
 /// The column family ID of a file that may be ingested into any column family.
 const ANY_COLUMN_FAMILY: u64 = i32::MAX as u64;
@@ -9,10 +11,9 @@ const BINARY_SEARCH_INDEX: u32 = 0;
 /// The version of external files whose sequence number is assigned when they are ingested.
 const EXTERNAL_FILE_VERSION: u32 = 2;
 
-#[derive(Default)]
 pub(super) struct TableProperties {
-    /// Random. RocksDB derives the file's keys in the block cache from it, so it must be unique.
-    id: [u64; 2],
+    /// RocksDB derives the file's keys in the block cache from it, so it must be unique.
+    pub number: RunNumber,
     pub rows: u64,
     pub key_bytes: u64,
     pub value_bytes: u64,
@@ -22,13 +23,6 @@ pub(super) struct TableProperties {
 }
 
 impl TableProperties {
-    pub fn new(id: [u64; 2]) -> TableProperties {
-        TableProperties {
-            id,
-            ..TableProperties::default()
-        }
-    }
-
     /// Returns the rows of the block, in ascending order.
     pub fn rows(&self) -> Vec<(String, Vec<u8>)> {
         let number = |value| {
@@ -63,14 +57,8 @@ impl TableProperties {
         rows.into_iter().map(prefixed).collect()
     }
 
-    /// Returns the ID as 20 digits in base 36.
+    /// Returns 20 digits, which RocksDB reads as a number in base 36.
     fn session_id(&self) -> String {
-        let mut rest = u128::from(self.id[0]) << 64 | u128::from(self.id[1]);
-        let mut digit = || {
-            let digit = char::from_digit((rest % 36) as u32, 36);
-            rest /= 36;
-            digit.map(|digit| digit.to_ascii_uppercase())
-        };
-        (0..20).filter_map(|_| digit()).collect()
+        format!("{:020X}", self.number.0)
     }
 }

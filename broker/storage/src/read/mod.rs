@@ -2,18 +2,21 @@
 //!
 //! Reads return only whole record batches, byte for byte as they were written.
 
+mod by_time;
+
+pub use by_time::{by_timestamp, max_timestamp, max_timestamp_from};
+
 use super::error::Error;
 use super::group_log::{EntryData, EntryRef};
 use super::log;
-use super::log_dir::{GroupStorage, LogDir, RunStore};
+use super::log_dir::{GroupStorage, LogDir};
 use super::rows::SealedRun;
+use super::runs::RunStore;
 use super::seal::MAX_SEAL_BATCH_BYTES;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
-use millrace_wire::batch::{
-    BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, RecordsError, headers, split,
-};
+use millrace_wire::batch::headers;
 use millrace_wire::buffer::PooledBuffer;
 
 /// Bounds the retries when an entry is sealed, or its run is replaced, between lookup and read.
@@ -55,7 +58,7 @@ pub fn records(log_dir: &LogDir, group: RaftGroupId, range: ReadRange) -> Result
     }
     let reason = format!("offset {} is neither in the log nor in a run", range.from);
     Err(Error::Group {
-        group: group.log.id(),
+        group: group.id(),
         reason,
     })
 }
@@ -87,7 +90,7 @@ pub fn check_no_hole(log_dir: &LogDir, id: RaftGroupId, from: Offset) -> Result<
     let group = log_dir.groups.get(id)?;
     let sealed = group.sealed.lock();
     let mut covered_to = from;
-    for run in &sealed.runs[sealed.runs.partition_point(|run| run.next_offset <= from)..] {
+    for run in sealed.runs.from(from) {
         if run.base_offset > covered_to {
             let end = run.base_offset;
             return Err(Error::Hole { group: id, end });
@@ -105,136 +108,9 @@ pub fn is_sealed(log_dir: &LogDir, group: RaftGroupId, offset: Offset) -> bool {
         .is_ok_and(|group| group.log.pieces(offset, offset, 0).is_none())
 }
 
-/// Reads from the first batch with a timestamp of at least `timestamp_ms`, or from an earlier batch
-/// of the same entry.
-pub fn by_timestamp(
-    log_dir: &LogDir,
-    group: RaftGroupId,
-    timestamp_ms: i64,
-    range: ReadRange,
-) -> Result<Bytes, Error> {
-    let found = log_dir.groups.get(group)?;
-    for attempt in 1.. {
-        let runs = found.sealed.lock().runs.clone();
-        let mut base = None;
-        // The record with a run's largest timestamp may have been deleted, so later runs must
-        // be searched too.
-        let may_match =
-            |run: &&SealedRun| run.max_timestamp_ms >= timestamp_ms && run.next_offset > range.from;
-        for run in runs.iter().filter(may_match) {
-            let scanned =
-                find_timestamp_in_run(&log_dir.runs, group, run, timestamp_ms, range.from);
-            base = found.if_still_listed(run, scanned)?.flatten();
-            if base.is_some() {
-                break;
-            }
-        }
-
-        let in_log = || {
-            let (from, upto) = (range.from, range.upto);
-            let entry = found.log.entry_by_timestamp(timestamp_ms, from, upto);
-            entry.map(|(base, _)| base)
-        };
-        let base = base.or_else(in_log);
-
-        // Retry if the runs changed, because entries that were sealed or replaced concurrently
-        // could have been missed in both places.
-        if found.lock_unless_deleted()?.runs != runs && attempt < MAX_ATTEMPTS {
-            continue;
-        }
-        let Some(base) = base else {
-            return Ok(Bytes::new());
-        };
-        let range = ReadRange {
-            from: base.max(range.from),
-            ..range
-        };
-        return records(log_dir, group, range);
-    }
-    Ok(Bytes::new())
-}
-
-/// Finds the first batch in a run that reaches `from` and has a timestamp of at least
-/// `timestamp_ms`. Returns the base offset of its entry.
-fn find_timestamp_in_run(
-    runs: &RunStore,
-    group: RaftGroupId,
-    run: &SealedRun,
-    timestamp_ms: i64,
-    from: Offset,
-) -> Result<Option<Offset>, Error> {
-    let mut found = None;
-    let is_hit = |batch: BatchHeader| {
-        batch.max_timestamp_ms >= timestamp_ms && batch.last_offset() >= from.0
-    };
-    let mut visit = |base, entry: &[u8]| {
-        found = headers(entry).any(is_hit).then_some(base);
-        found.is_none()
-    };
-    runs.scan_from(group, run, from, READAHEAD_BYTES, &mut visit)?;
-    Ok(found)
-}
-
-/// Returns the largest timestamp of the runs and entries that overlap `from..upto`, without
-/// the records below `from`. Usually reads at most one run or entry.
-pub fn max_timestamp(
-    log_dir: &LogDir,
-    group: RaftGroupId,
-    from: Offset,
-    upto: Offset,
-) -> Result<Option<i64>, Error> {
-    let group = log_dir.groups.get(group)?;
-    // Check the log first: an entry that is sealed concurrently appears in a run before it
-    // leaves the log.
-    let first_entry = group.log.pieces(from, upto, 1);
-    let read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
-    let mut largest = group.log.max_timestamp(read_to, upto);
-    let mut runs = group.sealed.lock().runs.clone();
-    runs.retain(|run| run.next_offset > from && run.base_offset < upto);
-    runs.sort_by_key(|run| std::cmp::Reverse(run.max_timestamp_ms));
-    let id = group.log.id();
-    largest = largest.max(read_max_timestamp(log_dir, id, from, read_to.min(upto))?);
-    // A run's timestamp is only an upper bound. It may be that of a deleted record, or of a
-    // batch that compaction has emptied here or on the replica that sent the run.
-    for run in runs {
-        if run.max_timestamp_ms <= largest.unwrap_or(-1) {
-            break;
-        }
-        let (start, end) = (run.base_offset.max(from), run.next_offset.min(upto));
-        largest = largest.max(read_max_timestamp(log_dir, id, start, end)?);
-    }
-    Ok(largest.filter(|timestamp| *timestamp >= 0))
-}
-
-/// Reads the records in `from..upto`, and returns their largest timestamp.
-fn read_max_timestamp(
-    log_dir: &LogDir,
-    id: RaftGroupId,
-    from: Offset,
-    upto: Offset,
-) -> Result<Option<i64>, Error> {
-    let mut largest: Option<i64> = None;
-    let mut range = ReadRange {
-        from,
-        upto,
-        max_bytes: READAHEAD_BYTES as u64,
-    };
-    loop {
-        let data = records(log_dir, id, range)?;
-        let Some(last) = headers(&data).last() else {
-            return Ok(largest);
-        };
-        // The records of a mirror were never decoded, so a failure here does not mean corruption.
-        let from_headers = |_| headers(&data).map(|batch| batch.max_timestamp_ms).max();
-        let found = max_timestamp_from(data.clone(), from).unwrap_or_else(from_headers);
-        largest = largest.max(found);
-        range.from = Offset(last.next_offset());
-    }
-}
-
 /// Estimates the bytes between two offsets by counting whole runs and entries, and may stop
 /// once it reaches `enough`. Never waits for the disk: while the sealed state is locked, a range
-/// that starts in the runs is assumed to cover one run of the largest size.
+/// that starts in the runs is assumed to cover one run of the usual size.
 pub fn bytes_between(
     log_dir: &LogDir,
     group: RaftGroupId,
@@ -251,11 +127,15 @@ pub fn bytes_between(
         let is_sealed = from < upto && group.log.pieces(from, from, 0).is_none();
         return Ok(in_log + if is_sealed { MAX_SEAL_BATCH_BYTES } else { 0 });
     };
-    let runs = sealed
-        .runs
-        .iter()
-        .filter(|run| run.next_offset > from && run.base_offset < upto);
-    Ok(in_log + runs.map(|run| run.bytes).sum::<u64>())
+
+    let mut bytes = in_log;
+    for run in sealed.runs.between(from, upto) {
+        bytes += run.bytes;
+        if bytes >= enough {
+            break;
+        }
+    }
+    Ok(bytes)
 }
 
 /// Reads from sealed runs. Returns `None` if sealing, retention or compaction changed them
@@ -265,12 +145,12 @@ fn read_sealed(
     group: &GroupStorage,
     range: ReadRange,
 ) -> Result<Option<Bytes>, Error> {
-    let id = group.log.id();
+    let id = group.id();
     let mut collector = BatchCollector::new(range);
     let mut from = range.from;
     loop {
-        let run = group.sealed.lock().first_run_from(from);
-        if let Some(run) = run.filter(|run| run.base_offset > from) {
+        let run = group.sealed.lock().runs.from(from).first().cloned();
+        if let Some(run) = run.as_ref().filter(|run| run.base_offset > from) {
             // Compaction never leaves a gap between runs, so the records in it still exist.
             if !collector.is_empty() {
                 return Ok(Some(collector.into_bytes()));
@@ -311,29 +191,6 @@ fn read_run(
         more
     })?;
     Ok(more)
-}
-
-/// Returns the largest timestamp of the records in `data` at or after `from`.
-pub fn max_timestamp_from(data: Bytes, from: Offset) -> Result<Option<i64>, RecordsError> {
-    let mut largest: Option<i64> = None;
-    // The batches were validated when they were appended.
-    for batch in split(data).flatten() {
-        let header = batch.header();
-        if header.record_count == 0 {
-            continue;
-        }
-        if header.base_offset >= from.0 {
-            largest = largest.max(Some(header.max_timestamp_ms));
-            continue;
-        }
-        for record in batch.records(MAX_DECOMPRESSED_BATCH_BYTES)? {
-            let record = record?;
-            if header.base_offset + i64::from(record.offset_delta) >= from.0 {
-                largest = largest.max(Some(header.timestamp_ms(&record)));
-            }
-        }
-    }
-    Ok(largest)
 }
 
 fn read_after_runs(
