@@ -142,6 +142,8 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_indexed_bytes counter [directory]
         millrace_sealed_bytes counter [directory]
         millrace_sealed_runs counter [directory]
+        millrace_open_runs gauge [directory]
+        millrace_closed_runs gauge [directory]
         millrace_column_family_written_bytes counter [directory]
         millrace_expired_bytes counter [directory]
         millrace_erasure_delay_seconds gauge []
