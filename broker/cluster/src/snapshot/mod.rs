@@ -4,8 +4,10 @@
 //! ```text
 //! leader                                      follower
 //! raft emits MsgSnapshot; it is held back
-//! Begin (the snapshot's offset range)     ->  replies with the first missing offset
-//! Chunk, Chunk, ... (one transfer batch)  ->  writes a durable sealed run, and replies
+//! Probe (the snapshot's offset range)     ->  replies with the first missing offset
+//! Begin (the bytes to reserve)            ->  reserves memory, and replies likewise
+//! Chunk, Chunk, ... (one transfer batch)  ->  buffers the chunks
+//! Import                                  ->  makes the batch durable, and replies
 //!                                             with the next missing offset
 //! ... repeated until nothing is missing
 //! MsgSnapshot, unchanged                  ->  installs the snapshot
@@ -13,17 +15,19 @@
 //!
 //! A partition snapshot refers to records but does not contain them. The leader sends it only after
 //! the follower has the records, and the follower checks again before installing it. Either check
-//! alone would be enough. `sender.rs` is the leader side, `receiver.rs` is the follower side, and
-//! `protocol.rs` defines the messages. `progress.rs` detects followers that do not catch up, and
-//! `pacing.rs` slows their producers.
+//! alone would be enough. `sender/` is the leader side, `receiver.rs` and `incoming.rs` are the
+//! follower side, and `protocol.rs` defines the messages. `limits.rs` bounds the memory.
+//! `progress.rs` detects followers that do not catch up, and `pacing.rs` slows their producers.
 //!
 //! **Invariants:**
 //!
 //! - Only committed records are transferred, so a leader change during a transfer is harmless.
-//! - Transfer batches arrive without gaps and end on entry boundaries.
+//! - Transfer batches are imported without gaps and end on entry boundaries.
 //! - Records that were imported are sent again only if the leader has purged later tombstones.
 //! - Every step has a timeout, and raft retries a failed transfer.
 
+mod incoming;
+mod limits;
 mod pacing;
 mod progress;
 mod protocol;
@@ -37,6 +41,8 @@ mod tests;
 pub use progress::StallReason;
 
 use bytes::Bytes;
+use incoming::IncomingTransfers;
+use limits::{MAX_CONCURRENT_READS, TransferLimits};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
@@ -44,29 +50,24 @@ use millrace_replica::{Engine, PartitionHandle};
 use millrace_rpc::RpcError;
 use pacing::ProducerPacing;
 use parking_lot::Mutex;
+use progress::CatchUps;
 use raft::eraftpb::{Message, MessageType};
 use rate_limit::{RateLimiter, ReplicationThrottle};
-use receiver::IncomingTransfers;
-use sender::TransferQueue;
+use sender::{SendWindows, TransferQueue};
 use std::collections::HashSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// The maximum number of concurrent outgoing transfers. Other replicas wait in a queue, each at
-/// most once.
-const MAX_OUTGOING_TRANSFERS: usize = 2;
-/// The maximum number of concurrent incoming transfers. Further senders are told to wait.
-const MAX_INCOMING_TRANSFERS: usize = 4;
-/// The record bytes in a transfer batch, which becomes one sealed run. This bounds a transfer's
-/// memory on both sides, unless a single entry is larger.
-const TRANSFER_BATCH_BYTES: u64 = 16 << 20;
-/// The size of one request. A transfer has one chunk in flight at a time.
-const CHUNK_BYTES: usize = 1 << 20;
+/// How far transfers may run ahead of the limit on backlogs. Without this, the time for reading a
+/// batch would add to the time that the limit allows for sending it.
+const BACKLOG_BURST: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransferSettings {
@@ -74,8 +75,7 @@ pub(super) struct TransferSettings {
     pub bytes_per_second: u64,
     /// How long one follower may slow the producers of its partition.
     pub max_backpressure: Duration,
-    pub batch_bytes: u64,
-    pub chunk_bytes: usize,
+    limits: TransferLimits,
 }
 
 impl TransferSettings {
@@ -83,8 +83,7 @@ impl TransferSettings {
         TransferSettings {
             bytes_per_second,
             max_backpressure,
-            batch_bytes: TRANSFER_BATCH_BYTES,
-            chunk_bytes: CHUNK_BYTES,
+            limits: TransferLimits::DEFAULT,
         }
     }
 }
@@ -144,7 +143,11 @@ struct Inner {
     /// A weak reference, because the code that closes the engine must hold the last strong
     /// reference.
     engine: OnceLock<Weak<Engine>>,
-    queue: TransferQueue,
+    queue: Mutex<TransferQueue>,
+    catch_ups: Mutex<CatchUps>,
+    windows: SendWindows,
+    /// Permits for reading a transfer batch.
+    reads: Semaphore,
     pacing: Mutex<ProducerPacing>,
     incoming: IncomingTransfers,
     rate_limiter: RateLimiter,
@@ -171,10 +174,13 @@ impl SnapshotTransfer {
             inner: Arc::new(Inner {
                 transport,
                 engine: OnceLock::new(),
-                queue: TransferQueue::default(),
+                queue: Mutex::new(TransferQueue::new(settings.limits)),
+                catch_ups: Mutex::default(),
+                windows: SendWindows::default(),
+                reads: Semaphore::new(MAX_CONCURRENT_READS),
                 pacing: Mutex::new(ProducerPacing::new(settings.max_backpressure)),
-                incoming: IncomingTransfers::default(),
-                rate_limiter: RateLimiter::new(settings.bytes_per_second),
+                incoming: IncomingTransfers::new(settings.limits),
+                rate_limiter: RateLimiter::new(settings.bytes_per_second).with_burst(BACKLOG_BURST),
                 throttled_out: ReplicationThrottle::new(),
                 throttled_in: ReplicationThrottle::new(),
                 reassigned_in: ReplicationThrottle::new(),
@@ -215,19 +221,21 @@ impl SnapshotTransfer {
 
     /// Returns true if repeated transfers have brought a follower no closer to this leader.
     pub fn is_stalled(&self, group: RaftGroupId, follower: millrace_common::ports::PeerId) -> bool {
-        self.inner.queue.is_stalled((group, follower))
+        self.inner
+            .catch_ups
+            .lock()
+            .is_stalled((group, follower), Instant::now())
     }
 
     pub fn stats(&self) -> SnapshotTransferStats {
-        let Inner {
-            counters, queue, ..
-        } = &*self.inner;
+        let counters = &self.inner.counters;
+        let in_progress = self.inner.queue.lock().in_progress() as u64;
         SnapshotTransferStats {
             sent_bytes: counters.sent_bytes.load(Ordering::Relaxed),
             received_bytes: counters.received_bytes.load(Ordering::Relaxed),
             backpressure_events: counters.backpressure_events.load(Ordering::Relaxed),
-            in_progress: queue.in_progress() as u64,
-            stalled: queue.stalled(),
+            in_progress,
+            stalled: self.inner.catch_ups.lock().stalled(Instant::now()),
         }
     }
 }

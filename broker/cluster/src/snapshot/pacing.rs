@@ -35,7 +35,7 @@ const FORGET_AFTER: Duration = Duration::from_secs(120);
 #[derive(Clone, Copy)]
 pub(super) struct AcceptedBatch {
     pub bytes: u64,
-    /// The time for reading, sending and importing it, without waits for rate limits.
+    /// The time since the previous batch or the start of the round, without waits for rate limits.
     pub busy: Duration,
     /// The time for which replication throttles delayed it.
     pub throttled: Duration,
@@ -43,6 +43,9 @@ pub(super) struct AcceptedBatch {
     pub remaining_bytes: u64,
     /// The time since its round began.
     pub round_time: Duration,
+    /// Whether it belongs to one of many small transfers. Such a batch mostly waits for the others,
+    /// so its time does not show how fast the partition could be transferred.
+    pub is_contended: bool,
 }
 
 /// The recent transfers to one follower.
@@ -151,10 +154,17 @@ impl ProducerPacing {
             history.busy /= 2;
             history.throttled /= 2;
         }
-        history.bytes += batch.bytes;
-        history.busy += batch.busy;
-        history.throttled += batch.throttled;
+
+        if batch.is_contended {
+            // A throttle must still prevent pauses.
+            history.throttled += batch.throttled.saturating_sub(batch.busy);
+        } else {
+            history.bytes += batch.bytes;
+            history.busy += batch.busy;
+            history.throttled += batch.throttled;
+        }
         history.round_time = batch.round_time;
+
         let rate = history.bytes as f64 / history.busy.as_secs_f64().max(0.001) / 2.0;
         let is_early = history.busy < GRACE_TIME && history.rounds < GRACE_ROUNDS;
         if is_early || rate < MIN_BYTES_PER_SECOND {
@@ -189,6 +199,7 @@ mod tests {
         throttled: Duration::ZERO,
         remaining_bytes: 100 * MIB,
         round_time: SECOND,
+        is_contended: false,
     };
 
     /// Sends `batch` every second for an hour, and counts the seconds with a limit.
@@ -214,10 +225,14 @@ mod tests {
     }
 
     #[test]
-    fn backpressure_is_bounded_and_spares_throttled_or_hopeless_transfers() {
+    fn backpressure_is_bounded_and_spares_contended_throttled_or_hopeless_transfers() {
         assert_eq!(limited_seconds(MAX, BATCH), 600);
         assert_eq!(limited_seconds(Duration::ZERO, BATCH), 0);
         for batch in [
+            AcceptedBatch {
+                is_contended: true,
+                ..BATCH
+            },
             AcceptedBatch {
                 throttled: SECOND * 2,
                 ..BATCH

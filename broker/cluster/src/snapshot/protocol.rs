@@ -7,6 +7,9 @@
 //! entry          = base offset i64, length u32, record batches
 //! aborted        = -1 i64, length u32, aborted transactions
 //! ```
+//!
+//! The batches of one transfer form a byte stream. Chunks and imports name their position in that
+//! stream, so the follower may handle them in any order.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_common::aborted::AbortedTransaction;
@@ -26,16 +29,36 @@ const ABORTED_SECTION: Offset = Offset(-1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum TransferRequest {
-    Begin(Begin),
+    /// Asks for the first missing offset without starting a transfer.
+    Probe(Announcement),
+    /// Starts a transfer that has at most `reserved_bytes` sent but not yet imported.
+    Begin {
+        announcement: Announcement,
+        reserved_bytes: u64,
+    },
+    /// Asks the follower's replication throttle for permission to send up to `bytes`. A request for
+    /// no bytes is a keepalive.
+    Credit {
+        transfer: TransferId,
+        bytes: u64,
+    },
     Chunk(Chunk),
+    Import(Import),
+    /// Releases the reservation of an incomplete transfer.
+    Abort(TransferId),
 }
 
-/// Starts a transfer and announces the offset range that the snapshot covers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Begin {
-    /// A random id that distinguishes this transfer from earlier attempts.
-    pub transfer_id: u64,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TransferId {
     pub group: RaftGroupId,
+    /// A random number that distinguishes this transfer from earlier attempts.
+    pub attempt: u64,
+}
+
+/// The replicas of a transfer, and the offset range that its snapshot covers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Announcement {
+    pub transfer: TransferId,
     pub from: PeerId,
     pub to: PeerId,
     pub next_offset: i64,
@@ -48,15 +71,21 @@ pub(super) struct Begin {
 /// The header of a contiguous piece of a transfer batch. The data follows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Chunk {
-    pub transfer_id: u64,
-    pub group: RaftGroupId,
-    /// The offset range of the transfer batch.
+    pub transfer: TransferId,
+    /// The position of the data in the transfer's stream.
+    pub at: u64,
+}
+
+/// Imports a transfer batch, once its chunks have arrived and all earlier batches are imported.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Import {
+    pub transfer: TransferId,
+    /// The position and size of the batch in the transfer's stream.
+    pub at: u64,
+    pub bytes: u64,
+    /// The offset range of the batch.
     pub base: i64,
     pub next: i64,
-    /// The total size of the transfer batch.
-    pub batch_bytes: u64,
-    /// The byte position of this chunk in the transfer batch.
-    pub at: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,16 +94,21 @@ pub(super) enum TransferResponse {
     Complete,
     /// Records are needed starting at this offset.
     Needs(i64),
-    /// The chunk was accepted. Send the next chunk of the batch.
-    More,
-    /// Too many transfers are in progress. Retry later.
+    /// The transfer has begun. If it is throttled, the leader needs credit for its chunks.
+    Admitted {
+        first_missing: i64,
+        is_throttled: bool,
+    },
+    /// The chunk was buffered.
+    Received {
+        is_throttled: bool,
+    },
+    /// The leader may send this many bytes. If it is zero, the leader asks again.
+    Credit(u64),
+    Aborted,
+    /// The reservation does not fit beside those of other transfers. Retry later.
     Busy,
     Rejected(String),
-    /// The follower's replication throttle delayed `response`.
-    Throttled {
-        delay_ms: u32,
-        response: Box<TransferResponse>,
-    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -95,7 +129,7 @@ pub(super) enum MalformedRequest {
     BatchChecksum(Offset),
 }
 
-impl Begin {
+impl Announcement {
     pub fn source(&self) -> ImportSource {
         ImportSource {
             peer: self.from,
@@ -324,17 +358,12 @@ mod tests {
         #[test]
         fn request_round_trips_and_detects_corruption(
             numbers: [u64; 3],
-            offsets: (i64, i64),
             data in prop::collection::vec(any::<u8>(), 0..100),
             flip: prop::sample::Index,
         ) {
             let request = TransferRequest::Chunk(Chunk {
-                transfer_id: numbers[0],
-                group: RaftGroupId(numbers[1]),
-                base: offsets.0,
-                next: offsets.1,
-                batch_bytes: numbers[2],
-                at: numbers[0] ^ numbers[1],
+                transfer: TransferId { group: RaftGroupId(numbers[0]), attempt: numbers[1] },
+                at: numbers[2],
             });
             let encoded = request.encode(&data);
             let decoded = TransferRequest::decode(encoded.clone());

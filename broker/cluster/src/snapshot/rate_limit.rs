@@ -7,9 +7,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+/// The longest wait for credit. It is less than the leader's timeout.
+const MAX_CREDIT_WAIT: Duration = Duration::from_secs(5);
+/// The delay before credit is refused, which paces the leader's retries.
+const CREDIT_REFUSAL_DELAY: Duration = Duration::from_secs(1);
+
 /// A byte rate limit shared by all of its callers.
 pub(super) struct RateLimiter {
     bytes_per_second: watch::Sender<u64>,
+    /// How far callers may run ahead of the rate.
+    burst: Duration,
     /// The earliest time at which more bytes may be sent.
     free_at: Mutex<Option<Instant>>,
 }
@@ -18,8 +25,13 @@ impl RateLimiter {
     pub fn new(bytes_per_second: u64) -> RateLimiter {
         RateLimiter {
             bytes_per_second: watch::Sender::new(bytes_per_second),
+            burst: Duration::ZERO,
             free_at: Mutex::new(None),
         }
+    }
+
+    pub fn with_burst(self, burst: Duration) -> RateLimiter {
+        RateLimiter { burst, ..self }
     }
 
     /// Sets the rate. A change releases all callers that are waiting at the old rate.
@@ -37,9 +49,14 @@ impl RateLimiter {
     /// Waits until `bytes` may be sent.
     pub async fn wait_for(&self, bytes: u64) {
         let mut limiter = self.bytes_per_second.subscribe();
-        let at = self.reserve(bytes, Instant::now());
+        let now = Instant::now();
+        let delay = (self.reserve(bytes, now) - now).saturating_sub(self.burst);
+        if delay.is_zero() {
+            return;
+        }
+
         tokio::select! {
-            () = tokio::time::sleep_until(at) => {}
+            () = tokio::time::sleep(delay) => {}
             _ = limiter.changed() => {}
         }
     }
@@ -98,6 +115,25 @@ impl ReplicationThrottle {
         }
     }
 
+    /// Waits until some of `wanted_bytes` may be sent, and returns how many. Returns zero if other
+    /// transfers have used up the next [`MAX_CREDIT_WAIT`].
+    pub async fn grant_credit(&self, group: RaftGroupId, wanted_bytes: u64) -> u64 {
+        if wanted_bytes == 0 || !self.applies_to(group) {
+            return wanted_bytes;
+        }
+
+        let free_at = *self.limiter.free_at.lock();
+        if free_at.is_some_and(|at| at >= Instant::now() + MAX_CREDIT_WAIT) {
+            tokio::time::sleep(CREDIT_REFUSAL_DELAY).await;
+            return 0;
+        }
+
+        // Another thread may have reserved bytes since the check.
+        let bytes = self.chunk_bytes(group, wanted_bytes as usize) as u64;
+        let waited = tokio::time::timeout(MAX_CREDIT_WAIT, self.wait_for(group, bytes)).await;
+        waited.map_or(0, |()| bytes)
+    }
+
     /// Returns the chunk size for `group`. A throttled group gets about half a second's worth of
     /// bytes.
     pub fn chunk_bytes(&self, group: RaftGroupId, max_bytes: usize) -> usize {
@@ -115,6 +151,25 @@ impl ReplicationThrottle {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn credit_is_refused_instead_of_exceeding_the_rate_or_the_timeout() {
+        let throttle = ReplicationThrottle::new();
+        let group = RaftGroupId(1);
+        throttle.set(10_000, [group].into());
+
+        let requests = (0..200).map(|_| throttle.grant_credit(group, 1 << 20));
+        let granted = futures_util::future::join_all(requests).await;
+        assert_eq!(
+            granted.iter().sum::<u64>(),
+            10_000 * MAX_CREDIT_WAIT.as_secs()
+        );
+        assert_eq!(
+            throttle.grant_credit(group, 7).await,
+            7,
+            "refusals are not charged"
+        );
+    }
 
     #[test]
     fn reservations_are_sequential_and_idle_time_earns_no_credit() {

@@ -1,212 +1,34 @@
 //! The follower side of snapshot transfer. It imports transfer batches as sealed runs, and accepts
 //! a snapshot only when all of its records are present.
 
-use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse, unpack};
-use super::{Inner, MAX_INCOMING_TRANSFERS, SnapshotTransfer, TRANSFER_BATCH_BYTES, blocking};
-use bytes::{Bytes, BytesMut};
+use super::incoming::IncomingTransfer;
+use super::protocol::{Announcement, Import, TransferRequest, TransferResponse, unpack};
+use super::rate_limit::ReplicationThrottle;
+use super::{Inner, SnapshotTransfer, blocking};
+use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
-use millrace_storage::purge::ImportSource;
-use parking_lot::Mutex;
 use raft::eraftpb::Message;
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Timeouts for finding the first missing offset, validating a transfer batch, and importing it.
 /// Their sum is less than the leader's timeout.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 const VALIDATION_TIMEOUT: Duration = Duration::from_secs(20);
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(50);
-/// The maximum time that throttling delays a chunk's response. It is less than the leader's
-/// timeout.
-const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(10);
 /// A log directory whose current write is this old accepts no transfers.
 const HUNG_WRITE_THRESHOLD: Duration = Duration::from_secs(5);
-/// A transfer that has been idle for this long loses its slot to a new transfer.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-
-#[derive(Default)]
-pub(super) struct IncomingTransfers {
-    by_group: Mutex<BTreeMap<RaftGroupId, IncomingTransfer>>,
-}
-
-struct IncomingTransfer {
-    from: BrokerId,
-    /// The replica that the records are for.
-    to: PeerId,
-    transfer_id: u64,
-    header: SnapshotHeader,
-    source: ImportSource,
-    /// The first offset that is missing, or that remains to be pruned.
-    first_missing: Offset,
-    batch: Option<PartialBatch>,
-    max_batch_bytes: u64,
-    last_activity: Instant,
-}
-
-/// A partially received transfer batch.
-struct PartialBatch {
-    base: Offset,
-    next: Offset,
-    bytes: u64,
-    /// Grows as data arrives. It is not preallocated from the announced size.
-    data: BytesMut,
-}
-
-/// A fully received transfer batch.
-struct CompleteBatch {
-    to: PeerId,
-    header: SnapshotHeader,
-    source: ImportSource,
-    base: Offset,
-    next: Offset,
-    bytes: Bytes,
-}
-
-impl IncomingTransfers {
-    /// Registers a transfer, replacing any earlier transfer of the group. Returns false if there
-    /// are too many.
-    fn admit(&self, group: RaftGroupId, transfer: IncomingTransfer) -> bool {
-        let mut transfers = self.by_group.lock();
-        transfers
-            .retain(|id, transfer| *id != group && transfer.last_activity.elapsed() < IDLE_TIMEOUT);
-        let has_slot = transfers.len() < MAX_INCOMING_TRANSFERS;
-        if has_slot {
-            transfers.insert(group, transfer);
-        }
-        has_slot
-    }
-
-    fn remove(&self, group: RaftGroupId) {
-        self.by_group.lock().remove(&group);
-    }
-
-    fn end(&self, group: RaftGroupId, transfer_id: u64) {
-        let mut transfers = self.by_group.lock();
-        if transfers
-            .get(&group)
-            .is_some_and(|transfer| transfer.transfer_id == transfer_id)
-        {
-            transfers.remove(&group);
-        }
-    }
-
-    /// Adds a chunk to its transfer. A batch that differs from its announcement or leaves a gap
-    /// ends the transfer.
-    fn chunk(
-        &self,
-        from: BrokerId,
-        chunk: &Chunk,
-        data: &[u8],
-    ) -> Result<Option<CompleteBatch>, String> {
-        let mut transfers = self.by_group.lock();
-        let transfer = transfers.get_mut(&chunk.group);
-        let current = transfer
-            .filter(|transfer| transfer.from == from && transfer.transfer_id == chunk.transfer_id);
-        let transfer =
-            current.ok_or("the transfer was never started, or was superseded by another")?;
-        transfer.last_activity = Instant::now();
-        let result = transfer.add_chunk(chunk, data);
-        if result.is_err() {
-            transfers.remove(&chunk.group);
-        }
-        result.map_err(str::to_owned)
-    }
-
-    /// Records the next missing offset after a batch was imported. `None` completes the transfer.
-    fn advance(&self, group: RaftGroupId, transfer_id: u64, first_missing: Option<Offset>) {
-        match first_missing {
-            None => self.end(group, transfer_id),
-            Some(first_missing) => {
-                if let Some(transfer) = self.by_group.lock().get_mut(&group)
-                    && transfer.transfer_id == transfer_id
-                {
-                    transfer.last_activity = Instant::now();
-                    transfer.first_missing = first_missing;
-                }
-            }
-        }
-    }
-
-    /// Drops all transfers from a broker that went down.
-    fn on_broker_down(&self, broker: BrokerId) {
-        self.by_group
-            .lock()
-            .retain(|_, transfer| transfer.from != broker);
-    }
-}
-
-impl IncomingTransfer {
-    fn add_chunk(
-        &mut self,
-        chunk: &Chunk,
-        data: &[u8],
-    ) -> Result<Option<CompleteBatch>, &'static str> {
-        let (base, next) = (Offset(chunk.base), Offset(chunk.next));
-        if chunk.at == 0 {
-            if base > self.first_missing
-                || next <= self.first_missing
-                || next > self.header.next_offset
-            {
-                return Err(
-                    "the transfer batch does not cover the first missing offset, or extends past \
-                     the snapshot",
-                );
-            }
-            if chunk.batch_bytes > self.max_batch_bytes {
-                return Err("the transfer batch exceeds the maximum size");
-            }
-            self.batch = Some(PartialBatch {
-                base,
-                next,
-                bytes: chunk.batch_bytes,
-                data: BytesMut::new(),
-            });
-        }
-
-        let batch = self
-            .batch
-            .as_mut()
-            .ok_or("the chunk belongs to a transfer batch that was not started")?;
-        let is_same_batch =
-            (batch.base, batch.next, batch.bytes) == (base, next, chunk.batch_bytes);
-        if !is_same_batch || chunk.at != batch.data.len() as u64 {
-            return Err("the chunk is not the next chunk of its transfer batch");
-        }
-        let left = batch.bytes - chunk.at;
-        if data.len() as u64 > left || (data.is_empty() && left > 0) {
-            return Err("the chunk is empty, or extends past the end of its transfer batch");
-        }
-
-        batch.data.extend_from_slice(data);
-        if (batch.data.len() as u64) < batch.bytes {
-            return Ok(None);
-        }
-        let complete = self.batch.take().map(|batch| CompleteBatch {
-            to: self.to,
-            header: self.header,
-            source: self.source,
-            base,
-            next,
-            bytes: batch.data.freeze(),
-        });
-        Ok(complete)
-    }
-}
 
 impl SnapshotTransfer {
     /// Handles a request from the leader's broker and returns the encoded response.
     pub async fn handle_request(&self, from: BrokerId, request: Bytes) -> Bytes {
         let reply = match TransferRequest::decode(request) {
-            Ok((TransferRequest::Begin(begin), _)) => self.inner.begin(from, &begin).await,
-            Ok((TransferRequest::Chunk(chunk), data)) => {
-                self.inner.chunk(from, &chunk, &data).await
-            }
+            Ok((request, data)) => self.inner.respond(from, request, &data).await,
             Err(error) => Err(error.to_string()),
         };
         let reply = reply.unwrap_or_else(|reason| {
@@ -259,15 +81,26 @@ impl SnapshotTransfer {
 impl Inner {
     /// Returns the target replica, if it is a local, online non-leader and the sending replica is
     /// on broker `from`.
-    fn follower(&self, from: BrokerId, begin: &Begin) -> Result<PartitionHandle, String> {
-        let handle = self
-            .handle(begin.group)
-            .ok_or("this broker has no replica of the group")?;
-        if handle.peer() != begin.to {
-            return Err(format!("replica {} is not on this broker", begin.to));
+    fn follower(
+        &self,
+        from: BrokerId,
+        announcement: &Announcement,
+    ) -> Result<PartitionHandle, String> {
+        if announcement.log_start < 0 || announcement.next_offset < announcement.log_start {
+            return Err("the snapshot's offset range is invalid".to_owned());
         }
-        if handle.broker_of(begin.from) != Some(from) {
-            return Err(format!("replica {} is not on broker {from}", begin.from));
+
+        let handle = self
+            .handle(announcement.transfer.group)
+            .ok_or("this broker has no replica of the group")?;
+        if handle.peer() != announcement.to {
+            return Err(format!("replica {} is not on this broker", announcement.to));
+        }
+        if handle.broker_of(announcement.from) != Some(from) {
+            return Err(format!(
+                "replica {} is not on broker {from}",
+                announcement.from
+            ));
         }
         if handle.positions().role == Role::Leader {
             return Err("the target replica is the leader".to_owned());
@@ -275,224 +108,174 @@ impl Inner {
         if handle.is_offline() {
             return Err("the target replica is offline".to_owned());
         }
-        // The transfer would occupy one of the few slots on both brokers until it timed out.
+        // The transfer would hold a reservation on both brokers until it timed out.
         if handle.current_write_duration() >= HUNG_WRITE_THRESHOLD {
             return Err("the target replica's log directory is not responding".to_owned());
         }
         Ok(handle)
     }
 
-    async fn begin(&self, from: BrokerId, begin: &Begin) -> Result<TransferResponse, String> {
-        let header = begin.header();
-        let source = begin.source();
-        if begin.log_start < 0 || begin.next_offset < begin.log_start {
-            return Err("the snapshot's offset range is invalid".to_owned());
-        }
-        let handle = self.follower(from, begin)?;
-        // Allow for the largest possible entry, plus 25% for the headers of small entries.
-        let max_batch_bytes = TRANSFER_BATCH_BYTES.max(handle.max_entry_bytes() as u64) / 4 * 5;
-        let lookup = blocking(LOOKUP_TIMEOUT, move || {
-            handle.transfer_start_offset(&header, source)
-        })
-        .await;
-        let first_missing = lookup
-            .ok_or("timed out checking for missing records")?
-            .map_err(|error| error.to_string())?;
-        let Some(first_missing) = first_missing else {
-            self.incoming.remove(begin.group);
-            return Ok(TransferResponse::Complete);
-        };
-        let transfer = IncomingTransfer {
-            from,
-            to: begin.to,
-            transfer_id: begin.transfer_id,
-            header,
-            source,
-            first_missing,
-            batch: None,
-            max_batch_bytes,
-            last_activity: Instant::now(),
-        };
-        Ok(if self.incoming.admit(begin.group, transfer) {
-            TransferResponse::Needs(first_missing.0)
-        } else {
-            TransferResponse::Busy
-        })
-    }
-
-    async fn chunk(
+    async fn respond(
         &self,
         from: BrokerId,
-        chunk: &Chunk,
+        request: TransferRequest,
         data: &[u8],
     ) -> Result<TransferResponse, String> {
-        let complete = self.incoming.chunk(from, chunk, data)?;
-        let received = &self.counters.received_bytes;
-        received.fetch_add(data.len() as u64, Ordering::Relaxed);
-        // Delaying the response throttles the sender, which waits for it before sending the next
-        // chunk.
-        let throttle = if self.throttled_in.applies_to(chunk.group) {
+        match request {
+            TransferRequest::Probe(announcement) => {
+                self.follower(from, &announcement)?;
+                self.first_missing(&announcement)
+                    .await
+                    .map(progress_response)
+            }
+            TransferRequest::Begin {
+                announcement,
+                reserved_bytes,
+            } => self.begin(from, announcement, reserved_bytes).await,
+            TransferRequest::Credit { transfer, bytes } => {
+                self.incoming.get(from, transfer)?;
+                let throttle = self.incoming_throttle(transfer.group);
+                let granted = throttle.grant_credit(transfer.group, bytes).await;
+                Ok(TransferResponse::Credit(granted))
+            }
+            TransferRequest::Chunk(chunk) => {
+                self.incoming
+                    .get(from, chunk.transfer)?
+                    .add_chunk(chunk.at, data)?;
+                self.counters
+                    .received_bytes
+                    .fetch_add(data.len() as u64, Ordering::Relaxed);
+                let group = chunk.transfer.group;
+                let is_throttled = self.incoming_throttle(group).applies_to(group);
+                Ok(TransferResponse::Received { is_throttled })
+            }
+            TransferRequest::Import(import) => {
+                // After an error, the leader aborts the transfer. Ending it here would fail the
+                // other requests in flight, whose errors could then hide the cause.
+                let transfer = self.incoming.get(from, import.transfer)?;
+                let first_missing = self.import(&transfer, &import).await?;
+                match first_missing {
+                    Some(offset) => transfer.advance(&import, offset),
+                    None => self.incoming.end(from, import.transfer),
+                }
+                Ok(progress_response(first_missing))
+            }
+            TransferRequest::Abort(transfer) => {
+                self.incoming.end(from, transfer);
+                Ok(TransferResponse::Aborted)
+            }
+        }
+    }
+
+    fn incoming_throttle(&self, group: RaftGroupId) -> &ReplicationThrottle {
+        if self.throttled_in.applies_to(group) {
             &self.throttled_in
         } else {
             &self.reassigned_in
-        };
-        let delayed_at = Instant::now();
-        let throttled = throttle.wait_for(chunk.group, data.len() as u64);
-        let _ = tokio::time::timeout(MAX_THROTTLE_DELAY, throttled).await;
-        let delay_ms = delayed_at.elapsed().as_millis() as u32;
-        let response = self.finish_chunk(chunk, complete).await?;
-        // The leader must not mistake the throttle for a slow follower, and slow its producers.
-        if throttle.applies_to(chunk.group) {
-            let response = Box::new(response);
-            return Ok(TransferResponse::Throttled { delay_ms, response });
         }
-        Ok(response)
     }
 
-    /// Imports the batch that `chunk` has completed, if any.
-    async fn finish_chunk(
+    async fn begin(
         &self,
-        chunk: &Chunk,
-        complete: Option<CompleteBatch>,
+        from: BrokerId,
+        announcement: Announcement,
+        reserved_bytes: u64,
     ) -> Result<TransferResponse, String> {
-        let Some(complete) = complete else {
-            return Ok(TransferResponse::More);
-        };
-        let first_missing = self.import(chunk.group, complete).await;
-        match first_missing {
-            Ok(first_missing) => {
-                self.incoming
-                    .advance(chunk.group, chunk.transfer_id, first_missing);
-                Ok(
-                    first_missing.map_or(TransferResponse::Complete, |first_missing| {
-                        TransferResponse::Needs(first_missing.0)
-                    }),
-                )
-            }
-            Err(reason) => {
-                self.incoming.end(chunk.group, chunk.transfer_id);
-                Err(reason)
-            }
+        // Allow for the largest possible entry, plus 25% for the headers of small entries.
+        let max_entry_bytes = self.follower(from, &announcement)?.max_entry_bytes() as u64;
+        let max_bytes = max_entry_bytes.max(self.settings.limits.full_reservation_bytes) / 4 * 5;
+        if reserved_bytes > max_bytes {
+            return Err(format!(
+                "the reservation of {reserved_bytes} bytes exceeds the maximum of {max_bytes}"
+            ));
         }
+
+        let group = announcement.transfer.group;
+        let Some(reservation) = self.incoming.reserve(group, reserved_bytes).await else {
+            return Ok(TransferResponse::Busy);
+        };
+        let Some(first_missing) = self.first_missing(&announcement).await? else {
+            return Ok(TransferResponse::Complete);
+        };
+
+        self.incoming
+            .insert(from, announcement, reservation, first_missing);
+        Ok(TransferResponse::Admitted {
+            first_missing: first_missing.0,
+            is_throttled: self.incoming_throttle(group).applies_to(group),
+        })
     }
 
-    /// Imports a batch as a durable sealed run, and returns the next missing offset.
+    /// Imports a batch durably, and returns the next missing offset.
     async fn import(
         &self,
-        group: RaftGroupId,
-        complete: CompleteBatch,
+        transfer: &IncomingTransfer,
+        import: &Import,
     ) -> Result<Option<Offset>, String> {
-        let CompleteBatch {
-            to,
-            header,
-            source,
-            base,
-            next,
-            bytes,
-        } = complete;
+        let announcement = &transfer.announcement;
+        if import.next > announcement.next_offset {
+            return Err("the transfer batch extends past the snapshot".to_owned());
+        }
+        let chunks = transfer.take_batch(import).await?;
 
-        let unpacked = blocking(VALIDATION_TIMEOUT, move || unpack(base, next, bytes)).await;
-        let import = unpacked
+        // The leader sends ahead, assuming that the follower continues where each batch ends.
+        let base = Offset(import.base);
+        let next = Offset(import.next);
+        let first_missing = transfer.first_missing();
+        if !(base..next).contains(&first_missing) {
+            return Ok(Some(first_missing));
+        }
+
+        // Each chunk is freed once it is copied.
+        let mut encoded = Vec::with_capacity(import.bytes as usize);
+        let validate = move || {
+            for chunk in chunks {
+                encoded.extend_from_slice(&chunk);
+            }
+            unpack(base, next, encoded.into())
+        };
+        let batch = blocking(VALIDATION_TIMEOUT, validate)
+            .await
             .ok_or("timed out validating the transfer batch")?
             .map_err(|error| error.to_string())?;
 
-        let handle = self
-            .handle(group)
-            .filter(|handle| handle.peer() == to)
-            .ok_or("the replica was removed from this broker")?;
-        let imported = handle.import(header, source, import);
-        // Drop the handle so that the directory can close during the wait.
-        drop(handle);
+        // No handle is kept during the wait, so that the directory can close.
+        let imported = self.target_replica(announcement)?.import(
+            announcement.header(),
+            announcement.source(),
+            batch,
+        );
         tokio::time::timeout(IMPORT_TIMEOUT, imported)
             .await
             .map_err(|_| "timed out importing the transfer batch")?
             .map_err(|_| "the log directory is closing")?
             .map_err(|error| error.to_string())?;
 
-        let handle = self
-            .handle(group)
-            .ok_or("the replica was removed from this broker")?;
-        let lookup = blocking(LOOKUP_TIMEOUT, move || {
-            handle.transfer_start_offset(&header, source)
-        })
-        .await;
-        lookup
+        self.first_missing(announcement).await
+    }
+
+    /// Returns the offset from which the leader must send records, if any are missing.
+    async fn first_missing(&self, announcement: &Announcement) -> Result<Option<Offset>, String> {
+        let handle = self.target_replica(announcement)?;
+        let header = announcement.header();
+        let source = announcement.source();
+        let lookup = move || handle.transfer_start_offset(&header, source);
+        blocking(LOOKUP_TIMEOUT, lookup)
+            .await
             .ok_or("timed out checking for missing records")?
             .map_err(|error| error.to_string())
     }
+
+    fn target_replica(&self, announcement: &Announcement) -> Result<PartitionHandle, &'static str> {
+        self.handle(announcement.transfer.group)
+            .filter(|handle| handle.peer() == announcement.to)
+            .ok_or("the replica was removed from this broker")
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn transfer(from: BrokerId, transfer_id: u64) -> IncomingTransfer {
-        IncomingTransfer {
-            from,
-            to: 2,
-            transfer_id,
-            header: SnapshotHeader {
-                next_offset: Offset(100),
-                log_start: Offset(0),
-            },
-            source: ImportSource::default(),
-            first_missing: Offset(0),
-            batch: None,
-            max_batch_bytes: 1_000,
-            last_activity: Instant::now(),
-        }
-    }
-
-    #[test]
-    fn incoming_transfers_are_bounded_and_one_per_group() {
-        let transfers = IncomingTransfers::default();
-        for group in 1..=MAX_INCOMING_TRANSFERS as u64 {
-            assert!(transfers.admit(RaftGroupId(group), transfer(7, 1)));
-        }
-        let one_more = RaftGroupId(99);
-        assert!(!transfers.admit(one_more, transfer(7, 1)));
-        assert!(
-            transfers.admit(RaftGroupId(1), transfer(8, 2)),
-            "a new transfer replaces the group's old transfer"
-        );
-        transfers.end(RaftGroupId(1), 1);
-        assert!(
-            !transfers.admit(one_more, transfer(7, 1)),
-            "ending the old transfer does not free the slot"
-        );
-        transfers.advance(RaftGroupId(1), 2, None);
-        assert!(
-            transfers.admit(one_more, transfer(9, 1)),
-            "a completed transfer frees its slot"
-        );
-        transfers.on_broker_down(7);
-        assert_eq!(
-            transfers.by_group.lock().len(),
-            1,
-            "transfers from the down broker are dropped"
-        );
-    }
-
-    #[test]
-    fn batch_is_complete_after_its_last_byte() {
-        let mut transfer = transfer(7, 1);
-        let chunk = |at| Chunk {
-            transfer_id: 1,
-            group: RaftGroupId(1),
-            base: 0,
-            next: 10,
-            batch_bytes: 5,
-            at,
-        };
-        let mut add_chunk = |at, data: &[u8]| {
-            let result = transfer.add_chunk(&chunk(at), data);
-            result.map(|complete| complete.map(|complete| complete.bytes))
-        };
-        assert_eq!(add_chunk(0, b"ab"), Ok(None));
-        assert!(add_chunk(1, b"x").is_err());
-        assert_eq!(add_chunk(0, b"abc"), Ok(None), "a batch can be restarted");
-        assert!(add_chunk(3, b"").is_err());
-        assert_eq!(add_chunk(3, b"de"), Ok(Some(Bytes::from_static(b"abcde"))));
-        assert!(add_chunk(3, b"de").is_err(), "no batch is in progress");
+fn progress_response(first_missing: Option<Offset>) -> TransferResponse {
+    match first_missing {
+        Some(offset) => TransferResponse::Needs(offset.0),
+        None => TransferResponse::Complete,
     }
 }

@@ -2,15 +2,20 @@
 //! with fault injection or by sockets.
 
 mod compacted;
+mod concurrency;
 mod harness;
+mod incoming;
 mod sockets;
 mod under_load;
 
-use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse};
+use super::protocol::{Announcement, Chunk, Import, TransferId, TransferRequest, TransferResponse};
 use harness::{ChunkFault, GROUP, Harness, SnapshotMode, peer_of, readable};
 use millrace_partition::Role;
 use millrace_replica::test_util::{add_learner, wait_until};
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// The number of a chunk that is sent only after the first batch has been imported.
+const CHUNK_AFTER_AN_IMPORT: usize = 14;
 
 /// Returns an injector that applies `fault` to `count` chunks, starting with chunk number `first`.
 fn from_chunk(
@@ -94,7 +99,7 @@ fn candidate_of_an_unclean_election_rejects_transfers() {
     wait_until("a rejected import", || {
         harness
             .net
-            .chunks()
+            .imports()
             .into_iter()
             .any(|(_, response)| format!("{response:?}").contains("unclean election"))
     });
@@ -120,14 +125,16 @@ fn interrupted_transfer_resumes_where_it_stopped() {
     let mut harness = Harness::new(&[0, 1, 2]);
     let (_, follower) = harness.make_follower_lag();
     let expected = harness.contents_of_leader();
-    harness.net.inject(from_chunk(10, 1, ChunkFault::Lost));
+    harness
+        .net
+        .inject(from_chunk(CHUNK_AFTER_AN_IMPORT, 1, ChunkFault::Lost));
     harness.restart(follower);
     harness.await_contents(follower, &expected);
-    let chunks = harness.net.chunks();
-    let transfer_id = chunks[0].0.transfer_id;
-    let arrived = chunks
+    let imports = harness.net.imports();
+    let transfer = imports[0].0.transfer;
+    let arrived = imports
         .iter()
-        .filter(|(chunk, _)| chunk.transfer_id == transfer_id)
+        .filter(|(import, _)| import.transfer == transfer)
         .filter_map(|(_, reply)| match reply {
             TransferResponse::Needs(offset) => Some(*offset),
             _ => None,
@@ -135,15 +142,14 @@ fn interrupted_transfer_resumes_where_it_stopped() {
         .max()
         .expect("a batch completed before the interruption");
     assert!(arrived > 0);
-    let first = chunks
+    let first = imports
         .iter()
-        .filter(|(chunk, _)| chunk.transfer_id != transfer_id)
-        .map(|(chunk, _)| chunk.base)
+        .filter(|(import, _)| import.transfer != transfer)
+        .map(|(import, _)| import.base)
         .min();
-    assert_eq!(
-        first,
-        Some(arrived),
-        "the next transfer resumes at that offset"
+    assert!(
+        first >= Some(arrived),
+        "imported records are not sent again"
     );
 }
 
@@ -152,16 +158,18 @@ fn transfer_resumes_after_a_follower_restart() {
     let mut harness = Harness::new(&[0, 1, 2]);
     let (_, follower) = harness.make_follower_lag();
     let expected = harness.contents_of_leader();
-    harness.net.inject(from_chunk(10, 1, ChunkFault::Held));
+    harness
+        .net
+        .inject(from_chunk(CHUNK_AFTER_AN_IMPORT, 1, ChunkFault::Held));
     harness.restart(follower);
     wait_until("a held chunk", || harness.net.held() == 1);
-    let arrived = harness.net.chunks().len();
+    let arrived = harness.net.imports().len();
     harness.stop(follower);
     harness.net.release();
     harness.restart(follower);
     harness.await_contents(follower, &expected);
-    let again = &harness.net.chunks()[arrived..];
-    let first = again.iter().map(|(chunk, _)| chunk.base).min();
+    let again = &harness.net.imports()[arrived..];
+    let first = again.iter().map(|(import, _)| import.base).min();
     assert!(first > Some(0), "durable records are not sent again");
 }
 
@@ -170,7 +178,9 @@ fn new_leader_completes_an_interrupted_transfer() {
     let mut harness = Harness::new(&[0, 1, 2]);
     let (_, follower) = harness.make_follower_lag();
     let expected = harness.contents_of_leader();
-    harness.net.inject(from_chunk(10, 1, ChunkFault::Held));
+    harness
+        .net
+        .inject(from_chunk(CHUNK_AFTER_AN_IMPORT, 1, ChunkFault::Held));
     harness.restart(follower);
     wait_until("a held chunk", || harness.net.held() == 1);
     let leader = harness.net.held_sender();
@@ -182,18 +192,18 @@ fn new_leader_completes_an_interrupted_transfer() {
         }
         harness.leader() != leader
     });
-    let transfer_id = harness.net.chunks()[0].0.transfer_id;
-    let before = harness.net.chunks().len();
+    let transfer = harness.net.chunks()[0].0.transfer;
     harness.net.release();
     harness.await_contents(follower, &expected);
-    let after = harness.net.chunks();
-    let from_old_leader = after[before..]
+    let from_old_leader = harness
+        .net
+        .imports()
         .iter()
-        .filter(|(chunk, _)| chunk.transfer_id == transfer_id)
+        .filter(|(import, _)| import.transfer == transfer)
         .count();
     assert!(
-        from_old_leader <= 1,
-        "the old leader sends at most the chunk that was in flight: {from_old_leader}"
+        from_old_leader <= 6,
+        "the old leader sends at most two batches after the held one: {from_old_leader}"
     );
 }
 
@@ -201,7 +211,9 @@ fn new_leader_completes_an_interrupted_transfer() {
 fn follower_adopts_a_log_start_that_advanced_during_the_transfer() {
     let mut harness = Harness::new(&[0, 1, 2]);
     let (_, follower) = harness.make_follower_lag();
-    harness.net.inject(from_chunk(10, 1, ChunkFault::Held));
+    harness
+        .net
+        .inject(from_chunk(CHUNK_AFTER_AN_IMPORT, 1, ChunkFault::Held));
     harness.restart(follower);
     wait_until("a held chunk", || harness.net.held() == 1);
     let leader = harness.net.held_sender();
@@ -297,9 +309,12 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         )
     });
     let leader = harness.leader();
-    let begin = Begin {
-        transfer_id: 7,
+    let transfer = TransferId {
         group: GROUP,
+        attempt: 7,
+    };
+    let begin = Announcement {
+        transfer,
         from: peer_of(leader),
         to: peer_of(follower),
         next_offset: 1_000,
@@ -309,6 +324,10 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
     };
     let request =
         |to, from, message: &TransferRequest| harness.call(to, from, message.encode(b"data"));
+    let begin_request = |announcement: &Announcement, reserved_bytes| TransferRequest::Begin {
+        announcement: announcement.clone(),
+        reserved_bytes,
+    };
     let is_rejected = |reply| matches!(reply, TransferResponse::Rejected(_));
     let other = 3 - leader - follower;
     for (to, from, begin) in [
@@ -316,7 +335,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         (
             follower,
             leader,
-            Begin {
+            Announcement {
                 to: 9,
                 ..begin.clone()
             },
@@ -324,7 +343,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         (
             follower,
             leader,
-            Begin {
+            Announcement {
                 log_start: -1,
                 ..begin.clone()
             },
@@ -332,7 +351,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         (
             follower,
             leader,
-            Begin {
+            Announcement {
                 next_offset: -1,
                 ..begin.clone()
             },
@@ -340,15 +359,18 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         (
             follower,
             leader,
-            Begin {
-                group: millrace_common::ports::RaftGroupId(5),
+            Announcement {
+                transfer: TransferId {
+                    group: millrace_common::ports::RaftGroupId(5),
+                    ..transfer
+                },
                 ..begin.clone()
             },
         ),
         (
             leader,
             follower,
-            Begin {
+            Announcement {
                 to: peer_of(leader),
                 from: peer_of(follower),
                 ..begin.clone()
@@ -356,101 +378,56 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         ),
     ] {
         assert!(
-            is_rejected(request(to, from, &TransferRequest::Begin(begin.clone()))),
+            is_rejected(request(to, from, &begin_request(&begin, 100))),
             "{begin:?}"
         );
     }
-    let chunk = Chunk {
-        transfer_id: 7,
-        group: GROUP,
-        base: 0,
-        next: 10,
-        batch_bytes: 100,
-        at: 0,
-    };
-    for (from, chunk) in [
-        (other, chunk.clone()),
-        (
-            leader,
-            Chunk {
-                transfer_id: 8,
-                ..chunk.clone()
-            },
-        ),
-        (
-            leader,
-            Chunk {
-                base: 1,
-                ..chunk.clone()
-            },
-        ),
-        (
-            leader,
-            Chunk {
-                next: 0,
-                ..chunk.clone()
-            },
-        ),
-        (
-            leader,
-            Chunk {
-                next: 1_001,
-                ..chunk.clone()
-            },
-        ),
-        (
-            leader,
-            Chunk {
-                at: 4,
-                ..chunk.clone()
-            },
-        ),
-        (
-            leader,
-            Chunk {
-                batch_bytes: 1 << 40,
-                ..chunk.clone()
-            },
-        ),
-        (
-            leader,
-            Chunk {
-                batch_bytes: 3,
-                ..chunk.clone()
-            },
-        ),
-        // The data is not a valid record batch.
-        (
-            leader,
-            Chunk {
-                batch_bytes: 4,
-                ..chunk.clone()
-            },
-        ),
-    ] {
-        let begun = request(follower, leader, &TransferRequest::Begin(begin.clone()));
-        assert_eq!(begun, TransferResponse::Needs(0));
-        assert!(
-            is_rejected(request(
-                follower,
-                from,
-                &TransferRequest::Chunk(chunk.clone())
-            )),
-            "{chunk:?}"
-        );
-    }
-    let begun = request(follower, leader, &TransferRequest::Begin(begin.clone()));
-    assert_eq!(begun, TransferResponse::Needs(0));
-    assert_eq!(
-        request(follower, leader, &TransferRequest::Chunk(chunk.clone())),
-        TransferResponse::More
-    );
-    let elsewhere = Chunk { at: 8, ..chunk };
     assert!(is_rejected(request(
         follower,
         leader,
-        &TransferRequest::Chunk(elsewhere)
+        &begin_request(&begin, 1 << 40)
     )));
+
+    // A chunk must belong to the current transfer.
+    let restart = || {
+        let response = request(follower, leader, &begin_request(&begin, 100));
+        assert!(matches!(response, TransferResponse::Admitted { .. }));
+    };
+    let send_chunk = |from, transfer| {
+        request(
+            follower,
+            from,
+            &TransferRequest::Chunk(Chunk { transfer, at: 0 }),
+        )
+    };
+    restart();
+    assert!(is_rejected(send_chunk(other, transfer)));
+    assert!(is_rejected(send_chunk(
+        leader,
+        TransferId {
+            attempt: 8,
+            ..transfer
+        }
+    )));
+
+    let import = |base, next, bytes| {
+        restart();
+        assert!(!is_rejected(send_chunk(leader, transfer)));
+        let import = Import {
+            transfer,
+            at: 0,
+            bytes,
+            base,
+            next,
+        };
+        request(follower, leader, &TransferRequest::Import(import))
+    };
+    assert_eq!(import(1, 10, 4), TransferResponse::Needs(0), "a gap");
+    assert_eq!(import(0, 0, 4), TransferResponse::Needs(0), "no offsets");
+    assert!(is_rejected(import(0, 1_001, 0)), "past the snapshot");
+    assert!(is_rejected(import(0, 10, 101)), "beyond the reservation");
+    assert!(is_rejected(import(0, 10, 3)), "ends inside a chunk");
+    assert!(is_rejected(import(0, 10, 4)), "not a record batch");
     assert!(
         readable(&harness.handle(follower)) <= 1,
         "no records were imported"

@@ -1,7 +1,7 @@
 //! Transfers from a leader that has purged tombstones which the follower never saw.
 
-use super::from_chunk;
 use super::harness::{BROKERS, ChunkFault, GROUP, Harness, peer_of};
+use super::{CHUNK_AFTER_AN_IMPORT, from_chunk};
 use millrace_metadata::BrokerId;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
@@ -106,7 +106,9 @@ fn long_absent_follower_drops_values_whose_tombstones_it_missed() {
                 harness.restart(broker);
             }
         }
-        harness.net.inject(from_chunk(6, 1, ChunkFault::Lost));
+        harness
+            .net
+            .inject(from_chunk(CHUNK_AFTER_AN_IMPORT, 1, ChunkFault::Lost));
         harness.restart(follower);
         assert_value_is_deleted(&harness, follower);
         harness.stop(follower);
@@ -122,7 +124,9 @@ fn long_absent_follower_drops_values_whose_tombstones_it_missed() {
 fn transfer_that_resumes_under_a_leader_with_purges_drops_deleted_values() {
     let mut harness = Harness::new(&BROKERS);
     let follower = miss_tombstone(&mut harness);
-    harness.net.inject(from_chunk(6, 1_000, ChunkFault::Held));
+    harness
+        .net
+        .inject(from_chunk(CHUNK_AFTER_AN_IMPORT, 1_000, ChunkFault::Held));
     harness.restart(follower);
     wait_until("a held chunk", || harness.net.held() >= 1);
     let first = harness.net.held_sender();

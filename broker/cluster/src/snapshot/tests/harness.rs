@@ -1,6 +1,7 @@
-//! A test harness with three engines, one partition and an in-process network.
+//! A test harness with three engines and an in-process network.
 
-use crate::snapshot::protocol::{Chunk, TransferRequest, TransferResponse};
+use crate::snapshot::limits::TransferLimits;
+use crate::snapshot::protocol::{Chunk, Import, TransferRequest, TransferResponse};
 use crate::snapshot::{
     ReplicationThrottles, ResponseFuture, SnapshotTransfer, SnapshotTransferStats,
     SnapshotTransport, TransferSettings,
@@ -18,7 +19,7 @@ use millrace_rpc::RpcError;
 use parking_lot::Mutex;
 use raft::eraftpb::Message;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -29,6 +30,11 @@ use tokio_util::task::TaskTracker;
 
 pub const BROKERS: [BrokerId; 3] = [0, 1, 2];
 pub const GROUP: RaftGroupId = RaftGroupId(1);
+/// A batch of a large transfer holds three entries of [`Harness::fill`], in four chunks.
+pub const LIMITS: TransferLimits = TransferLimits {
+    full_reservation_bytes: 208 << 10,
+    chunk_bytes: 16 << 10,
+};
 
 /// A fault injected into a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +70,9 @@ pub struct TestNetwork {
     mode: Mutex<SnapshotMode>,
     fault: Mutex<Box<dyn FnMut(&Chunk) -> ChunkFault + Send>>,
     chunks: Mutex<Vec<(Chunk, TransferResponse)>>,
+    imports: Mutex<Vec<(Import, TransferResponse)>>,
+    credited_bytes: AtomicUsize,
+    underestimates: AtomicBool,
     /// The senders of the held chunks.
     held: Mutex<Vec<BrokerId>>,
     released: Semaphore,
@@ -87,6 +96,20 @@ impl TestNetwork {
     /// Returns the chunks that received a response, in order.
     pub fn chunks(&self) -> Vec<(Chunk, TransferResponse)> {
         self.chunks.lock().clone()
+    }
+
+    /// Returns the imports that received a response, in order.
+    pub fn imports(&self) -> Vec<(Import, TransferResponse)> {
+        self.imports.lock().clone()
+    }
+
+    /// Answers probes so that every transfer starts with the smallest reservation.
+    pub fn underestimate(&self) {
+        self.underestimates.store(true, Ordering::Relaxed);
+    }
+
+    pub fn credited_bytes(&self) -> usize {
+        self.credited_bytes.load(Ordering::Relaxed)
     }
 
     pub fn held(&self) -> usize {
@@ -113,6 +136,12 @@ impl TestNetwork {
         mut request: Bytes,
     ) -> Result<Bytes, RpcError> {
         let (decoded, _) = TransferRequest::decode(request.clone()).expect("the request decodes");
+        if let TransferRequest::Probe(announcement) = &decoded
+            && self.underestimates.load(Ordering::Relaxed)
+        {
+            return Ok(TransferResponse::Needs(announcement.next_offset).encode());
+        }
+
         if let TransferRequest::Chunk(chunk) = &decoded {
             let fault = (self.fault.lock())(chunk);
             match fault {
@@ -131,9 +160,17 @@ impl TestNetwork {
         }
         let node = self.node(to).ok_or(RpcError::NotConnected)?;
         let response = node.snapshot_transfer.handle_request(from, request).await;
-        if let TransferRequest::Chunk(chunk) = decoded {
-            let reply = TransferResponse::decode(&response).expect("a reply");
-            self.chunks.lock().push((chunk, reply));
+        match (
+            decoded,
+            TransferResponse::decode(&response).expect("a reply"),
+        ) {
+            (TransferRequest::Chunk(chunk), reply) => self.chunks.lock().push((chunk, reply)),
+            (TransferRequest::Import(import), reply) => self.imports.lock().push((import, reply)),
+            (_, TransferResponse::Credit(bytes)) => {
+                self.credited_bytes
+                    .fetch_add(bytes as usize, Ordering::Relaxed);
+            }
+            _ => {}
         }
         Ok(response)
     }
@@ -309,6 +346,9 @@ impl Harness {
             mode: Mutex::new(SnapshotMode::Transfer),
             fault: Mutex::new(Box::new(|_| ChunkFault::None)),
             chunks: Mutex::default(),
+            imports: Mutex::default(),
+            credited_bytes: AtomicUsize::new(0),
+            underestimates: AtomicBool::new(false),
             held: Mutex::default(),
             released: Semaphore::new(0),
             unchecked_snapshots: AtomicUsize::new(0),
@@ -355,8 +395,7 @@ impl Harness {
         let settings = TransferSettings {
             bytes_per_second: self.bytes_per_second,
             max_backpressure: Duration::from_secs(600),
-            batch_bytes: 64 << 10,
-            chunk_bytes: 16 << 10,
+            limits: LIMITS,
         };
         let stop = CancellationToken::new();
         let _guard = self.runtime.enter();

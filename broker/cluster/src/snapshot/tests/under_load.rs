@@ -1,13 +1,12 @@
 //! Catching up while sealing overtakes every round.
 
 use super::harness::{BROKERS, ChunkFault, GROUP, Harness};
-use crate::snapshot::protocol::TransferResponse;
 use millrace_replica::test_util::{append, batch, is_leader, wait_until};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-/// Writes and seals a record whenever a transfer batch starts. Returns the number of these writes.
+/// Writes and seals a record whenever a transfer starts. Returns the number of these writes.
 fn produce_during_transfers(harness: &Harness, obeys_backpressure: bool) -> Arc<AtomicUsize> {
     let writes = Arc::new(AtomicUsize::new(0));
     let counter = writes.clone();
@@ -61,7 +60,7 @@ fn follower_catches_up_although_every_new_entry_is_sealed_at_once() {
 }
 
 #[test]
-fn follower_reports_the_delay_of_its_throttle() {
+fn leader_needs_credit_once_the_follower_throttles() {
     let mut harness = Harness::new(&BROKERS);
     let (_, follower) = harness.make_follower_lag();
     harness.net.inject(|_| ChunkFault::Held);
@@ -69,10 +68,5 @@ fn follower_reports_the_delay_of_its_throttle() {
     harness.throttle_received(follower, 1 << 20);
     harness.net.release();
     harness.await_contents(follower, &harness.contents_of_leader());
-    let mut responses = harness
-        .net
-        .chunks()
-        .into_iter()
-        .map(|(_, response)| response);
-    assert!(responses.any(|response| matches!(response, TransferResponse::Throttled { .. })));
+    assert!(harness.net.credited_bytes() > 800_000);
 }
