@@ -14,7 +14,7 @@ from .common.run import Run, log
 
 COMMANDS = (
     "standard compare groups replicated failover scale many_brokers move tiered write_once "
-    "transactions queues security sql connect mirror gateway report"
+    "volume catch_up aged_store transactions queues security sql connect mirror gateway report"
 ).split()
 
 

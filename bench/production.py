@@ -13,15 +13,16 @@ import time
 from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
+from harness.disk import can_limit_disks
 from harness.installed import go_program
 
 from .clients import programs
 from .common import machine
-from .common.disk_limit import DiskLimitError, can_limit_disk, limited_disk
 from .common.run import pids
 from .common.tls_cluster import TlsCluster
 from .common.topics import KAFKA_PROMPT_DELETION, SYNCED_KAFKA, Topics
 from .common.usage import Usage
+from .common.volumes import DiskLimitError, limited
 
 MIB = 1 << 20
 BROKERS, PARTITIONS, VALUE_BYTES = 3, 30, 1024
@@ -58,6 +59,7 @@ FILL_LOG = Load(LOG_BUDGET_BYTES // COMPRESSED_RECORD_BYTES)
 # Between measurements, all clusters together keep at most this many records, which take 13 GB.
 MAX_KEPT_RECORDS = 8_000_000
 CLIENT_TIMEOUT_S = 900
+SLOW_DISK_GIB = 24
 
 # The JVM compiles a method after a number of calls, so many small requests warm it up fastest.
 WARM_UP_LOADS = [Load(100_000), Load(30_000, rate=3000), Load(10_000, rate=1000, linger_ms=0)]
@@ -92,10 +94,12 @@ TIERED_SETTINGS = {
 class Benchmark:
     """The measurements on the cluster `name`. The other `clusters` are idle meanwhile."""
 
-    def __init__(self, run, name, clusters):
+    def __init__(self, run, name, clusters, disk):
         self._run = run
         self._name = name
         self._cluster = clusters[name]
+        self._disk = disk
+        self._directory = disk.directory if disk else self._cluster.directory
         self._pids = pids(self._cluster)
         self._all_pids = pids(*clusters.values())
         self._client = go_program(programs.BENCH / "production")
@@ -146,7 +150,7 @@ class Benchmark:
 
     def _send(self, load, is_measured=True):
         """Runs a new client, and returns the measures of `load`. A warm-up skips the waits."""
-        directory = self._cluster.directory
+        directory = self._directory
         records = math.ceil(load.records * self._run.options.scale)
         self._topic_records += load.records
         self._topics.restore_preferred_leaders(self._topic)
@@ -176,12 +180,13 @@ class Benchmark:
         if not load.disk_bytes_per_s:
             yield
             return
-        with limited_disk(self._cluster.directory, self._pids, load.disk_bytes_per_s):
+        # A broker that never syncs would otherwise leave the disk idle while its page cache fills.
+        with limited([self._disk], load.disk_bytes_per_s), machine.syncing(self._directory):
             yield
-            machine.wait_for_no_writes(self._cluster.directory)
+            machine.wait_for_no_writes(self._directory)
 
     def _usage(self):
-        return Usage.read(self._cluster.directory, self._pids, self._all_pids)
+        return Usage.read(self._directory, self._pids, self._all_pids)
 
     def _start_client(self, load):
         command = [self._client, "-brokers", ",".join(self._cluster.tls_addresses)]
@@ -217,30 +222,40 @@ def _measures(load, records, sent, while_sending, total):
     return {measure: round(value, 2) for measure, value in result.items()}
 
 
-def _start_cluster(run, name, cleanup):
+def _start_cluster(run, name, disk, cleanup):
     settings = KAFKA_SETTINGS if name == "kafka" else SEALING_SETTINGS
     if name == TIERED_MILLRACE:
         # The bucket is in memory, so that its writes do not count toward the device's.
         bucket = cleanup.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
         settings = TIERED_SETTINGS | {"millrace.remote.storage.url": f"file://{bucket}"}
 
+    disks = [disk] * BROKERS if disk else []
     # The usual node settings add a replica selector, which only costs Kafka time here.
-    return cleanup.enter_context(run.cluster(name, BROKERS, settings, lambda _: {}, TlsCluster))
+    cluster = run.cluster(name, BROKERS, settings, lambda _: {}, TlsCluster, disks=disks)
+    return cleanup.enter_context(cluster)
 
 
 def measure(run, systems, cases):
     """Runs those of `cases` that are in CASES. Synced Kafka uses the warm brokers of Kafka."""
-    cases = [case for case in CASES if case in cases]
-    if "peak-slow-disk" in cases and not can_limit_disk():
-        cases.remove("peak-slow-disk")
-        run.notes.append("The case `peak-slow-disk` was unavailable: it needs root and cgroup v2.")
-    if not cases:
-        return
+    if unlimited := [case for case in CASES if case in cases and case != "peak-slow-disk"]:
+        _measure_on_new_clusters(run, systems, unlimited)
 
+    if "peak-slow-disk" not in cases:
+        return
+    if can_limit_disks():
+        _measure_on_new_clusters(run, systems, ["peak-slow-disk"], has_own_disks=True)
+    else:
+        run.notes.append("The case `peak-slow-disk` was unavailable: it needs root and cgroups.")
+
+
+def _measure_on_new_clusters(run, systems, cases, has_own_disks=False):
     with ExitStack() as cleanup:
         names = [system for system in systems if system != SYNCED_KAFKA]
-        clusters = {name: _start_cluster(run, name, cleanup) for name in names}
-        benchmarks = {name: Benchmark(run, name, clusters) for name in names}
+        disks = dict.fromkeys(names)
+        if has_own_disks:
+            disks = {name: cleanup.enter_context(run.disk(SLOW_DISK_GIB)) for name in names}
+        clusters = {name: _start_cluster(run, name, disks[name], cleanup) for name in names}
+        benchmarks = {name: Benchmark(run, name, clusters, disks[name]) for name in names}
 
         run.round = 0
         for benchmark in benchmarks.values():
@@ -250,6 +265,9 @@ def measure(run, systems, cases):
             for system in run.rounds(systems, CASES[case].max_rounds):
                 benchmarks["kafka" if system == SYNCED_KAFKA else system].measure(case, system)
 
+        # The published memory figure is that of the other cases.
+        if has_own_disks:
+            return
         for name, cluster in clusters.items():
             peak_mib = max(machine.memory_mib(pid, "VmHWM") for pid in pids(cluster))
             run.record("memory-cluster", name, {"rss": peak_mib})

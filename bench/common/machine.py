@@ -4,9 +4,10 @@ import os
 import re
 import subprocess
 import tempfile
+import threading
 import time
 from collections import Counter
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness import wait_until
@@ -19,6 +20,8 @@ WINDOW_S = 0.5
 MAX_IDLE_CPU_S = 0.021
 MAX_IDLE_WRITTEN_BYTES = 1 << 20
 MAX_SYNC_S = 0.005
+
+SYNC_INTERVAL_S = 0.2
 
 
 def load_average():
@@ -119,6 +122,24 @@ def device_written_bytes(directory):
 
 def sync(directory):
     subprocess.run(["sync", "--file-system", directory], check=True)
+
+
+@contextmanager
+def syncing(directory):
+    """Syncs a directory's file system repeatedly during the block, and once more after it."""
+
+    def keep_syncing():
+        while not has_ended.wait(SYNC_INTERVAL_S):
+            sync(directory)
+
+    has_ended, thread = threading.Event(), threading.Thread(target=keep_syncing)
+    thread.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        thread.join()
+    sync(directory)
 
 
 def drop_page_cache(directory):

@@ -6,10 +6,11 @@ import shutil
 import sys
 import time
 from collections import defaultdict
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from statistics import median
 
 from harness import Cluster
+from harness.disk import Disk
 from harness.network import Namespaces
 from harness.systems import Kafka, Millrace
 
@@ -47,6 +48,7 @@ class Run:
         # Sentences that a reader of the results must see, for example about failed measurements.
         self.notes = []
         self._cluster_numbers = itertools.count(1)
+        self._disk_numbers = itertools.count(1)
 
     def rounds(self, items, max_rounds=math.inf):
         """Yields each item once in each round, in alternating order."""
@@ -64,8 +66,12 @@ class Run:
         kind=Cluster,
         controllers=0,
         serves_metrics=False,
+        disks=(),
     ):
-        """Starts a cluster. At the end of the block, it is killed and its data is deleted."""
+        """Starts a cluster. At the end of the block, it is killed and its data is deleted.
+
+        `disks` has a `Disk` for each broker, unless the data belongs in the work directory.
+        """
         if system_name == "kafka":
             heap = [f"-Xmx{self.options.kafka_heap}", f"-Xms{self.options.kafka_heap}"]
             system = Kafka(server_options=[*heap, *KAFKA_JVM_OPTIONS])
@@ -84,9 +90,16 @@ class Run:
             cluster = kind(system, directory, controllers=controllers, **arguments)
             for node in all_nodes(cluster):
                 cleanup.callback(shutil.rmtree, node.settings["log.dirs"], ignore_errors=True)
+            for node, disk in zip(cluster.nodes.values(), disks):
+                disk.attach(node)
             cleanup.enter_context(cluster)
             log(f"{system_name} listens on {cluster.bootstrap} and has the PIDs {pids(cluster)}")
             yield cluster
+
+    def disk(self, size_gib, file_system="ext4"):
+        """Returns a context manager for a new `Disk`, which has no limit yet."""
+        directory = self.directory / f"disk-{next(self._disk_numbers)}"
+        return closing(Disk(directory, size_gib << 30, file_system, is_measured=True))
 
     def record(self, case, system, measures):
         """Logs {measure: value}. Except in a warm-up, also adds it to the results."""

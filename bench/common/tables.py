@@ -40,3 +40,10 @@ def table(header, rows):
 
 def print_result(name, value):
     print(f"{name:48} {value}", flush=True)
+
+
+def print_results(case, results):
+    """Prints each of {name: number} on a line that begins with the case."""
+    for name, value in results.items():
+        text = f"{value:,}" if isinstance(value, int) else format_number(value)
+        print(f"{case}: {name:44} {text}", flush=True)

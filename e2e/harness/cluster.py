@@ -53,6 +53,8 @@ class Node:
         # Written at every start, so a test can change them before a restart.
         self.settings = system.node_settings(self.host, ports)
         self.environment = {}
+        # A command that precedes the broker's, and replaces itself with it.
+        self.launcher = []
         # An ssl.SSLContext, if the listener at `address` uses TLS.
         self.tls = None
         self.process = None
@@ -72,7 +74,8 @@ class Node:
     def start(self, wait=True):
         command = self.system.server_command(self._write_properties())
         self.checked_log.drop_torn_line()
-        self.process = self._spawn(self._network.command(self.id, command), self.log_path)
+        command = [*self.launcher, *self._network.command(self.id, command)]
+        self.process = self._spawn(command, self.log_path)
         if self.system.name == "millrace":
             self.checked_log.processes.append(self.process)
             logs.watch(self.checked_log)

@@ -3,8 +3,7 @@
 import shutil
 
 from harness import Cluster, logs
-
-from .disk import Disk
+from harness.disk import Disk
 
 REPLICATION_FACTOR = 3
 SETTINGS = {
@@ -34,13 +33,15 @@ TIERED_SETTINGS = {
 class ChaosCluster(Cluster):
     """A cluster in which each node has its own rack and its own `Disk`.
 
-    `store` is the `S3Server` for tiered storage, if there is one.
+    `store` is the `S3Server` for tiered storage, if there is one. `disk_options` are further
+    arguments of `Disk`.
     """
 
-    def __init__(self, system, directory, settings, store=None, **options):
+    def __init__(self, system, directory, settings, store=None, disk_options=None, **options):
         tiered = TIERED_SETTINGS | store.broker_settings if store else {}
         super().__init__(system, directory, settings=SETTINGS | tiered | settings, **options)
         self.disks, self.store = {}, store
+        self._disk_options = disk_options or {}
         for node in self.nodes.values():
             node.environment |= store.environment if store else {}
             node.settings["broker.rack"] = f"rack-{node.id}"
@@ -48,7 +49,7 @@ class ChaosCluster(Cluster):
 
     def start(self):
         for node in self.nodes.values():
-            self.disks[node.id] = Disk(node.directory / "disk")
+            self.disks[node.id] = Disk(node.directory / "disk", **self._disk_options)
         super().start()
 
     def wipe(self, node):

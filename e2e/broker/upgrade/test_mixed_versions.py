@@ -3,11 +3,11 @@
 from contextlib import closing
 
 import pytest
-from broker.chaos.disk import Disk
 from confluent_kafka import Producer
 from harness import wait_until
 from harness.clients import create_topic
 from harness.cluster import write_peer_secret
+from harness.disk import Disk
 from harness.faults import BROKER_DOWN
 from harness.metrics import metric
 from harness.wait import assert_stays

@@ -9,8 +9,6 @@ from socketserver import BaseRequestHandler, ThreadingTCPServer
 
 from harness import Cluster
 
-ONE_WAY_DELAY_S = 0.05
-
 
 class Region(Cluster):
     """Local clients use `bootstrap`, and those in the other region use `remote_bootstrap`.
@@ -18,6 +16,8 @@ class Region(Cluster):
     Each broker has a second listener, which advertises a proxy. Unlike netem, the proxy needs
     neither root nor a kernel module.
     """
+
+    one_way_delay_s = 0.05
 
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
@@ -32,15 +32,20 @@ class Region(Cluster):
         self.link_is_up.set()
         self._proxies.close()
 
-    def _add_remote_listener(self, node):
-        proxy = self._proxies.enter_context(Proxy((node.host, 0), DelayedConnection))
-        proxy.broker_address = node.host, self.ports.take()
+    def _start_proxy(self, host, port):
+        """Returns an address at which the port is reachable over the link."""
+        proxy = self._proxies.enter_context(Proxy((host, 0), DelayedConnection))
+        proxy.broker_address = host, port
         proxy.link_is_up = self.link_is_up
+        proxy.delay_s = self.one_way_delay_s
         threading.Thread(target=proxy.serve_forever, args=[0.05]).start()
         self._proxies.callback(proxy.shutdown)
+        return "%s:%d" % proxy.server_address
 
-        address = "%s:%d" % proxy.server_address
-        node.settings["listeners"] += ",REMOTE://%s:%d" % proxy.broker_address
+    def _add_remote_listener(self, node):
+        port = self.ports.take()
+        address = self._start_proxy(node.host, port)
+        node.settings["listeners"] += f",REMOTE://{node.host}:{port}"
         node.settings["advertised.listeners"] += f",REMOTE://{address}"
         node.settings["listener.security.protocol.map"] += ",REMOTE:PLAINTEXT"
         return address
@@ -61,7 +66,7 @@ class DelayedConnection(BaseRequestHandler):
     def _forward(self, sender, receiver):
         """Delays each chunk from its arrival, so that the delay does not limit the throughput."""
         in_flight = SimpleQueue()
-        _start_thread(_receive, sender, in_flight)
+        _start_thread(_receive, sender, in_flight, self.server.delay_s)
 
         with suppress(OSError):
             receiver.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -72,10 +77,10 @@ class DelayedConnection(BaseRequestHandler):
             receiver.shutdown(socket.SHUT_RDWR)
 
 
-def _receive(sender, in_flight):
+def _receive(sender, in_flight, delay_s):
     with suppress(OSError):
         while chunk := sender.recv(1 << 16):
-            in_flight.put((time.monotonic() + ONE_WAY_DELAY_S, chunk))
+            in_flight.put((time.monotonic() + delay_s, chunk))
     in_flight.put(None)
 
 
