@@ -115,7 +115,6 @@ const LESS_OR_EQUAL: &[(&str, &str)] = &[
         "log.cleaner.max.compaction.lag.ms",
     ),
     ("millrace.log.budget.bytes", "millrace.log.limit.bytes"),
-    ("millrace.pack.threshold.bytes", "millrace.sealed.run.bytes"),
 ];
 
 /// Pairs in which the first setting must be less than the second. With a heartbeat interval as long

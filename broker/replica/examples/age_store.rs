@@ -1,4 +1,4 @@
-//! Gives the empty partitions of a stopped broker a long history, for the benchmark `aged-store`.
+//! Gives the empty partitions of a stopped broker a long history, for the benchmark `aged_store`.
 //!
 //! ```text
 //! age_store LOG_DIRECTORY TOTAL_BYTES

@@ -8,8 +8,8 @@
 //!               +-> log directory: reads
 //! ```
 //!
-//! Each log directory has its own raft workers, log thread, sealing thread and maintenance thread
-//! (retention, log compaction and erasure).
+//! Each log directory has its own raft workers and log thread, and threads for sealing, for
+//! imports from other replicas, for maintenance (retention and erasure) and for log compaction.
 //!
 //! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
 //! working.

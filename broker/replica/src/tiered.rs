@@ -65,7 +65,7 @@ impl PartitionHandle {
         Ok((records, aborted))
     }
 
-    /// Estimates the size of the local records in `offsets`. May block on the directory's locks.
+    /// Estimates the size of the local records in `offsets`. Blocks on disk I/O.
     pub fn estimate_bytes(&self, offsets: Range<Offset>) -> Result<u64, ReadError> {
         if offsets.is_empty() {
             return Ok(0);

@@ -6,7 +6,7 @@
 //! RocksDB's `SstFileManager`.)
 //!
 //! **Invariant:** a file is truncated only when the trash holds its last link. RocksDB keeps its
-//! own link while the manifest or an iterator needs the file. An extent reader holds a shared lock
+//! own link while its manifest needs the file. A reader of records holds a shared lock
 //! instead, and a locked file stays in the trash until the reader ends or its lease is revoked.
 
 use super::leases::FileLeases;

@@ -23,9 +23,7 @@ use tempfile::TempDir;
 
 const BROKERS: usize = 3;
 
-/// The size of each record. Sealed runs smaller than `PACKED_BELOW_BYTES` share files.
 const RECORD_BYTES: usize = 1_000;
-const PACKED_BELOW_BYTES: usize = 16 << 10;
 
 /// Maximum time to wait for a condition before the test fails.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -76,7 +74,6 @@ impl Harness {
                 "millrace.metrics.listener=".to_owned(),
                 "millrace.control.listener=".to_owned(),
                 "millrace.min.free.bytes=0".to_owned(),
-                format!("millrace.pack.threshold.bytes={PACKED_BELOW_BYTES}"),
                 format!("log.dirs={}", data.display()),
             ];
             let sources = ConfigSources {
@@ -243,7 +240,7 @@ fn has_exactly(handle: &PartitionHandle, topic: &str, records: usize) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_replica_is_abandoned_and_rebuilt() {
     let mut harness = Harness::start().await;
-    // Large sealed runs get their own files, and small ones share files.
+    // A large append to a run uses direct I/O, and a small one the page cache.
     for (topic, records) in [("large", 100), ("small", 10), ("beside", 10)] {
         harness.create_sealed_topic(topic, records).await;
     }

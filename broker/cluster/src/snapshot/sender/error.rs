@@ -28,6 +28,8 @@ pub(super) enum TransferError {
     LogStartAdvanced(Offset),
     #[error("cannot read the records: {0}")]
     Storage(#[from] storage::Error),
+    #[error("cannot estimate the size of the records: {0}")]
+    Estimate(#[from] millrace_replica::ReadError),
     #[error("timed out reading the records")]
     ReadTimeout,
 }

@@ -154,7 +154,7 @@ impl<'a> Pipeline<'a> {
                 return Ok(TransferOutcome::Complete(self.client.broker));
             };
             if !is_large {
-                let estimated = limits.reservation_for(source.estimate_bytes(first_missing)?);
+                let estimated = limits.reservation_for(source.estimate_bytes(first_missing).await?);
                 return Ok(TransferOutcome::NeedsReservation(
                     estimated.max(limits.grow(reserved_bytes)),
                 ));
@@ -236,7 +236,7 @@ impl<'a> Pipeline<'a> {
             self.source.handle()?;
             let mut wanted = batch.data.len() as u64;
             if limits.is_large(self.admission.reserved_bytes) {
-                wanted += self.source.estimate_bytes(batch.next)?;
+                wanted += self.source.estimate_bytes(batch.next).await?;
             }
             let credit = self.client.credit(wanted);
             self.credit_bytes = Some(self.wait(WaitCause::Throttle, credit).await??);
@@ -310,12 +310,12 @@ impl<'a> Pipeline<'a> {
             WaitCause::BacklogLimit => {}
         }
         if let Some(response) = imported {
-            self.on_imported(response)?;
+            self.on_imported(response).await?;
         }
         Ok(output)
     }
 
-    fn on_imported(&mut self, response: ImportResponse) -> Result<(), TransferError> {
+    async fn on_imported(&mut self, response: ImportResponse) -> Result<(), TransferError> {
         // The follower may skip ahead, but a batch that it cannot use ends the transfer.
         let end = self.source.header.next_offset;
         match response.first_missing {
@@ -331,8 +331,11 @@ impl<'a> Pipeline<'a> {
         self.first_missing = response.first_missing;
         self.imported_bytes += response.bytes;
 
+        let high_watermark = self.source.handle()?.positions().high_watermark;
+        let remaining = response.first_missing.unwrap_or(end)..high_watermark;
+        let remaining_bytes = self.source.estimate_range(remaining).await?;
+
         let inner = self.source.inner;
-        let handle = self.source.handle()?;
         let measurement = &mut self.measurement;
         let transfers = inner
             .queue
@@ -347,11 +350,7 @@ impl<'a> Pipeline<'a> {
             bytes: response.bytes,
             busy: std::mem::take(&mut measurement.busy),
             throttled: std::mem::take(&mut measurement.throttled),
-            remaining_bytes: handle.bytes_between(
-                response.first_missing.unwrap_or(end),
-                handle.positions().high_watermark,
-                u64::MAX,
-            ),
+            remaining_bytes,
             round_time: measurement.started_at.elapsed(),
             is_contended: !is_large && transfers > MAX_LARGE_OUTGOING_TRANSFERS,
         })

@@ -16,6 +16,7 @@ use millrace_replica::PartitionHandle;
 use millrace_storage as storage;
 use millrace_storage::purge::PurgeMark;
 use raft::eraftpb::Message;
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -101,13 +102,18 @@ impl<'a> SourceReplica<'a> {
     }
 
     /// Estimates the record bytes between `from` and the end of the snapshot.
-    pub fn estimate_bytes(&self, from: Offset) -> Result<u64, TransferError> {
-        if from >= self.header.next_offset {
+    pub async fn estimate_bytes(&self, from: Offset) -> Result<u64, TransferError> {
+        self.estimate_range(from..self.header.next_offset).await
+    }
+
+    pub async fn estimate_range(&self, offsets: Range<Offset>) -> Result<u64, TransferError> {
+        if offsets.is_empty() {
             return Ok(0);
         }
-        Ok(self
-            .handle()?
-            .bytes_between(from, self.header.next_offset, u64::MAX))
+
+        let handle = self.handle()?;
+        let estimate = blocking(READ_TIMEOUT, move || handle.estimate_bytes(offsets)).await;
+        Ok(estimate.ok_or(TransferError::ReadTimeout)??)
     }
 
     /// Reads the transfer batch that starts at `from`, and postpones purges beyond `held_from`.

@@ -54,6 +54,7 @@ pub(super) async fn run(
         Ok(TransferResponse::Busy) => Ok(TransferOutcome::FollowerBusy),
         Ok(TransferResponse::Needs(offset)) if is_probe => source
             .estimate_bytes(Offset(offset))
+            .await
             .map(|bytes| inner.settings.limits.reservation_for(bytes))
             .map(TransferOutcome::NeedsReservation),
         Ok(TransferResponse::Admitted {
@@ -98,7 +99,7 @@ async fn prepare(
     }
     source.skip_uploaded_records(from).await?;
 
-    let bytes = source.estimate_bytes(from)?;
+    let bytes = source.estimate_bytes(from).await?;
     if bytes >= LARGE_TRANSFER_BYTES {
         tracing::info!(
             group = %source.group,
