@@ -220,8 +220,8 @@ def write_moves(cluster, topic):
 
 def write_runs(cluster):
     """Fills the shared log until the earlier entries have left their raft logs."""
-    # A compacted topic is never indexed, and this one is too large to share a file.
-    create_topic(cluster, "large", config=COMPACTED)
+    # A compacted topic is never indexed, and this one is large enough to have closed runs.
+    create_topic(cluster, "large", config=COMPACTED | {"segment.bytes": 1 << 20})
     produce(cluster, "large", [(key, LARGE_VALUE) for key in "abc"])
     yield records_query("large")
 
@@ -291,7 +291,7 @@ def archive(directory, path):
 
 
 def main(output, scratch):
-    assert not output.exists(), f"{output} exists, and the data of a release must never change"
+    assert not output.exists(), f"{output} exists, and may be deleted only before its release"
     socket.sethostname("localhost")
 
     settings = FAST_TASKS | FAST_TASK_ASSIGNMENT | {"log.cleaner.backoff.ms": 100}
