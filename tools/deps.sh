@@ -234,6 +234,10 @@ wrk)
 zstd)
     command -v zstd >/dev/null || ensure_packages zstd zstd
     ;;
+mkfs)
+    { command -v mkfs.ext4 && command -v mkfs.xfs; } >/dev/null ||
+        ensure_packages "mkfs for ext4 and XFS" e2fsprogs xfsprogs
+    ;;
 dpkg)
     command -v dpkg-shlibdeps >/dev/null || ensure_packages "Debian's packaging tools" dpkg-dev
     ;;
@@ -252,5 +256,5 @@ shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, zstd, dpkg, arm64, nspawn, shells or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, zstd, mkfs, dpkg, arm64, nspawn, shells or shell-lints" ;;
 esac

@@ -7,13 +7,13 @@ the group that dirtied the pages, so the disk gets a group of its own, in which 
 
 import fcntl
 import os
-import shutil
 import struct
 import subprocess
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from .installed import ensure_installed
 from .tools import run
 
 # Enough for one test, including preallocated files. The image is sparse, so unused space is free.
@@ -62,7 +62,7 @@ class Disk:
         self._cgroup = None
 
         mkfs = f"mkfs.{file_system}"
-        assert shutil.which(mkfs), f"{mkfs} is missing: install e2fsprogs and xfsprogs"
+        ensure_installed("mkfs")
         self._image = directory.with_suffix(".img").resolve()
         directory.mkdir()
         with self._image.open("xb") as image:

@@ -298,6 +298,7 @@ fn import_unlocked(host: &LogDirHost, imports: Vec<QueuedImport>) -> Vec<QueuedI
     locked_out.chain(repeated).collect()
 }
 
+/// Takes `imports` up to the first one that prunes, and stores them with one commit.
 fn import_together(
     host: &LogDirHost,
     imports: impl Iterator<Item = (Arc<GroupStorage>, QueuedImport)>,
@@ -307,6 +308,8 @@ fn import_together(
     for (group, queued) in imports {
         match start_offset(host, &queued) {
             Ok(Some(from)) => {
+                let sealed_end = host.log_dir.groups.sealed_end_offset(queued.group);
+                let is_pruning = sealed_end.is_ok_and(|end| from < end);
                 let QueuedImport {
                     source,
                     import,
@@ -320,6 +323,11 @@ fn import_together(
                     import,
                 });
                 replies.push(reply);
+
+                // Pruning is slow, and sealing may be waiting for the partitions that are locked.
+                if is_pruning {
+                    break;
+                }
             }
             result => _ = queued.reply.send(result.map(drop)),
         }

@@ -22,7 +22,11 @@ const MAX_EXPIRY_SLACK_MS: i64 = 60_000;
 /// A run covers at most the retention time divided by this.
 const RETENTION_SPAN_DIVISOR: i64 = 8;
 
-pub(crate) fn run_limits(config: &TopicConfig) -> RunLimits {
+/// The largest run of a partition whose log start offset comes from DeleteRecords. Every erasure
+/// pass after such a request rewrites a run.
+const MAX_TRIMMED_RUN_BYTES: u64 = 128 << 20;
+
+pub(crate) fn run_limits(config: &TopicConfig, positions: Positions) -> RunLimits {
     let local_retention_ms = config
         .tiering
         .and_then(|tiering| tiering.local_retention_ms);
@@ -32,8 +36,13 @@ pub(crate) fn run_limits(config: &TopicConfig) -> RunLimits {
         .map(|retention_ms| retention_ms / RETENTION_SPAN_DIVISOR)
         .fold(config.segment_ms, i64::min);
 
+    let mut max_bytes = config.segment_bytes;
+    if positions.deleted_to > Offset(0) && positions.deleted_to == positions.local_start {
+        max_bytes = max_bytes.min(MAX_TRIMMED_RUN_BYTES);
+    }
+
     RunLimits {
-        max_bytes: config.segment_bytes,
+        max_bytes,
         max_span_ms: Some(max_span_ms),
         is_compacted: config.cleanup_policy.is_compact(),
     }

@@ -128,7 +128,13 @@ pub fn compact(
         throttle(batches.len() as u64)?;
         split_entry(base, &batches)
     };
-    let dirty = RunEntries::new(log_dir, group, &round, from)
+    let unexpired_entries = |run| {
+        RunEntries::new(log_dir, group, std::slice::from_ref(run), from)
+            .filter(move |entry| entry.is_ok() || !has_expired(log_dir, group, run))
+    };
+    let dirty = round
+        .iter()
+        .flat_map(unexpired_entries)
         .flat_map(|entry| match read_batches(entry) {
             Ok(batches) => batches.into_iter().map(Ok).collect(),
             Err(error) => vec![Err(error)],
@@ -162,11 +168,10 @@ pub fn compact(
         is_map_full: map.is_full(),
         delete_horizon_ms: i64::MAX,
     };
-    let mut steps = split_into_steps(&round, params.step_bytes)
-        .into_iter()
-        .peekable();
-    while let Some(step) = steps.next() {
-        let is_last = steps.peek().is_none();
+    let mut remaining = &round[..];
+    while let Some(oldest) = remaining.first() {
+        let (step, later) = split_off_step(remaining, params.step_bytes);
+        let is_last = later.is_empty();
         let purge_limit = purge::limit(log_dir, group, params.now_ms)?;
         cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
 
@@ -175,8 +180,14 @@ pub fn compact(
         plan.is_forced = is_last && report.cleaned_to != cleaned_to;
         let cleaned_to = is_last.then_some(report.cleaned_to);
         let new_bytes = match clean_runs(log_dir, plan, cleaned_to, &mut cleaner, &mut throttle) {
-            // Skipping runs that have changed would keep values whose tombstones a later step
-            // removes.
+            // Retention has overtaken the round. The map is still valid for the remaining runs.
+            Err(Error::Storage(_)) if has_expired(log_dir, group, oldest) => {
+                remaining = &remaining[1..];
+                cleaner = Cleaner::new(&map, policy, &aborted, producers);
+                continue;
+            }
+            // Skipping runs that have changed in another way would keep values whose tombstones a
+            // later step removes.
             Err(error) if error.is_interruption() => break,
             result => result?,
         };
@@ -185,6 +196,7 @@ pub fn compact(
         report.bytes_before += old_bytes;
         report.bytes_after += new_bytes.unwrap_or(old_bytes);
         report.is_complete = is_last;
+        remaining = later;
         if !is_last && throttle(0).is_err() {
             break;
         }
@@ -224,20 +236,23 @@ fn clean_runs(
     Ok(new_bytes)
 }
 
-/// Splits `runs` into groups of adjacent runs that are rewritten together.
-fn split_into_steps(mut runs: &[SealedRun], step_bytes: u64) -> Vec<&[SealedRun]> {
-    let mut steps = Vec::new();
-    while !runs.is_empty() {
-        let mut bytes = 0;
-        let fits = |run: &&SealedRun| {
-            bytes += run.bytes;
-            bytes <= step_bytes
-        };
-        let (step, rest) = runs.split_at(runs.iter().take_while(fits).count().max(1));
-        steps.push(step);
-        runs = rest;
-    }
-    steps
+/// Returns the first runs, which are rewritten together, and the rest.
+fn split_off_step(runs: &[SealedRun], step_bytes: u64) -> (&[SealedRun], &[SealedRun]) {
+    let mut bytes = 0;
+    let fits = |run: &&SealedRun| {
+        bytes += run.bytes;
+        bytes <= step_bytes
+    };
+    runs.split_at(runs.iter().take_while(fits).count().max(1))
+}
+
+/// Returns whether a run, and with it every older one, has been dropped.
+fn has_expired(log_dir: &LogDir, group: RaftGroupId, run: &SealedRun) -> bool {
+    let stored = log_dir.groups.sealed_runs(group);
+    stored.is_ok_and(|(runs, _)| {
+        runs.first()
+            .is_some_and(|oldest| oldest.base_offset >= run.next_offset)
+    })
 }
 
 /// Returns the batches of the entry at offset `base`.

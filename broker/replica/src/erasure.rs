@@ -1,7 +1,8 @@
-//! Runs a log directory's [`Eraser`] on its maintenance thread, with the real clock, the running
-//! replicas and RocksDB.
+//! Runs a log directory's [`Eraser`] with the real clock, the running replicas and RocksDB. It has
+//! its own thread, because rewriting a large run takes a minute.
 
 use super::log_dir_host::LogDirHost;
+use super::maintenance::POLL_INTERVAL;
 use super::sealing::Sealer;
 use super::throttle::IoThrottle;
 use millrace_common::ids::Offset;
@@ -13,7 +14,8 @@ use millrace_storage::erase::{Eraser, ErasureHost};
 use millrace_storage::seal::{Checkpoint, SealScope};
 use std::cell::RefCell;
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
 
 /// The eraser checks for removals this many times per erase delay, and at least once a second.
 const CHECKS_PER_DELAY: u32 = 60;
@@ -22,43 +24,24 @@ const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The rate at which the rewrite of a run reads and writes, until the pass is late.
 const REWRITE_BYTES_PER_SECOND: u64 = 32 << 20;
 
-pub(super) struct ErasureTask {
-    eraser: Eraser,
-    interval: Duration,
-    next_step: Instant,
-}
+/// Runs until the sender of `stop` is dropped.
+pub(super) fn run(host: &LogDirHost, delay: Duration, stop: &Receiver<()>, urgent: &AtomicBool) {
+    let _span = tracing::error_span!("directory", path = host.path).entered();
+    let interval = (delay / CHECKS_PER_DELAY).clamp(POLL_INTERVAL, MAX_CHECK_INTERVAL);
+    let mut eraser = Eraser::new(&host.log_dir, delay, now_ms());
 
-impl ErasureTask {
-    pub fn new(host: &LogDirHost, delay: Duration) -> ErasureTask {
-        let interval = (delay / CHECKS_PER_DELAY).min(MAX_CHECK_INTERVAL);
-        ErasureTask {
-            eraser: Eraser::new(&host.log_dir, delay, now_ms()),
-            interval,
-            next_step: Instant::now() + interval,
-        }
-    }
-
-    /// Runs a step if one is due. Returns true if the next step is due at once.
-    pub fn poll(&mut self, host: &LogDirHost, urgent: &AtomicBool) -> bool {
-        if Instant::now() < self.next_step {
-            return false;
-        }
-        let _span = tracing::error_span!("directory", path = host.path).entered();
-        let throttle = RefCell::new(IoThrottle::at_rate(
-            &host.log_dir,
-            urgent,
-            REWRITE_BYTES_PER_SECOND,
-        ));
-        let context = MaintenanceContext {
+    let mut pause = interval;
+    while stop.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        let throttle = IoThrottle::at_rate(&host.log_dir, urgent, REWRITE_BYTES_PER_SECOND);
+        let context = ErasureContext {
             host,
             urgent,
-            throttle,
+            throttle: RefCell::new(throttle),
         };
-        let has_more = self.eraser.step(&host.log_dir, &context, now_ms());
-        if !has_more {
-            self.next_step = Instant::now() + self.interval;
-        }
-        has_more
+
+        let has_more =
+            !host.log_thread.has_failed() && eraser.step(&host.log_dir, &context, now_ms());
+        pause = if has_more { Duration::ZERO } else { interval };
     }
 }
 
@@ -83,13 +66,13 @@ impl LogDirHost {
     }
 }
 
-struct MaintenanceContext<'a> {
+struct ErasureContext<'a> {
     host: &'a LogDirHost,
     urgent: &'a AtomicBool,
     throttle: RefCell<IoThrottle<'a>>,
 }
 
-impl ErasureHost for MaintenanceContext<'_> {
+impl ErasureHost for ErasureContext<'_> {
     fn is_running(&self, id: RaftGroupId) -> bool {
         id != metadata::GROUP && !self.host.is_stopped(id)
     }

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Each log directory has its own raft workers and log thread, and threads for sealing, for
-//! imports from other replicas, for maintenance (retention and erasure) and for log compaction.
+//! imports from other replicas, for retention, for erasure and for log compaction.
 //!
 //! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
 //! working.

@@ -1,5 +1,5 @@
-//! The maintenance thread of a log directory. It runs retention and erasure, and expires idle
-//! producers. [Sealing](super::sealing), [imports](super::catch_up) and the
+//! The maintenance thread of a log directory. It runs retention and expires idle producers.
+//! [Sealing](super::sealing), [imports](super::catch_up), [erasure](super::erasure) and the
 //! [cleaner](super::cleaner) have their own threads, so that none of them waits for another.
 //!
 //! It makes no decision that replicas must agree on. A new log start is proposed through raft, and
@@ -7,7 +7,7 @@
 
 use super::catch_up::run_imports;
 use super::cleaner::{self, CleanerControl};
-use super::erasure::ErasureTask;
+use super::erasure;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::LogDirHost;
 use super::sealing::{self, Sealer};
@@ -111,15 +111,15 @@ pub(super) enum MaintenanceRequest {
     Stop,
 }
 
-/// Owns the maintenance thread, and the threads for sealing, imports and the cleaner.
+/// Owns the maintenance thread, and the threads for sealing, imports, erasure and the cleaner.
 pub(super) struct MaintenanceThread {
     host: Arc<LogDirHost>,
     cleaner: Arc<CleanerControl>,
     requests: Sender<MaintenanceRequest>,
     /// Set while a caller is waiting. It disables throttling of the current work.
     urgent: Arc<AtomicBool>,
-    /// Dropping this stops the sealing thread.
-    keep_sealing: Option<Sender<()>>,
+    /// Dropping these stops the threads for sealing and erasure.
+    keep_running: Vec<Sender<()>>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -130,6 +130,7 @@ impl MaintenanceThread {
     ) -> std::io::Result<MaintenanceThread> {
         let (requests, receiver) = channel();
         let (keep_sealing, stop_sealing) = channel();
+        let (keep_erasing, stop_erasing) = channel();
         let (compactions, compaction_requests) = channel();
         let mut spawned = MaintenanceThread {
             host,
@@ -139,7 +140,7 @@ impl MaintenanceThread {
                 options: Mutex::new(options.clone()),
                 is_stopping: AtomicBool::new(false),
             }),
-            keep_sealing: Some(keep_sealing),
+            keep_running: vec![keep_sealing, keep_erasing],
             threads: Vec::new(),
         };
 
@@ -158,6 +159,11 @@ impl MaintenanceThread {
         let urgent = spawned.urgent.clone();
         spawned.start("seal", move |host| {
             sealing::run(host, erase_delay, &stop_sealing, &urgent)
+        })?;
+
+        let urgent = spawned.urgent.clone();
+        spawned.start("erase", move |host| {
+            erasure::run(host, erase_delay, &stop_erasing, &urgent)
         })?;
         spawned.start("import", run_imports)?;
         Ok(spawned)
@@ -196,7 +202,7 @@ impl Drop for MaintenanceThread {
     fn drop(&mut self) {
         self.urgent.store(true, Ordering::Relaxed);
         let _ = self.requests.send(MaintenanceRequest::Stop);
-        self.keep_sealing = None;
+        self.keep_running.clear();
         self.cleaner.is_stopping.store(true, Ordering::Relaxed);
         self.host.imports.close();
 
@@ -222,12 +228,10 @@ fn run(
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
     // The log's growth steps at the last retention round, once the initial delay has passed.
     let mut retention_growth = None;
-    let mut wait = POLL_INTERVAL;
-    let mut erasure = ErasureTask::new(host, options.erase_delay);
 
     loop {
         // Sealing logs its errors, and the sealing thread retries it.
-        match requests.recv_timeout(std::mem::replace(&mut wait, POLL_INTERVAL)) {
+        match requests.recv_timeout(POLL_INTERVAL) {
             Ok(MaintenanceRequest::Stop) | Err(RecvTimeoutError::Disconnected) => return,
             Ok(MaintenanceRequest::SealAll(done)) => {
                 let _ = Sealer::lock(host, urgent).seal_all();
@@ -281,10 +285,6 @@ fn run(
             enforce_retention(host, &partitions);
         }
 
-        if erasure.poll(host, urgent) {
-            wait = Duration::ZERO;
-        }
-
         if due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
             let ids = host.log_dir.groups.ids();
@@ -322,6 +322,11 @@ pub(super) fn due(last: &mut Instant, interval: Duration) -> bool {
 pub(super) fn run_retention(host: &LogDirHost) {
     let mut partitions = host.partitions();
     enforce_retention(host, &partitions);
+
+    // The limits depend on what has moved the log start offset.
+    for shared in &partitions {
+        host.update_run_limits(shared);
+    }
 
     // Closing a run needs space, and frees none.
     if !host.log_dir.space.has_free_space() {

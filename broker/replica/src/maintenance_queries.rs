@@ -86,8 +86,13 @@ impl LogDirHost {
         if is_compacted(shared) {
             self.compacted.lock().insert(shared.group);
         }
+        self.update_run_limits(shared);
+    }
+
+    pub(super) fn update_run_limits(&self, shared: &SharedPartition) {
         if let Ok(group) = self.log_dir.groups.get(shared.group) {
-            group.set_limits(cleanup_plan::run_limits(&shared.config.read()));
+            let positions = shared.view.positions();
+            group.set_limits(cleanup_plan::run_limits(&shared.config.read(), positions));
         }
     }
 

@@ -129,6 +129,28 @@ fn log_start_covered_by_an_in_flight_entry_returns_its_result() {
 }
 
 #[test]
+fn delete_records_is_recorded_even_if_the_records_have_expired() {
+    let mut replica = Replica::leader();
+    replica.submit(append(plain(5))).unwrap();
+    replica.apply_all();
+    replica.submit(delete_to(4)).unwrap();
+    replica.apply_all();
+    assert_eq!(replica.partition.view().positions().deleted_to, Offset(0));
+
+    let offset = Some(Offset(3));
+    replica
+        .submit(Command::DeleteRecords(SetLogStart { offset }))
+        .unwrap();
+    replica.apply_all();
+
+    let positions = replica.partition.view().positions();
+    assert_eq!(
+        (positions.deleted_to, positions.log_start),
+        (Offset(3), Offset(4))
+    );
+}
+
+#[test]
 fn queued_small_appends_share_an_entry() {
     let mut replica = Replica::leader();
     replica.coalesce = true;

@@ -148,8 +148,8 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     let buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(usize::MAX);
     maintenance.cleaner_buffer_bytes = buffer_bytes.min(max_buffer_bytes) / directories;
     maintenance.cleaner_load_factor = config.log_cleaner_io_buffer_load_factor;
-    maintenance.cleaner_bytes_per_second =
-        config.log_cleaner_io_max_bytes_per_second / directories as f64;
+    let rate = config.log_cleaner_io_max_bytes_per_second / directories as f64;
+    maintenance.cleaner_bytes_per_second = if rate > 0.0 { rate } else { f64::MAX };
 
     maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());

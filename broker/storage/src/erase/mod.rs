@@ -14,6 +14,8 @@
 mod pass;
 mod trim;
 
+pub use trim::trim_for_space;
+
 use crate::column_families::RowChange;
 use crate::error::Error;
 use crate::log_dir::LogDir;

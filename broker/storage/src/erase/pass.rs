@@ -1,4 +1,4 @@
-//! One erasure pass, in short steps between which the directory's other maintenance runs.
+//! One erasure pass, in steps between which the eraser checks for further removals.
 //!
 //! Kept records move only through sealing, relocation and run replacement, so a crash is safe at
 //! any point. After a failure the pass continues, so that one bad replica or file does not keep the

@@ -15,7 +15,7 @@ use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{ErasureDeadline, SealedRun};
 use crate::runs::rewrite::{RewritePlan, Rewriter};
 use crate::runs::{close, sweep};
-use crate::seal::{MAX_SEAL_BATCH_BYTES, RowUpdate};
+use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES, RowUpdate};
 use crate::{aborted, retention};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
@@ -152,20 +152,65 @@ impl<'a> TrimBatch<'a> {
             }
             Ok(())
         };
-        let rewritten = self
-            .rewriter
-            .rewrite(plan, &mut throttle, &mut |base, batches| {
-                trim_entry(batches, log_start).map_err(|error| Error::Group {
-                    group,
-                    reason: format!("cannot trim offset {base}: {error}"),
-                })
-            })?;
-
-        update.written = rewritten.0.written;
-        update.removed.extend(rewritten.0.removed);
-        update.cleanup.trimmed_to = Some(log_start);
-        Ok(())
+        rewrite_without_prefix(&self.rewriter, plan, &mut throttle, update)
     }
+}
+
+/// Frees space on a full disk by trimming the run that contains the log start offset of
+/// `checkpoint`. Returns the bytes copied, or `None` if the copy is not worthwhile or does not fit.
+pub fn trim_for_space(log_dir: &LogDir, checkpoint: &Checkpoint) -> Result<Option<u64>, Error> {
+    let id = checkpoint.group;
+    let log_start = checkpoint.log_start();
+    let group = log_dir.groups.get(id)?;
+    let trimmed_to = group.sealed.lock().row.cleanup.trimmed_to;
+
+    let runs = group.runs();
+    let Some(run) = runs.from(log_start).first() else {
+        return Ok(None);
+    };
+    if run.file().is_none() || run.base_offset.max(trimmed_to) >= log_start {
+        return Ok(None);
+    }
+
+    let kept_bytes = retention::estimate_bytes(log_dir, id, log_start..run.next_offset)?;
+    let frees_a_quarter = kept_bytes <= run.bytes / 4 * 3;
+    let fits_twice = kept_bytes <= log_dir.space.free_bytes().unwrap_or(0) / 2;
+    if !frees_a_quarter || !fits_twice {
+        return Ok(None);
+    }
+
+    // The rewrite need not leave room for new records, which are already rejected.
+    let mut plan = RewritePlan::new(id, std::slice::from_ref(run), log_start);
+    plan.max_bytes = 0;
+    let mut update = RowUpdate::with_checkpoint(group, checkpoint);
+    update.removed = runs.below(log_start).to_vec();
+    update.aborted = aborted::removals(log_dir, id, &update.removed)?;
+
+    let rewriter = Rewriter::begin(log_dir)?;
+    rewrite_without_prefix(&rewriter, plan, &mut |_| Ok(()), &mut update)?;
+    rewriter.commit_all(vec![update])?;
+    Ok(Some(kept_bytes))
+}
+
+/// Copies a run without the records below `plan.filter_below`, and adds the change to `update`.
+fn rewrite_without_prefix(
+    rewriter: &Rewriter<'_>,
+    plan: RewritePlan<'_>,
+    throttle: &mut dyn FnMut(u64) -> Result<(), Error>,
+    update: &mut RowUpdate<'_>,
+) -> Result<(), Error> {
+    let log_start = plan.filter_below;
+    let rewritten = rewriter.rewrite(plan, throttle, &mut |base, batches| {
+        trim_entry(batches, log_start).map_err(|error| Error::Group {
+            group: plan.group,
+            reason: format!("cannot trim offset {base}: {error}"),
+        })
+    })?;
+
+    update.written = rewritten.0.written;
+    update.removed.extend(rewritten.0.removed);
+    update.cleanup.trimmed_to = Some(log_start);
+    Ok(())
 }
 
 /// Returns an entry's batches without the records below `log_start`.

@@ -107,7 +107,7 @@ settings! {
         "How full compaction's key map may get. A value below 0.1 or above 0.95 counts as that limit.";
     "log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308", Any, Medium, ClusterWide, Supported,
         "The rate limit for compaction's reads and writes together. It is divided among the log \
-         directories.";
+         directories. Zero or less means no limit.";
     "log.cleaner.min.cleanable.ratio", Double, "0.5", Within(0.0, 1.0), Medium, ClusterWide, Supported,
         "The fraction of a log that must be uncompacted before compaction runs.";
     "log.cleaner.min.compaction.lag.ms", Long, "0", AtLeast(0), Medium, ClusterWide, Supported,

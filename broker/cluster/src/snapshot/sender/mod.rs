@@ -55,8 +55,11 @@ impl SnapshotTransfer {
         }
 
         let target = (group, message.to);
+        let members = message.get_snapshot().get_metadata().get_conf_state();
         let priority = if inner.catch_ups.lock().on_queued(target, Instant::now()) {
             Priority::FurtherRound
+        } else if members.learners.contains(&message.to) {
+            Priority::NewReplica
         } else {
             Priority::FirstRound
         };

@@ -22,6 +22,8 @@ use std::collections::BTreeMap;
 pub(super) enum Priority {
     FurtherRound,
     FirstRound,
+    /// The first round of a learner. A large reassignment must not keep a restarted voter waiting.
+    NewReplica,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -254,6 +256,20 @@ mod tests {
 
         queue.postpone(running.remove(0));
         assert_eq!(groups(&start_all(&mut queue)), [2]);
+    }
+
+    #[test]
+    fn voters_pass_waiting_new_replicas() {
+        let mut queue = TransferQueue::new(LIMITS);
+        for group in 0..4 {
+            add(&mut queue, group, 100 * MIB, Priority::NewReplica);
+        }
+        let running = start_all(&mut queue);
+
+        add(&mut queue, 4, 100 * MIB, Priority::FirstRound);
+        assert!(start_all(&mut queue).is_empty());
+        queue.finish(&running[0]);
+        assert_eq!(groups(&start_all(&mut queue)), [4]);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use millrace_common::ids::Offset;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy::{self, Compact, CompactAndDelete, Delete};
 use millrace_storage::runs::RunEntries;
+use millrace_storage::{erase, retention};
 use replica::{FakeReplica, GROUP};
 
 const RUN_BYTES: u64 = 1 << 20;
@@ -141,4 +142,43 @@ fn run_of_a_deleted_replica_is_not_read_as_empty() {
     replica.log_dir.delete(GROUP).expect("delete");
     let mut entries = RunEntries::new(&replica.log_dir, GROUP, &runs, runs[0].base_offset);
     assert!(entries.next().is_some_and(|entry| entry.is_err()));
+}
+
+#[test]
+fn compaction_continues_when_retention_drops_its_oldest_runs() {
+    for expire_at_call in (0..400).step_by(13) {
+        let mut replica = FakeReplica::new(config(CompactAndDelete), 1 << 10);
+        for _ in 0..100 {
+            tick(&mut replica, 0);
+            replica.seal();
+        }
+        replica.delete_records(Offset(40));
+        let checkpoint = replica.checkpoint();
+
+        let mut calls = 0..;
+        replica.run_compaction_beside(&mut |log_dir| {
+            if calls.next() == Some(expire_at_call) {
+                retention::expire(log_dir, &checkpoint).expect("expire");
+            }
+        });
+        assert_eq!(replica.offsets(), [99], "at call {expire_at_call}");
+    }
+}
+
+#[test]
+fn full_disk_trims_a_run_only_if_that_frees_much_of_it() {
+    let mut replica = FakeReplica::new(config(Delete), RUN_BYTES);
+    (0..100).for_each(|_| tick(&mut replica, 0));
+    replica.seal();
+    let record_bytes = replica.retained_bytes() / 100;
+
+    for (log_start, stored_records) in [(10, 100), (80, 20)] {
+        replica.delete_records(Offset(log_start));
+        let checkpoint = replica.checkpoint();
+        erase::trim_for_space(&replica.log_dir, &checkpoint).expect("trim");
+
+        replica.restart();
+        assert_eq!(replica.retained_bytes(), stored_records * record_bytes);
+        assert_eq!(replica.offsets(), Vec::from_iter(log_start..100));
+    }
 }

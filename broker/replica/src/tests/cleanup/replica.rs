@@ -162,6 +162,11 @@ impl FakeReplica {
 
     /// Compacts until the cleaner would back off.
     pub fn run_compaction(&mut self) {
+        self.run_compaction_beside(&mut |_| {});
+    }
+
+    /// Calls `other_work` each time the cleaner has read or written an entry.
+    pub fn run_compaction_beside(&mut self, other_work: &mut dyn FnMut(&LogDir)) {
         let checkpoints = [self.checkpoint()];
         let positions = self.positions();
         let log_dir = &self.log_dir;
@@ -195,7 +200,10 @@ impl FakeReplica {
                 &params,
                 &HashMap::new(),
                 &|_, _| Ok(Vec::new()),
-                &mut |_| true,
+                &mut |_| {
+                    other_work(log_dir);
+                    true
+                },
             );
             let Some(report) = report.expect("compact") else {
                 return;
@@ -307,7 +315,7 @@ impl FakeReplica {
             .log
     }
 
-    fn checkpoint(&mut self) -> Checkpoint {
+    pub fn checkpoint(&mut self) -> Checkpoint {
         let log = self.log();
         Checkpoint {
             group: GROUP,
