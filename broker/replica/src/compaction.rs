@@ -105,8 +105,10 @@ pub fn compact(
         return Ok(None);
     };
     close::below(log_dir, group, end)?;
-    let (mut round, cleaned_to) = log_dir.groups.sealed_runs(group)?;
-    round.retain(|run| run.base_offset < end);
+    let stored = log_dir.groups.get(group)?;
+    let mut stored_from = stored.stored_from();
+    let mut round = stored.runs_starting_below(end);
+    let cleaned_to = log_dir.groups.cleaned_to(group)?;
 
     // Map each key in the dirty part of the log to its newest offset.
     let first = round.first().map_or(cleaned_to, |run| run.base_offset);
@@ -128,9 +130,10 @@ pub fn compact(
         throttle(batches.len() as u64)?;
         split_entry(base, &batches)
     };
+    let has_expired = |run: &SealedRun| stored.stored_from() >= run.next_offset;
     let unexpired_entries = |run| {
         RunEntries::new(log_dir, group, std::slice::from_ref(run), from)
-            .filter(move |entry| entry.is_ok() || !has_expired(log_dir, group, run))
+            .filter(move |entry| entry.is_ok() || !has_expired(run))
     };
     let dirty = round
         .iter()
@@ -168,9 +171,8 @@ pub fn compact(
         is_map_full: map.is_full(),
         delete_horizon_ms: i64::MAX,
     };
-    let mut remaining = &round[..];
-    while let Some(oldest) = remaining.first() {
-        let (step, later) = split_off_step(remaining, params.step_bytes);
+    while let Some(oldest) = round.first() {
+        let (step, later) = split_off_step(&round, params.step_bytes);
         let is_last = later.is_empty();
         let purge_limit = purge::limit(log_dir, group, params.now_ms)?;
         cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
@@ -180,9 +182,12 @@ pub fn compact(
         plan.is_forced = is_last && report.cleaned_to != cleaned_to;
         let cleaned_to = is_last.then_some(report.cleaned_to);
         let new_bytes = match clean_runs(log_dir, plan, cleaned_to, &mut cleaner, &mut throttle) {
-            // Retention has overtaken the round. The map is still valid for the remaining runs.
-            Err(Error::Storage(_)) if has_expired(log_dir, group, oldest) => {
-                remaining = &remaining[1..];
+            // Retention or erasure has overtaken the round. The map is valid for the remaining runs.
+            Err(Error::Storage(_))
+                if stored.stored_from() > stored_from.max(oldest.base_offset) =>
+            {
+                stored_from = stored.stored_from();
+                round = stored.runs_starting_below(end.min(Offset(map.end())));
                 cleaner = Cleaner::new(&map, policy, &aborted, producers);
                 continue;
             }
@@ -196,7 +201,7 @@ pub fn compact(
         report.bytes_before += old_bytes;
         report.bytes_after += new_bytes.unwrap_or(old_bytes);
         report.is_complete = is_last;
-        remaining = later;
+        round.drain(..step.len());
         if !is_last && throttle(0).is_err() {
             break;
         }
@@ -244,15 +249,6 @@ fn split_off_step(runs: &[SealedRun], step_bytes: u64) -> (&[SealedRun], &[Seale
         bytes <= step_bytes
     };
     runs.split_at(runs.iter().take_while(fits).count().max(1))
-}
-
-/// Returns whether a run, and with it every older one, has been dropped.
-fn has_expired(log_dir: &LogDir, group: RaftGroupId, run: &SealedRun) -> bool {
-    let stored = log_dir.groups.sealed_runs(group);
-    stored.is_ok_and(|(runs, _)| {
-        runs.first()
-            .is_some_and(|oldest| oldest.base_offset >= run.next_offset)
-    })
 }
 
 /// Returns the batches of the entry at offset `base`.

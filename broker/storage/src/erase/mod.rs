@@ -190,7 +190,7 @@ impl Eraser {
                 .collect(),
             pending_ms: stored_ms,
             pass: None,
-            deadline_ms: None,
+            deadline_ms: trim::earliest_deadline_ms(log_dir),
             stored_ms,
             failed_ms: None,
         };

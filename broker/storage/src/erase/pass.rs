@@ -30,6 +30,8 @@ pub(super) enum ErasureError {
     SegmentPinned(u64),
     #[error("the sealed runs of group {0} cannot be changed because it is busy or moving")]
     GroupBusy(RaftGroupId),
+    #[error("cannot trim the sealed runs of group {0}: {1}")]
+    Trim(RaftGroupId, Error),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -163,7 +165,7 @@ impl ErasurePass {
             if host.is_running(id)
                 && let Err(error) = batch.add(group)
             {
-                self.fail(error.into());
+                self.fail(ErasureError::Trim(id, error));
             }
         }
         self.deadline_ms = earlier(self.deadline_ms, batch.deadline_ms);

@@ -10,6 +10,7 @@
 
 use super::pass::PassTimes;
 use super::{ErasureHost, earlier};
+use crate::column_families::MIN_FREE_BYTES_FOR_RUNS;
 use crate::error::Error;
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{ErasureDeadline, SealedRun};
@@ -156,26 +157,43 @@ impl<'a> TrimBatch<'a> {
     }
 }
 
+/// Returns the earliest stored deadline of the expired records that are still in their runs.
+pub(super) fn earliest_deadline_ms(log_dir: &LogDir) -> Option<i64> {
+    let deadline_ms = |group: Arc<GroupStorage>| {
+        let deadline = group.sealed.lock().row.cleanup.deadline;
+        let has_records = !group.runs().is_empty() && group.stored_from() < deadline.below;
+        has_records.then_some(deadline.due_ms)
+    };
+    log_dir
+        .groups
+        .all()
+        .into_iter()
+        .filter_map(deadline_ms)
+        .min()
+}
+
 /// Frees space on a full disk by trimming the run that contains the log start offset of
 /// `checkpoint`. Returns the bytes copied, or `None` if the copy is not worthwhile or does not fit.
 pub fn trim_for_space(log_dir: &LogDir, checkpoint: &Checkpoint) -> Result<Option<u64>, Error> {
     let id = checkpoint.group;
     let log_start = checkpoint.log_start();
     let group = log_dir.groups.get(id)?;
-    let trimmed_to = group.sealed.lock().row.cleanup.trimmed_to;
-
     let runs = group.runs();
     let Some(run) = runs.from(log_start).first() else {
         return Ok(None);
     };
-    if run.file().is_none() || run.base_offset.max(trimmed_to) >= log_start {
+    if run.file().is_none() || run.base_offset.max(group.stored_from()) >= log_start {
         return Ok(None);
     }
 
     let kept_bytes = retention::estimate_bytes(log_dir, id, log_start..run.next_offset)?;
     let frees_a_quarter = kept_bytes <= run.bytes / 4 * 3;
-    let fits_twice = kept_bytes <= log_dir.space.free_bytes().unwrap_or(0) / 2;
-    if !frees_a_quarter || !fits_twice {
+    if !frees_a_quarter {
+        return Ok(None);
+    }
+
+    log_dir.space.ensure_for_runs(kept_bytes, 1);
+    if log_dir.space.free_bytes().unwrap_or(0) < kept_bytes + MIN_FREE_BYTES_FOR_RUNS {
         return Ok(None);
     }
 

@@ -59,6 +59,20 @@ impl GroupStorage {
         self.sealed.lock().runs.clone()
     }
 
+    /// Returns the offset below which retention and erasure have removed all sealed records.
+    pub fn stored_from(&self) -> Offset {
+        let sealed = self.sealed.lock();
+        let oldest = sealed.runs.first().map(|run| run.base_offset);
+        oldest
+            .unwrap_or_default()
+            .max(sealed.row.cleanup.trimmed_to)
+    }
+
+    /// Returns the current runs that start below `offset`.
+    pub fn runs_starting_below(&self, offset: Offset) -> Vec<SealedRun> {
+        self.runs().between(Offset(0), offset).to_vec()
+    }
+
     /// Locks the sealed state, and fails if the group has been deleted. A reader must call this
     /// after it has read files or rows. A concurrent deletion removes both, which the reader would
     /// otherwise take for corruption, or for a lack of aborted transactions.

@@ -42,6 +42,12 @@ pub(super) struct QueuedTransfer {
     position: QueuePosition,
 }
 
+impl QueuedTransfer {
+    pub fn is_for_new_replica(&self) -> bool {
+        self.position.priority == Priority::NewReplica
+    }
+}
+
 pub(in crate::snapshot) struct TransferQueue {
     limits: TransferLimits,
     waiting: BTreeMap<Target, QueuedTransfer>,

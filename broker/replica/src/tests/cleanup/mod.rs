@@ -145,20 +145,23 @@ fn run_of_a_deleted_replica_is_not_read_as_empty() {
 }
 
 #[test]
-fn compaction_continues_when_retention_drops_its_oldest_runs() {
+fn compaction_continues_when_its_oldest_runs_are_dropped_or_trimmed() {
     for expire_at_call in (0..400).step_by(13) {
         let mut replica = FakeReplica::new(config(CompactAndDelete), 1 << 10);
         for _ in 0..100 {
             tick(&mut replica, 0);
             replica.seal();
         }
-        replica.delete_records(Offset(40));
+        replica.delete_records(Offset(48));
         let checkpoint = replica.checkpoint();
 
         let mut calls = 0..;
         replica.run_compaction_beside(&mut |log_dir| {
             if calls.next() == Some(expire_at_call) {
                 retention::expire(log_dir, &checkpoint).expect("expire");
+                if expire_at_call % 2 == 0 {
+                    erase::trim_for_space(log_dir, &checkpoint).expect("trim");
+                }
             }
         });
         assert_eq!(replica.offsets(), [99], "at call {expire_at_call}");
@@ -181,4 +184,18 @@ fn full_disk_trims_a_run_only_if_that_frees_much_of_it() {
         assert_eq!(replica.retained_bytes(), stored_records * record_bytes);
         assert_eq!(replica.offsets(), Vec::from_iter(log_start..100));
     }
+}
+
+#[test]
+fn completely_full_disk_trims_a_run_with_space_from_the_reserve() {
+    let mut replica = FakeReplica::new(config(Delete), RUN_BYTES);
+    (0..100).for_each(|_| tick(&mut replica, 0));
+    replica.seal();
+    replica.delete_records(Offset(80));
+
+    let checkpoint = replica.checkpoint();
+    let replica = replica.on_a_full_disk();
+    let copied = erase::trim_for_space(&replica.log_dir, &checkpoint).expect("trim");
+    assert!(copied.is_some());
+    assert_eq!(replica.offsets(), Vec::from_iter(80..100));
 }

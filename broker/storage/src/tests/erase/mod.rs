@@ -225,6 +225,22 @@ fn run_that_outstays_its_deadline_is_rewritten_despite_restarts() {
 }
 
 #[test]
+fn deadline_that_passes_while_the_broker_is_down_is_overdue_at_its_start() {
+    let mut model = with_waiting_runs();
+    model.advance_log_start(1, 1);
+    model.run_seconds(DELAY_SECONDS);
+    model.skip_seconds(WAIT_SECONDS);
+
+    let mut model = model.crash(0);
+    allow_waiting(&model);
+    assert_eq!(model.pending_seconds(), DELAY_SECONDS);
+
+    model.run_seconds(DELAY_SECONDS / 10);
+    assert_eq!(model.unerased_seconds(), None);
+    model.check_kept();
+}
+
+#[test]
 fn delete_records_ends_the_wait_of_expired_records() {
     let mut model = with_waiting_runs();
     model.advance_log_start(1, 5);

@@ -294,6 +294,11 @@ impl ErasureModel {
         self
     }
 
+    /// Lets time pass without running the eraser.
+    pub fn skip_seconds(&mut self, seconds: u64) {
+        self.now_ms += seconds.cast_signed() * 1000;
+    }
+
     pub fn run_seconds(&mut self, seconds: u64) {
         let log_dir = &self.host.harness.log_dir;
         for _ in 0..seconds {
