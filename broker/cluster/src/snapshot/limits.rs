@@ -9,6 +9,9 @@ pub(super) const MAX_OUTGOING_TRANSFERS: usize = 64;
 /// Few large transfers run at once, so that each ends while its snapshot is still recent.
 pub(super) const MAX_LARGE_OUTGOING_TRANSFERS: usize = 2;
 pub(super) const MAX_LARGE_INCOMING_TRANSFERS: usize = 4;
+/// A follower prunes one partition at a time, at a cost that depends on its own records and not on
+/// the bytes sent. More small transfers that prune would only time out in its queue of imports.
+pub(super) const MAX_PRUNING_OUTGOING_TRANSFERS: usize = 2;
 /// A large transfer reads one batch while it sends a second and the follower imports a third.
 pub(super) const MAX_BATCHES_IN_FLIGHT: usize = 3;
 /// Bounds the blocking threads, and the memory of batches whose size is not known yet.

@@ -10,7 +10,6 @@
 
 use super::pass::PassTimes;
 use super::{ErasureHost, earlier};
-use crate::column_families::MIN_FREE_BYTES_FOR_RUNS;
 use crate::error::Error;
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{ErasureDeadline, SealedRun};
@@ -188,12 +187,8 @@ pub fn trim_for_space(log_dir: &LogDir, checkpoint: &Checkpoint) -> Result<Optio
 
     let kept_bytes = retention::estimate_bytes(log_dir, id, log_start..run.next_offset)?;
     let frees_a_quarter = kept_bytes <= run.bytes / 4 * 3;
-    if !frees_a_quarter {
-        return Ok(None);
-    }
-
-    log_dir.space.ensure_for_runs(kept_bytes, 1);
-    if log_dir.space.free_bytes().unwrap_or(0) < kept_bytes + MIN_FREE_BYTES_FOR_RUNS {
+    let fits_twice = kept_bytes <= log_dir.space.free_bytes().unwrap_or(0) / 2;
+    if !frees_a_quarter || !fits_twice {
         return Ok(None);
     }
 

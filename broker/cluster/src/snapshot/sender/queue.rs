@@ -6,11 +6,12 @@
 //! **Invariants:**
 //!
 //! - Each follower is either waiting or running, which bounds the size of the queue.
-//! - Transfers start in order, except that small ones pass large ones that wait for a slot.
+//! - Transfers start in order, except that they pass those whose [`TransferClass`] has no free slot.
 //! - No operation scans the waiting transfers.
 
 use crate::snapshot::limits::{
-    MAX_LARGE_OUTGOING_TRANSFERS, MAX_OUTGOING_TRANSFERS, TransferLimits,
+    MAX_LARGE_OUTGOING_TRANSFERS, MAX_OUTGOING_TRANSFERS, MAX_PRUNING_OUTGOING_TRANSFERS,
+    TransferLimits,
 };
 use crate::snapshot::progress::Target;
 use raft::eraftpb::Message;
@@ -32,6 +33,32 @@ struct QueuePosition {
     sequence: u64,
 }
 
+/// A kind of transfer with its own number of slots.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TransferClass {
+    Small,
+    /// A small transfer for which the follower may have to prune its own records.
+    Pruning,
+    Large,
+}
+
+impl TransferClass {
+    fn slots(self) -> usize {
+        match self {
+            TransferClass::Small => MAX_OUTGOING_TRANSFERS,
+            TransferClass::Pruning => MAX_PRUNING_OUTGOING_TRANSFERS,
+            TransferClass::Large => MAX_LARGE_OUTGOING_TRANSFERS,
+        }
+    }
+}
+
+/// The transfers of one [`TransferClass`].
+#[derive(Default)]
+struct ClassQueue {
+    waiting: BTreeMap<QueuePosition, Target>,
+    running: usize,
+}
+
 pub(super) struct QueuedTransfer {
     pub target: Target,
     pub snapshot: Message,
@@ -39,24 +66,20 @@ pub(super) struct QueuedTransfer {
     pub reserved_bytes: u64,
     /// The bytes sent in this round, including those sent with smaller reservations.
     pub sent_bytes: u64,
+    /// Set by the probe if the leader has purged tombstones that the follower never received.
+    pub has_missed_purges: bool,
+    /// Changes only when the transfer enters the queue.
+    class: TransferClass,
     position: QueuePosition,
-}
-
-impl QueuedTransfer {
-    pub fn is_for_new_replica(&self) -> bool {
-        self.position.priority == Priority::NewReplica
-    }
 }
 
 pub(in crate::snapshot) struct TransferQueue {
     limits: TransferLimits,
     waiting: BTreeMap<Target, QueuedTransfer>,
-    small_order: BTreeMap<QueuePosition, Target>,
-    large_order: BTreeMap<QueuePosition, Target>,
+    classes: BTreeMap<TransferClass, ClassQueue>,
     next_sequence: u64,
     /// The running transfers, each with its successor if raft has produced a newer snapshot.
     running: BTreeMap<Target, Option<QueuedTransfer>>,
-    running_large: usize,
     reserved_bytes: u64,
 }
 
@@ -65,11 +88,9 @@ impl TransferQueue {
         TransferQueue {
             limits,
             waiting: BTreeMap::new(),
-            small_order: BTreeMap::new(),
-            large_order: BTreeMap::new(),
+            classes: BTreeMap::new(),
             next_sequence: 0,
             running: BTreeMap::new(),
-            running_large: 0,
             reserved_bytes: 0,
         }
     }
@@ -94,6 +115,8 @@ impl TransferQueue {
             snapshot,
             reserved_bytes: 0,
             sent_bytes: 0,
+            has_missed_purges: false,
+            class: TransferClass::Small,
             position: self.last_position(priority),
         };
         match self.running.get_mut(&target) {
@@ -104,13 +127,12 @@ impl TransferQueue {
 
     /// Returns the next transfer if it fits beside the running ones.
     pub(super) fn start_next(&mut self) -> Option<QueuedTransfer> {
-        let small = self.small_order.first_key_value();
-        let large = if self.running_large < MAX_LARGE_OUTGOING_TRANSFERS {
-            self.large_order.first_key_value()
-        } else {
-            None
-        };
-        let (&position, &target) = small.into_iter().chain(large).min()?;
+        let (&position, &target) = self
+            .classes
+            .iter()
+            .filter(|(class, queue)| queue.running < class.slots())
+            .filter_map(|(_, queue)| queue.waiting.first_key_value())
+            .min()?;
 
         // An entry that exceeds the whole limit is transferred alone.
         let bytes = self.waiting.get(&target)?.reserved_bytes;
@@ -120,11 +142,13 @@ impl TransferQueue {
             return None;
         }
 
-        self.order_for(bytes).remove(&position);
+        let transfer = self.waiting.remove(&target)?;
+        let queue = self.queue_of(&transfer);
+        queue.waiting.remove(&position);
+        queue.running += 1;
         self.running.insert(target, None);
-        self.running_large += usize::from(self.limits.is_large(bytes));
         self.reserved_bytes += bytes;
-        self.waiting.remove(&target)
+        Some(transfer)
     }
 
     /// Ends a transfer. Returns true if raft has since produced a newer snapshot for the follower.
@@ -155,22 +179,29 @@ impl TransferQueue {
     /// Frees the reservation of a running transfer, and returns its successor.
     fn release(&mut self, transfer: &QueuedTransfer) -> Option<QueuedTransfer> {
         self.reserved_bytes -= transfer.reserved_bytes;
-        self.running_large -= usize::from(self.limits.is_large(transfer.reserved_bytes));
+        self.queue_of(transfer).running -= 1;
         self.running.remove(&transfer.target).flatten()
     }
 
-    fn insert(&mut self, transfer: QueuedTransfer) {
-        self.order_for(transfer.reserved_bytes)
+    fn insert(&mut self, mut transfer: QueuedTransfer) {
+        // A new replica has no records to prune.
+        let is_new_replica = transfer.position.priority == Priority::NewReplica;
+        transfer.class = if self.limits.is_large(transfer.reserved_bytes) {
+            TransferClass::Large
+        } else if transfer.has_missed_purges && !is_new_replica {
+            TransferClass::Pruning
+        } else {
+            TransferClass::Small
+        };
+
+        self.queue_of(&transfer)
+            .waiting
             .insert(transfer.position, transfer.target);
         self.waiting.insert(transfer.target, transfer);
     }
 
-    fn order_for(&mut self, reserved_bytes: u64) -> &mut BTreeMap<QueuePosition, Target> {
-        if self.limits.is_large(reserved_bytes) {
-            &mut self.large_order
-        } else {
-            &mut self.small_order
-        }
+    fn queue_of(&mut self, transfer: &QueuedTransfer) -> &mut ClassQueue {
+        self.classes.entry(transfer.class).or_default()
     }
 
     fn last_position(&mut self, priority: Priority) -> QueuePosition {
@@ -189,6 +220,8 @@ mod tests {
 
     const LIMITS: TransferLimits = TransferLimits::DEFAULT;
     const MIB: u64 = 1 << 20;
+    /// The followers of these groups have missed purges.
+    const PURGED_GROUPS: std::ops::Range<u64> = 1_000_000..1_000_010;
 
     /// Queues a follower. The snapshot's index stands for the result of the probe.
     fn add(queue: &mut TransferQueue, group: u64, missing_bytes: u64, priority: Priority) {
@@ -200,8 +233,9 @@ mod tests {
     /// Answers all probes, and returns the transfers that start.
     fn start_all(queue: &mut TransferQueue) -> Vec<QueuedTransfer> {
         let mut started = Vec::new();
-        while let Some(transfer) = queue.start_next() {
+        while let Some(mut transfer) = queue.start_next() {
             if transfer.reserved_bytes == 0 {
+                transfer.has_missed_purges = PURGED_GROUPS.contains(&transfer.target.0.0);
                 let bytes = LIMITS.reservation_for(transfer.snapshot.index);
                 queue.resize(transfer, bytes);
             } else {
@@ -262,6 +296,32 @@ mod tests {
 
         queue.postpone(running.remove(0));
         assert_eq!(groups(&start_all(&mut queue)), [2]);
+    }
+
+    #[test]
+    fn two_transfers_prune_at_a_time_beside_the_large_and_the_small_ones() {
+        let mut queue = TransferQueue::new(LIMITS);
+        for group in 0..2 {
+            add(&mut queue, group, 100 * MIB, Priority::FirstRound);
+        }
+        for group in PURGED_GROUPS.chain([2]) {
+            add(&mut queue, group, 1, Priority::FirstRound);
+        }
+        let first = PURGED_GROUPS.start;
+        let running = start_all(&mut queue);
+        assert_eq!(groups(&running), [0, 1, first, first + 1, 2]);
+
+        queue.finish(&running[2]);
+        assert_eq!(groups(&start_all(&mut queue)), [first + 2]);
+    }
+
+    #[test]
+    fn new_replicas_of_purged_partitions_do_not_count_as_pruning() {
+        let mut queue = TransferQueue::new(LIMITS);
+        for group in PURGED_GROUPS {
+            add(&mut queue, group, 1, Priority::NewReplica);
+        }
+        assert_eq!(start_all(&mut queue).len(), PURGED_GROUPS.count());
     }
 
     #[test]

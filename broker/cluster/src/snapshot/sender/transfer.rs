@@ -53,8 +53,11 @@ pub(super) async fn run(
         }
         Ok(TransferResponse::Busy) => Ok(TransferOutcome::FollowerBusy),
         Ok(TransferResponse::Needs(offset)) if is_probe => {
-            first_reservation(&source, queued, Offset(offset))
+            queued.has_missed_purges = Offset(offset) < source.mark.purged_to;
+            source
+                .estimate_bytes(Offset(offset))
                 .await
+                .map(|bytes| inner.settings.limits.reservation_for(bytes))
                 .map(TransferOutcome::NeedsReservation)
         }
         Ok(TransferResponse::Admitted {
@@ -86,22 +89,6 @@ pub(super) async fn run(
         client.abort().await;
     }
     result
-}
-
-/// Returns the reservation for a follower that needs the records from offset `from`.
-async fn first_reservation(
-    source: &SourceReplica<'_>,
-    queued: &QueuedTransfer,
-    from: Offset,
-) -> Result<u64, TransferError> {
-    // The follower prunes one partition at a time, at a cost that depends on its own records and
-    // not on the bytes sent. Many such transfers at once would time out in its queue of imports.
-    let limits = source.inner.settings.limits;
-    if from < source.mark.purged_to && !queued.is_for_new_replica() {
-        return Ok(limits.full_reservation_bytes);
-    }
-
-    Ok(limits.reservation_for(source.estimate_bytes(from).await?))
 }
 
 /// Runs the steps between the follower's admission and the first batch.

@@ -1,6 +1,6 @@
 //! Transfers from a leader that has purged tombstones which the follower never saw.
 
-use super::harness::{BROKERS, ChunkFault, GROUP, Harness, LIMITS, peer_of};
+use super::harness::{BROKERS, ChunkFault, GROUP, Harness, peer_of};
 use super::{CHUNK_AFTER_AN_IMPORT, from_chunk};
 use millrace_metadata::BrokerId;
 use millrace_partition::TopicConfig;
@@ -140,21 +140,4 @@ fn transfer_that_resumes_under_a_leader_with_purges_drops_deleted_values() {
     harness.net.release();
     // The remaining two replicas can commit only if the follower has kept its vote.
     assert_value_is_deleted(&harness, follower);
-}
-
-#[test]
-fn transfer_that_prunes_counts_as_large_however_few_bytes_it_sends() {
-    let mut harness = Harness::new(&BROKERS);
-    write(&harness, &[("a", Some("deleted"))]);
-    harness.seal();
-    let (_, follower) = harness.make_follower_lag();
-    write(&harness, &[("a", None)]);
-    for broker in BROKERS.into_iter().filter(|broker| *broker != follower) {
-        purge(&harness, broker);
-    }
-
-    harness.restart(follower);
-    write(&harness, &[("c", Some("last"))]);
-    assert!(!has_value(&harness, follower, "deleted"));
-    assert_eq!(harness.net.reservations()[0], LIMITS.full_reservation_bytes);
 }

@@ -71,7 +71,6 @@ pub struct TestNetwork {
     fault: Mutex<Box<dyn FnMut(&Chunk) -> ChunkFault + Send>>,
     chunks: Mutex<Vec<(Chunk, TransferResponse)>>,
     imports: Mutex<Vec<(Import, TransferResponse)>>,
-    reservations: Mutex<Vec<u64>>,
     credited_bytes: AtomicUsize,
     underestimates: AtomicBool,
     /// The senders of the held chunks.
@@ -102,11 +101,6 @@ impl TestNetwork {
     /// Returns the imports that received a response, in order.
     pub fn imports(&self) -> Vec<(Import, TransferResponse)> {
         self.imports.lock().clone()
-    }
-
-    /// Returns the bytes that each transfer has asked the follower to reserve, in order.
-    pub fn reservations(&self) -> Vec<u64> {
-        self.reservations.lock().clone()
     }
 
     /// Answers probes so that every transfer starts with the smallest reservation.
@@ -172,9 +166,6 @@ impl TestNetwork {
         ) {
             (TransferRequest::Chunk(chunk), reply) => self.chunks.lock().push((chunk, reply)),
             (TransferRequest::Import(import), reply) => self.imports.lock().push((import, reply)),
-            (TransferRequest::Begin { reserved_bytes, .. }, _) => {
-                self.reservations.lock().push(reserved_bytes);
-            }
             (_, TransferResponse::Credit(bytes)) => {
                 self.credited_bytes
                     .fetch_add(bytes as usize, Ordering::Relaxed);
@@ -356,7 +347,6 @@ impl Harness {
             fault: Mutex::new(Box::new(|_| ChunkFault::None)),
             chunks: Mutex::default(),
             imports: Mutex::default(),
-            reservations: Mutex::default(),
             credited_bytes: AtomicUsize::new(0),
             underestimates: AtomicBool::new(false),
             held: Mutex::default(),

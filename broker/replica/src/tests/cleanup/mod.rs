@@ -185,17 +185,3 @@ fn full_disk_trims_a_run_only_if_that_frees_much_of_it() {
         assert_eq!(replica.offsets(), Vec::from_iter(log_start..100));
     }
 }
-
-#[test]
-fn completely_full_disk_trims_a_run_with_space_from_the_reserve() {
-    let mut replica = FakeReplica::new(config(Delete), RUN_BYTES);
-    (0..100).for_each(|_| tick(&mut replica, 0));
-    replica.seal();
-    replica.delete_records(Offset(80));
-
-    let checkpoint = replica.checkpoint();
-    let replica = replica.on_a_full_disk();
-    let copied = erase::trim_for_space(&replica.log_dir, &checkpoint).expect("trim");
-    assert!(copied.is_some());
-    assert_eq!(replica.offsets(), Vec::from_iter(80..100));
-}

@@ -15,7 +15,6 @@ use millrace_storage::column_families::fake::FakeColumnFamilies;
 use millrace_storage::disk::{FakeDisk, UnsyncedWrites};
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
 use millrace_storage::read::{self, ReadRange};
-use millrace_storage::reserve::SpaceReserve;
 use millrace_storage::retention;
 use millrace_storage::seal::{self, Checkpoint};
 use millrace_wire::batch::split;
@@ -26,7 +25,6 @@ use std::sync::Arc;
 
 pub const GROUP: RaftGroupId = RaftGroupId(1);
 const MAX_ENTRY_BYTES: usize = 32 << 10;
-const RESERVE_BYTES: u64 = 32 << 20;
 
 /// A batch as a consumer finds it.
 pub struct ReadBatch {
@@ -118,17 +116,6 @@ impl FakeReplica {
         }
         self.delete_horizon_ms = 0;
         self.lead();
-    }
-
-    /// Adds a space reserve, and leaves the disk without any other free space.
-    pub fn on_a_full_disk(mut self) -> FakeReplica {
-        let reserve = SpaceReserve::open(Arc::new(self.disk.clone()), RESERVE_BYTES);
-        self.log_dir = self.log_dir.with_reserve(reserve.expect("a reserve"));
-
-        self.disk.set_capacity(Some(u64::MAX));
-        let used_bytes = u64::MAX - self.log_dir.space.free_bytes().expect("free space");
-        self.disk.set_capacity(Some(used_bytes));
-        self
     }
 
     /// Appends one batch. Each record is a key and its value size, or `None` for a tombstone.
