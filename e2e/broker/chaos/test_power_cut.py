@@ -13,6 +13,7 @@ import threading
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -158,10 +159,24 @@ def wait_for_uncommitted_files(node):
     )
 
 
+def is_stopping(node):
+    """Returns whether the main thread has stopped, after which the others only finish system calls.
+
+    `Node.suspend` would also wait for those calls, so no cut could interrupt a write or a sync.
+    """
+    return "State:\tT" in Path(f"/proc/{node.process.pid}/status").read_text()
+
+
 def cut_power(cluster):
     # A broker without power can neither react to I/O errors nor close its files.
     for node in cluster.nodes.values():
         node.process.send_signal(signal.SIGSTOP)
+    wait_until(
+        "every broker is stopping",
+        lambda: all(map(is_stopping, cluster.nodes.values())),
+        interval_s=0,
+    )
+
     with ThreadPoolExecutor(len(cluster.disks)) as pool:
         list(pool.map(lambda disk: disk.fail(), cluster.disks.values()))
     for node in cluster.nodes.values():
