@@ -80,6 +80,7 @@ impl World {
                 error,
                 Error::ColumnFamilies(column_families::Error::Full { .. })
                     | Error::Log(millrace_storage::log::Error::Full { .. })
+                    | Error::NoRoomForRewrite { .. }
             )
     }
 
