@@ -182,7 +182,7 @@ pub fn compact(
         plan.is_forced = is_last && report.cleaned_to != cleaned_to;
         let cleaned_to = is_last.then_some(report.cleaned_to);
         let new_bytes = match clean_runs(log_dir, plan, cleaned_to, &mut cleaner, &mut throttle) {
-            // Retention or erasure has overtaken the round. The map is valid for the remaining runs.
+            // Retention or erasure has overtaken the round. The map is valid for the runs left.
             Err(Error::Storage(_))
                 if stored.stored_from() > stored_from.max(oldest.base_offset) =>
             {

@@ -36,7 +36,8 @@ pub fn files(log_dir: &LogDir) -> Result<(), Error> {
 
 /// Removes those of `candidates` that have no row, and that no writer is about to commit.
 pub(super) fn remove_orphans(log_dir: &LogDir, mut candidates: Vec<RunId>) -> Result<(), Error> {
-    // A writer commits its rows before it gives up its files, so this order misses neither.
+    // A writer commits its rows while its files still count as uncommitted, so checking in this
+    // order misses neither.
     let has_no_row = |id: &RunId| matches!(log_dir.rows.get(&keys::run(*id)), Ok(None));
     candidates.retain(|id| !log_dir.runs.uncommitted.lock().contains(id));
     candidates.retain(|id| has_no_row(id) && !log_dir.groups.is_corrupt(id.group));

@@ -6,7 +6,7 @@
 //! **Invariants:**
 //!
 //! - Each follower is either waiting or running, which bounds the size of the queue.
-//! - Transfers start in order, except that they pass those whose [`TransferClass`] has no free slot.
+//! - Transfers start in order, but pass those whose [`TransferClass`] has no free slot.
 //! - No operation scans the waiting transfers.
 
 use crate::snapshot::limits::{
