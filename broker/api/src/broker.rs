@@ -20,6 +20,7 @@ use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_limits::{AllowanceRule, KeyedLocks, Pool};
 use millrace_metadata as metadata;
+use millrace_partition::producers::active::ActiveProducers;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
@@ -30,6 +31,9 @@ use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+
+/// Each kind of quota can meter as many clients as may connect, and at least this many.
+const MIN_QUOTA_METERS: usize = 10_000;
 
 /// The components from which a [`Broker`] is built.
 pub struct BrokerParts {
@@ -86,6 +90,7 @@ pub struct Broker {
     pub metadata_barriers: Pool,
     /// The commands of tenants that wait for the partitions' raft workers.
     pub raft_commands: Pool,
+    pub(super) active_producers: Arc<ActiveProducers>,
     pub stopping: CancellationToken,
 }
 
@@ -99,13 +104,22 @@ impl Broker {
             config.controller_quota_window_size_seconds,
         );
         let rule = AllowanceRule::new(config.principal_allowance_percent);
+        let plan = parts.memory.plan;
+        let refusals = parts.metrics.refusals.clone();
+        let max_meters = plan.max_connections().max(MIN_QUOTA_METERS);
 
         Broker {
-            quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),
+            quotas: Quotas::new(QuotaLimiter::new(
+                windows,
+                controller_windows,
+                max_meters,
+                rule,
+            )),
+            active_producers: Arc::new(ActiveProducers::new(plan.max_producers(), rule, refusals)),
             metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),
             metadata_barriers: Pool::new(metadata_barrier::MAX_BARRIERS, rule),
             raft_commands: Pool::new(MAX_RAFT_COMMANDS, rule),
-            share: ShareService::new(config, parts.memory.plan, rule),
+            share: ShareService::new(config, plan, rule),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,
@@ -121,7 +135,7 @@ impl Broker {
             log_limiter: LogLimiter::default(),
             sessions: FetchSessions::new(
                 usize::try_from(slots).unwrap_or(0),
-                parts.memory.plan.share(MemoryHolder::FetchSessions),
+                plan.share(MemoryHolder::FetchSessions),
                 rule,
             ),
             producer_ids: ProducerIds::default(),

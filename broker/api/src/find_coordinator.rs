@@ -21,6 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The lowest valid `segment.bytes` of a topic.
+const MIN_SEGMENT_BYTES: i32 = 1 << 20;
+
 /// The first version that looks up several keys per request (KIP-699).
 const FIRST_BATCHED_VERSION: i16 = 4;
 
@@ -200,7 +203,16 @@ pub(super) async fn coordinator_topic(
             .discovery()
             .unregistered_controller_count(&image);
 
+    // A coordinator's load reads up to this much that is not compacted yet.
+    let segment_bytes = if name == OFFSETS_TOPIC {
+        config.offsets_topic_segment_bytes
+    } else {
+        config.transaction_state_log_segment_bytes
+    };
+    let segment_bytes = segment_bytes.max(MIN_SEGMENT_BYTES).to_string();
+
     let settings = [
+        ("segment.bytes", segment_bytes.as_str()),
         ("cleanup.policy", "compact"),
         ("compression.type", "producer"),
     ];

@@ -15,6 +15,7 @@
 
 use super::{Reply, RequestContext};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan, MemoryUsage};
+use millrace_common::metrics::Limit;
 use millrace_config::BrokerConfig;
 use millrace_limits::{AllowanceRule, Holder, Ledger, MemoryBudget, Pool, Reservation};
 use millrace_wire::ApiKey;
@@ -176,7 +177,7 @@ pub(crate) enum MemoryError {
         "the response would take more than {limit} bytes; request less at a time or raise millrace.memory.bytes"
     )]
     ResponseTooLarge { limit: usize },
-    #[error("too many large responses are waiting for memory")]
+    #[error("too many large responses are waiting for memory; raise millrace.memory.bytes")]
     Overloaded,
 }
 
@@ -222,13 +223,23 @@ impl RequestMemory {
 }
 
 impl RequestContext {
+    /// Counts the refusal. It is logged when the connection closes.
+    fn refuse(&self, error: MemoryError) -> MemoryError {
+        self.broker.metrics.refusals.add(match error {
+            MemoryError::RequestTooLarge { .. } => Limit::RequestSize,
+            MemoryError::ResponseTooLarge { .. } => Limit::ResponseSize,
+            MemoryError::Overloaded => Limit::WaitingResponses,
+        });
+        error
+    }
+
     /// Reserves the request's cost, waiting if necessary.
     pub(crate) async fn admit(&self, api: ApiKey, shape: &MessageShape) -> Result<(), MemoryError> {
         let pools = &self.broker.memory;
         let bytes = request_cost(api, shape);
         let limit = pools.plan.max_request_bytes();
         if bytes > limit {
-            return Err(MemoryError::RequestTooLarge { api, bytes, limit });
+            return Err(self.refuse(MemoryError::RequestTooLarge { api, bytes, limit }));
         }
         if bytes > UNRESERVED_BYTES {
             let reservation = pools
@@ -308,7 +319,7 @@ impl RequestContext {
             let before = memory.response_bytes;
             memory.response_bytes += bytes;
             if memory.response_bytes > limit {
-                return Err(MemoryError::ResponseTooLarge { limit });
+                return Err(self.refuse(MemoryError::ResponseTooLarge { limit }));
             }
             if memory.response_bytes <= memory.response.bytes.max(UNRESERVED_BYTES) {
                 return Ok(());
@@ -326,7 +337,7 @@ impl RequestContext {
                 pools
                     .waiting_responses
                     .try_reserve(&self.memory_holder, before + allocated_bytes)
-                    .map_err(|_| MemoryError::Overloaded)?,
+                    .map_err(|_| self.refuse(MemoryError::Overloaded))?,
             )
         };
         let reservation = pools.responses.reserve(&self.memory_holder, wanted).await;

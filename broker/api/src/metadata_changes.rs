@@ -6,7 +6,9 @@
 use super::api_error::ApiError;
 use super::audit::Uncancellable;
 use super::{Broker, RequestContext};
+use millrace_common::metrics::Limit;
 use millrace_limits::{Holder, Ledger};
+use millrace_metadata::MetadataRejection;
 use millrace_metadata::{
     self as metadata, MetadataCommand, MetadataError, MetadataImage, MetadataLimits,
     MetadataOutput, NewTopic, Placement, Requester,
@@ -89,7 +91,15 @@ impl Broker {
             Ok(Err(MetadataError::NotLeader { .. })) if Instant::now() >= deadline => {
                 Err(ErrorCode::RequestTimedOut.into())
             }
-            Ok(result) => Ok(result?),
+            Ok(result) => {
+                if let Err(MetadataError::Rejected(MetadataRejection::LimitExceeded(reason))) =
+                    &result
+                {
+                    let refusals = &self.metrics.refusals;
+                    refusals.record(Limit::Metadata, &requester.principal, reason);
+                }
+                Ok(result?)
+            }
             Err(_) => Err(ErrorCode::RequestTimedOut.into()),
         }
     }

@@ -3,6 +3,7 @@
 
 use super::{Broker, RequestContext};
 use futures_util::future::join_all;
+use millrace_common::metrics::Limit;
 use millrace_limits::{Holder, Ledger};
 use std::time::Duration;
 use tokio::task::JoinError;
@@ -32,6 +33,10 @@ impl Broker {
         pools.push(("disk_reads", self.disk_reads.ledger()));
         pools.push(("metadata_barriers", self.metadata_barriers.ledger()));
         pools.push(("raft_commands", self.raft_commands.ledger()));
+        pools.push((
+            Limit::ActiveProducers.label(),
+            self.active_producers.ledger(),
+        ));
         if let Some(storage) = &self.remote_storage {
             let [(downloads, ledger), _] = storage.memory();
             pools.push((downloads.label(), ledger));

@@ -6,6 +6,7 @@
 //! that cannot commit does not block the tenant's other partitions.
 
 use super::Broker;
+use millrace_common::metrics::Limit;
 use millrace_limits::{Holder, Reservation};
 use millrace_partition::PartitionRejection;
 use millrace_raft::RaftError;
@@ -30,9 +31,13 @@ impl Broker {
         if holder.is_administrator() {
             return Ok(None);
         }
-        timeout_at(deadline, self.raft_commands.reserve(holder, 1))
-            .await
-            .map(Some)
-            .map_err(|_| RaftError::Overloaded)
+        let Ok(slot) = timeout_at(deadline, self.raft_commands.reserve(holder, 1)).await else {
+            let reason = "a request has waited too long for the partitions' raft workers";
+            self.metrics
+                .refusals
+                .record(Limit::RaftCommands, holder, reason);
+            return Err(RaftError::Overloaded);
+        };
+        Ok(Some(slot))
     }
 }

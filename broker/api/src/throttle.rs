@@ -415,6 +415,7 @@ macro_rules! throttled {
                 let quotas = Quotas::new(QuotaLimiter::new(
                     millrace_quota::QuotaWindows::new(11, 1),
                     millrace_quota::QuotaWindows::new(11, 1),
+10,
                     millrace_limits::AllowanceRule::DEFAULT,
                 ));
                 let mute = Mute::default();

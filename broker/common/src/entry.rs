@@ -214,6 +214,31 @@ pub enum HeaderError {
     Kind(u8),
 }
 
+/// The bulky part of a checkpoint's state. It has its own row, which most checkpoints leave as it
+/// is. A base is identified by `end`, the offset up to which it covers the partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum StateBase {
+    /// The checkpoint is complete without a base.
+    #[default]
+    None,
+    Stored {
+        end: Offset,
+    },
+    New {
+        end: Offset,
+        data: Bytes,
+    },
+}
+
+impl StateBase {
+    pub fn end(&self) -> Option<Offset> {
+        match self {
+            StateBase::None => None,
+            StateBase::Stored { end } | StateBase::New { end, .. } => Some(*end),
+        }
+    }
+}
+
 /// The first bytes of a state machine snapshot, which are the only part that storage interprets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {

@@ -2,6 +2,9 @@
 //!
 //! Each holder has a fixed share, so that no holder can starve another, and a request that needs
 //! several kinds of memory cannot deadlock. See docs/design/memory.md.
+//!
+//! The first 2 GiB are divided in one way, and any further memory in another. A larger broker
+//! mostly has more clients, while its caches gain less from memory than the page cache does.
 
 /// A consumer of the broker's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,38 +44,62 @@ pub enum MemoryHolder {
 
 const TOTAL_SHARES: usize = 32;
 
-/// The memory outside all pools that a hostile client can make one connection use.
-const CONNECTION_BYTES: usize = 64 << 10;
+/// The part of the plan that is divided by the base shares.
+const BASE_BYTES: usize = 2 << 30;
+
+/// The memory of an idle connection with TLS. A hostile client can make one use about 64 KiB.
+const CONNECTION_BYTES: usize = 24 << 10;
+
+/// The highest default limit on connections, beyond which the worst case would be too large.
+const MAX_DEFAULT_CONNECTIONS: usize = 128 << 10;
+
+/// The memory that is planned for one connection during its handshakes, with room for the rest of
+/// the plan to be in use.
+const LOGIN_BYTES: usize = 256 << 10;
 
 /// The memory that is planned for one idle replica.
 const REPLICA_BYTES: usize = 10 << 10;
 
+/// The memory of one producer's state in one replica.
+const PRODUCER_BYTES: usize = 256;
+
+/// A holder's metric label, and its shares of [`BASE_BYTES`] and of the memory beyond that.
+struct Shares {
+    label: &'static str,
+    base: usize,
+    further: usize,
+}
+
 impl MemoryHolder {
-    /// Returns the holder's metric label and its number of shares.
-    fn describe(self) -> (&'static str, usize) {
-        match self {
-            MemoryHolder::DataFrames => ("data_frames", 4),
-            MemoryHolder::DataRequests => ("data_requests", 2),
-            MemoryHolder::ControlFrames => ("control_frames", 1),
-            MemoryHolder::ControlRequests => ("control_requests", 1),
-            MemoryHolder::WaitingFetches => ("waiting_fetches", 2),
-            MemoryHolder::FetchedRecords => ("fetched_records", 4),
-            MemoryHolder::Responses => ("responses", 2),
-            MemoryHolder::Codecs => ("codecs", 2),
-            MemoryHolder::FetchSessions => ("fetch_sessions", 1),
-            MemoryHolder::GroupOffsets => ("group_offsets", 4),
-            MemoryHolder::GroupMembers => ("group_members", 2),
-            MemoryHolder::Transactions => ("transactions", 2),
-            MemoryHolder::TailCache => ("tail_cache", 2),
-            MemoryHolder::BlockCache => ("block_cache", 2),
-            MemoryHolder::Compaction => ("compaction", 1),
-            MemoryHolder::RemoteDownloads => ("remote_downloads", 2),
-            MemoryHolder::RemoteUploads => ("remote_uploads", 2),
+    fn shares(self) -> Shares {
+        let (label, base, further) = match self {
+            MemoryHolder::DataFrames => ("data_frames", 4, 1),
+            MemoryHolder::DataRequests => ("data_requests", 2, 1),
+            MemoryHolder::ControlFrames => ("control_frames", 1, 1),
+            MemoryHolder::ControlRequests => ("control_requests", 1, 1),
+            MemoryHolder::WaitingFetches => ("waiting_fetches", 2, 9),
+            MemoryHolder::FetchedRecords => ("fetched_records", 4, 2),
+            MemoryHolder::Responses => ("responses", 2, 1),
+            MemoryHolder::Codecs => ("codecs", 2, 1),
+            MemoryHolder::FetchSessions => ("fetch_sessions", 1, 5),
+            MemoryHolder::GroupOffsets => ("group_offsets", 4, 5),
+            MemoryHolder::GroupMembers => ("group_members", 2, 3),
+            MemoryHolder::Transactions => ("transactions", 2, 2),
+            MemoryHolder::TailCache => ("tail_cache", 2, 0),
+            MemoryHolder::BlockCache => ("block_cache", 2, 0),
+            MemoryHolder::Compaction => ("compaction", 1, 0),
+            MemoryHolder::RemoteDownloads => ("remote_downloads", 2, 1),
+            MemoryHolder::RemoteUploads => ("remote_uploads", 2, 1),
+        };
+        Shares {
+            label,
+            base,
+            further,
         }
     }
 
     pub fn label(self) -> &'static str {
-        self.describe().0
+        self.shares().label
     }
 }
 
@@ -90,17 +117,16 @@ pub struct MemoryPlan {
 }
 
 impl MemoryPlan {
-    /// The plan for a broker without a memory limit.
+    /// The plan for a broker whose memory is unknown.
     pub const DEFAULT: MemoryPlan = MemoryPlan {
         total_bytes: 512 << 20,
     };
 
-    /// Returns the plan for a container. Half of its limit is left to the page cache and to memory
-    /// that grows with the number of partitions and connections. Beyond 2 GiB, the page cache makes
-    /// better use of the memory.
-    pub fn for_container(limit_bytes: usize) -> MemoryPlan {
+    /// Returns the plan for a machine or a container. Half of its memory is left to the page cache
+    /// and to memory that grows with the number of partitions, connections and producers.
+    pub fn for_machine(memory_bytes: usize) -> MemoryPlan {
         MemoryPlan {
-            total_bytes: (limit_bytes / 2).clamp(64 << 20, 2 << 30),
+            total_bytes: (memory_bytes / 2).max(64 << 20),
         }
     }
 
@@ -115,24 +141,45 @@ impl MemoryPlan {
     }
 
     pub fn share(self, holder: MemoryHolder) -> usize {
-        self.total_bytes / TOTAL_SHARES * holder.describe().1
+        let shares = holder.shares();
+        self.base_bytes() / TOTAL_SHARES * shares.base + self.further_share() * shares.further
+    }
+
+    fn base_bytes(self) -> usize {
+        self.total_bytes.min(BASE_BYTES)
+    }
+
+    /// Returns one share of the memory beyond [`BASE_BYTES`].
+    fn further_share(self) -> usize {
+        (self.total_bytes - self.base_bytes()) / TOTAL_SHARES
     }
 
     /// Returns the most memory that handling one request may take. A request that exceeds its
     /// holder's share runs alone.
     pub fn max_request_bytes(self) -> usize {
-        self.total_bytes / 6
+        self.base_bytes() / 6 + self.further_share()
     }
 
     /// Returns the most memory that building one response may take.
     pub fn max_response_bytes(self) -> usize {
-        self.total_bytes / 4
+        self.base_bytes() / 4 + self.further_share()
     }
 
     /// Returns the default limit on connections. Their memory belongs to no pool, and at this limit
-    /// it is at most `total_bytes` in addition to the pools.
+    /// idle connections take at most `total_bytes` in addition to the pools.
     pub fn max_connections(self) -> usize {
-        self.total_bytes / CONNECTION_BYTES
+        (self.total_bytes / CONNECTION_BYTES).min(MAX_DEFAULT_CONNECTIONS)
+    }
+
+    /// Returns the limit on connections that have not completed their handshakes.
+    pub fn max_logins(self) -> usize {
+        (self.total_bytes / LOGIN_BYTES).max(2048)
+    }
+
+    /// Returns the limit on the producer states of all replicas. Their memory belongs to no pool,
+    /// and at this limit it is half of `total_bytes` in addition to the pools.
+    pub fn max_producers(self) -> usize {
+        self.total_bytes / 2 / PRODUCER_BYTES
     }
 
     /// Returns the default limit on a broker's replicas. Their memory belongs to no pool, and at
@@ -149,7 +196,7 @@ impl MemoryPlan {
 
     /// Returns the limit on payload buffers that wait to be reused, which belong to no holder.
     pub fn max_idle_buffer_bytes(self) -> usize {
-        self.total_bytes / 16
+        self.base_bytes() / 16
     }
 
     /// Returns a holder's usage, with its share as the limit.
@@ -167,12 +214,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn container_gets_half_of_its_limit_within_bounds() {
-        let total_mib =
-            |limit_mib: usize| MemoryPlan::for_container(limit_mib << 20).total_bytes >> 20;
-        assert_eq!(
-            [64, 512, 2048, 65_536].map(total_mib),
-            [64, 256, 1024, 2048]
-        );
+    fn plan_is_half_of_the_machine() {
+        let total_mib = |mib: usize| MemoryPlan::for_machine(mib << 20).total_bytes >> 20;
+        assert_eq!([64, 512, 65_536].map(total_mib), [64, 256, 32_768]);
+    }
+
+    /// The ordinary large broker of docs/design/memory.md. One tenant can hold 7/16 of a pool.
+    #[test]
+    fn one_tenant_can_be_the_whole_fleet_of_a_large_broker() {
+        let plan = MemoryPlan::for_machine(16 << 30);
+        let needs = [
+            (plan.max_connections(), 30_000),
+            (plan.max_producers(), 2_000_000),
+            (plan.max_replicas(), 4_000),
+            (plan.share(MemoryHolder::GroupOffsets), 1_000_000 * 300),
+            (
+                plan.share(MemoryHolder::GroupMembers),
+                30_000 * 4_000 + 1_000_000 * 96,
+            ),
+            (plan.share(MemoryHolder::FetchSessions), 1_000_000 * 420),
+            (plan.share(MemoryHolder::WaitingFetches), 1_000_000 * 800),
+        ];
+        for (capacity, needed) in needs {
+            assert!(capacity / 16 * 7 >= needed, "{needed} of {capacity}");
+        }
+        assert!(plan.max_logins() >= 30_000);
     }
 }

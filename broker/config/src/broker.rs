@@ -144,6 +144,7 @@ broker_config! {
     offsets_retention_check_interval_ms: i64 = "offsets.retention.check.interval.ms";
     offset_metadata_max_bytes: i32 = "offset.metadata.max.bytes";
     offsets_commit_timeout_ms: i32 = "offsets.commit.timeout.ms";
+    offsets_topic_segment_bytes: i32 = "offsets.topic.segment.bytes";
     offsets_topic_num_partitions: i32 = "offsets.topic.num.partitions";
     offsets_topic_replication_factor: i16 = "offsets.topic.replication.factor";
     group_initial_rebalance_delay_ms: i32 = "group.initial.rebalance.delay.ms";
@@ -204,6 +205,7 @@ broker_config! {
     transaction_max_timeout_ms: i32 = "transaction.max.timeout.ms";
     transaction_abort_timed_out_transaction_cleanup_interval_ms: i32 = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
     transaction_remove_expired_transaction_cleanup_interval_ms: i32 = "transaction.remove.expired.transaction.cleanup.interval.ms";
+    transaction_state_log_segment_bytes: i32 = "transaction.state.log.segment.bytes";
     transaction_state_log_num_partitions: i32 = "transaction.state.log.num.partitions";
     transaction_state_log_replication_factor: i16 = "transaction.state.log.replication.factor";
     transaction_state_log_min_isr: i32 = "transaction.state.log.min.isr";

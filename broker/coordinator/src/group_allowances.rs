@@ -5,9 +5,11 @@
 use crate::GroupCoordinators;
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_common::metrics::{Limit, Refusals};
 use millrace_group::state_machine::GroupStateMachine;
 use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use millrace_wire::ErrorCode;
+use std::sync::Arc;
 use std::time::Instant;
 
 pub(crate) struct GroupBudgets {
@@ -19,13 +21,14 @@ pub(crate) struct GroupBudgets {
 }
 
 impl GroupBudgets {
-    pub fn new(memory: MemoryPlan, rule: AllowanceRule) -> GroupBudgets {
+    pub fn new(memory: MemoryPlan, rule: AllowanceRule, refusals: &Arc<Refusals>) -> GroupBudgets {
+        let budget = |limit, bytes| StateBudget::new(limit, bytes, rule, refusals);
         let offset_bytes = memory.share(MemoryHolder::GroupOffsets);
         let member_bytes = memory.share(MemoryHolder::GroupMembers);
         GroupBudgets {
-            offsets: StateBudget::new("group_offsets", offset_bytes, rule),
-            pending: StateBudget::new("pending_offsets", offset_bytes / 4 * 5, rule),
-            members: StateBudget::new("group_members", member_bytes, rule),
+            offsets: budget(Limit::GroupOffsets, offset_bytes),
+            pending: budget(Limit::PendingOffsets, offset_bytes / 4 * 5),
+            members: budget(Limit::GroupMembers, member_bytes),
         }
     }
 
@@ -100,17 +103,17 @@ impl GroupCoordinators {
     }
 
     fn pending_usage(&self) -> Holdings {
-        self.measure(|groups, usage| groups.pending().measure(usage))
+        self.measure(|groups, usage| usage.extend(groups.pending().usage().iter()))
     }
 
     fn member_usage(&self) -> Holdings {
         self.measure(GroupStateMachine::measure_members)
     }
 
-    fn measure(&self, add: fn(&GroupStateMachine, &mut Holdings)) -> Holdings {
+    fn measure(&self, add: fn(&mut GroupStateMachine, &mut Holdings)) -> Holdings {
         let mut usage = Holdings::default();
         for coordinator in self.ready() {
-            coordinator.inspect(|groups| add(groups, &mut usage));
+            coordinator.update(|groups| add(groups, &mut usage));
         }
         usage
     }

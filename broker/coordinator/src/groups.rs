@@ -9,6 +9,7 @@ use super::share::ShareRuntime;
 use super::slots::CoordinatorSlots;
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::MemoryPlan;
+use millrace_common::metrics::Refusals;
 use millrace_config::BrokerConfig;
 use millrace_group::catalog::TopicCatalog;
 use millrace_group::effects::Effects;
@@ -43,6 +44,7 @@ pub struct GroupCoordinators {
     settings_cache: Mutex<SettingsCache>,
     expiry_interval: Duration,
     pub(crate) budgets: GroupBudgets,
+    pub(crate) refusals: Arc<Refusals>,
     pub(crate) share: ShareRuntime,
     pub(crate) slots: CoordinatorSlots<GroupStateMachine>,
 }
@@ -54,6 +56,7 @@ impl GroupCoordinators {
         metadata: metadata::MetadataHandle,
         config: Arc<BrokerConfig>,
         memory: MemoryPlan,
+        refusals: Arc<Refusals>,
         stop: CancellationToken,
         tasks: &TaskTracker,
     ) -> Arc<GroupCoordinators> {
@@ -64,7 +67,8 @@ impl GroupCoordinators {
         let catalog = Arc::new(TopicCatalog::from_image(&image));
         let rule = AllowanceRule::new(config.principal_allowance_percent);
         let groups = Arc::new(GroupCoordinators {
-            budgets: GroupBudgets::new(memory, rule),
+            budgets: GroupBudgets::new(memory, rule, &refusals),
+            refusals,
             share: ShareRuntime::new(rule),
             slots: CoordinatorSlots::new(
                 replicas.clone(),

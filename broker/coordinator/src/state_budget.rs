@@ -1,11 +1,11 @@
 //! Bounds the memory of one kind of state, summed over all coordinators on this broker.
 //!
-//! Measuring the state means walking all of it, so the budget adds the growth of each admitted
-//! request to its last measurement and measures again from time to time. Requests that add nothing
-//! are always admitted, so existing groups keep working at the limit.
+//! A measurement locks every coordinator, so the budget adds the growth of each admitted request
+//! to its last measurement and measures again from time to time. Requests that add nothing are
+//! always admitted, so existing groups keep working at the limit.
 //! Each principal has an allowance of the limit: see docs/design/coordinator-allowances.md.
 
-use millrace_common::log_limiter::LogLimiter;
+use millrace_common::metrics::{Limit, Refusals};
 use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -18,12 +18,11 @@ const MAX_MEASUREMENT_AGE: Duration = Duration::from_secs(1);
 const MIN_MEASUREMENT_AGE: Duration = Duration::from_millis(100);
 
 pub(crate) struct StateBudget {
-    /// The name of the pool in metrics and logs.
-    pool: &'static str,
+    limit: Limit,
     limit_bytes: usize,
     rule: AllowanceRule,
     estimate: Mutex<Estimate>,
-    log_limiter: LogLimiter,
+    refusals: Arc<Refusals>,
 }
 
 #[derive(Default)]
@@ -42,13 +41,18 @@ pub(crate) fn with_unavailable(mut usage: Holdings, bytes: usize) -> Holdings {
 }
 
 impl StateBudget {
-    pub fn new(pool: &'static str, limit_bytes: usize, rule: AllowanceRule) -> StateBudget {
+    pub fn new(
+        limit: Limit,
+        limit_bytes: usize,
+        rule: AllowanceRule,
+        refusals: &Arc<Refusals>,
+    ) -> StateBudget {
         StateBudget {
-            pool,
+            limit,
             limit_bytes,
             rule,
             estimate: Mutex::default(),
-            log_limiter: LogLimiter::default(),
+            refusals: refusals.clone(),
         }
     }
 
@@ -59,7 +63,7 @@ impl StateBudget {
     /// Returns the pool's name and a ledger with this usage, for metrics.
     pub fn report(&self, usage: Holdings) -> (&'static str, Ledger) {
         (
-            self.pool,
+            self.limit.label(),
             Ledger::with_holdings(self.limit_bytes, self.rule, usage),
         )
     }
@@ -107,18 +111,7 @@ impl StateBudget {
             return true;
         };
 
-        if let Some(more) = self.log_limiter.try_acquire() {
-            tracing::warn!(
-                pool = self.pool,
-                principal = &**holder.name(),
-                used_bytes = exceeded.held,
-                growth_bytes,
-                limit_bytes = exceeded.limit,
-                more,
-                "rejecting a request that would exceed the memory for groups or transactions; \
-                 remove unused ones or raise millrace.memory.bytes"
-            );
-        }
+        self.refusals.record(self.limit, holder, exceeded);
         false
     }
 }
@@ -132,7 +125,12 @@ mod tests {
     }
 
     fn budget(limit_bytes: usize) -> (StateBudget, Holder, Instant) {
-        let budget = StateBudget::new("test", limit_bytes, AllowanceRule::DEFAULT);
+        let budget = StateBudget::new(
+            Limit::GroupOffsets,
+            limit_bytes,
+            AllowanceRule::DEFAULT,
+            &Arc::default(),
+        );
         (budget, Holder::administrator("admin"), Instant::now())
     }
 

@@ -2,6 +2,7 @@
 
 use super::Name;
 use bytes::Bytes;
+use millrace_limits::Holdings;
 use millrace_wire::group_records::{
     EXPIRE_TIMESTAMP_TAG, GroupRecord, OffsetCommitKey, OffsetCommitValue,
 };
@@ -31,16 +32,44 @@ pub type OffsetsByTopic = BTreeMap<Name, BTreeMap<i32, CommittedOffset>>;
 #[derive(Debug, Default)]
 pub struct OffsetStore {
     groups: HashMap<Name, OffsetsByTopic>,
+    /// The estimated memory of the offsets, by owner.
+    usage: Holdings,
 }
 
 impl OffsetStore {
-    pub fn set(&mut self, group: &Name, topic: Name, partition: i32, committed: CommittedOffset) {
-        self.groups
-            .entry(group.clone())
-            .or_default()
-            .entry(topic)
-            .or_default()
-            .insert(partition, committed);
+    pub fn set(
+        &mut self,
+        group: &str,
+        topic: &str,
+        partition: i32,
+        mut committed: CommittedOffset,
+    ) {
+        if let Some(owner) = self.usage.interned(&committed.owner) {
+            committed.owner = owner.clone();
+        }
+        self.usage
+            .add(&committed.owner, committed.bytes(group, topic));
+
+        // Most commits replace an offset, and need no copy of the names.
+        let known = self
+            .groups
+            .get_mut(group)
+            .and_then(|topics| topics.get_mut(topic));
+        let partitions = match known {
+            Some(partitions) => partitions,
+            None => {
+                let topics = self.groups.entry(group.into()).or_default();
+                topics.entry(topic.into()).or_default()
+            }
+        };
+        if let Some(replaced) = partitions.insert(partition, committed) {
+            self.usage
+                .subtract(&replaced.owner, replaced.bytes(group, topic));
+        }
+    }
+
+    pub fn usage(&self) -> &Holdings {
+        &self.usage
     }
 
     pub fn get(&self, group: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
@@ -72,14 +101,17 @@ impl OffsetStore {
     pub fn remove(&mut self, group: &str, topic: &str, partition: i32) -> Option<CommittedOffset> {
         let topics = self.groups.get_mut(group)?;
         let partitions = topics.get_mut(topic)?;
-        let removed = partitions.remove(&partition);
+        let removed = partitions.remove(&partition)?;
+        self.usage
+            .subtract(&removed.owner, removed.bytes(group, topic));
+
         if partitions.is_empty() {
             topics.remove(topic);
         }
         if topics.is_empty() {
             self.groups.remove(group);
         }
-        removed
+        Some(removed)
     }
 
     /// Removes the offsets that match `should_remove` and adds their tombstones to `records`.
@@ -98,6 +130,8 @@ impl OffsetStore {
                 let should_remove = should_remove(topic, *partition, committed);
                 if should_remove {
                     records.push(tombstone(group, topic, *partition));
+                    self.usage
+                        .subtract(&committed.owner, committed.bytes(group, topic));
                 }
                 !should_remove
             });
@@ -111,17 +145,13 @@ impl OffsetStore {
     }
 
     pub fn replay(&mut self, key: &OffsetCommitKey, value: Option<&OffsetCommitValue>) {
-        let group = Name::from(&*key.group);
-        let topic = Name::from(&*key.topic);
         match value {
-            Some(value) => self.set(
-                &group,
-                topic,
-                key.partition,
-                CommittedOffset::from_record(value),
-            ),
+            Some(value) => {
+                let committed = CommittedOffset::from_record(value);
+                self.set(&key.group, &key.topic, key.partition, committed);
+            }
             None => {
-                self.remove(&group, &topic, key.partition);
+                self.remove(&key.group, &key.topic, key.partition);
             }
         }
     }
@@ -164,7 +194,8 @@ impl CommittedOffset {
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
-            metadata: value.metadata.clone(),
+            // A slice would keep the whole buffer of the read in memory.
+            metadata: StrBytes::from_string(value.metadata.as_str().to_owned()),
             commit_ms: value.commit_timestamp,
             expire_ms: Some(expire_ms).filter(|ms| *ms != -1),
             topic_id: value.topic_id,
@@ -227,9 +258,9 @@ mod tests {
     fn only_removed_offsets_get_tombstones() {
         let mut offsets = OffsetStore::default();
         let group = Name::from("g");
-        offsets.set(&group, "t".into(), 0, committed(1, 10));
-        offsets.set(&group, "t".into(), 1, committed(1, 20));
-        offsets.set(&group, "u".into(), 0, committed(1, 10));
+        offsets.set(&group, "t", 0, committed(1, 10));
+        offsets.set(&group, "t", 1, committed(1, 20));
+        offsets.set(&group, "u", 0, committed(1, 10));
         let mut records = Vec::new();
         let is_empty = offsets.remove_if(&group, &mut records, |_, _, entry| entry.commit_ms < 20);
         assert!(!is_empty);
@@ -237,5 +268,6 @@ mod tests {
         assert_eq!(offsets.for_group("g").unwrap().len(), 1);
         assert!(offsets.remove_if(&group, &mut records, |_, _, _| true));
         assert_eq!(offsets.for_group("g"), None);
+        assert_eq!(offsets.usage().total(), 0);
     }
 }

@@ -36,6 +36,8 @@ pub struct PendingOffsets {
     /// work for a marker does not depend on the offsets of other producers.
     by_producer: BTreeMap<(i64, u64), (Name, TopicPartition)>,
     next_sequence: u64,
+    /// The estimated memory of the offsets, by owner.
+    usage: Holdings,
 }
 
 impl PendingOffsets {
@@ -51,6 +53,8 @@ impl PendingOffsets {
         key: TopicPartition,
         committed: CommittedOffset,
     ) {
+        self.usage
+            .add(&committed.owner, committed.bytes(group, &key.0));
         self.by_producer.insert(
             (producer_id, self.next_sequence),
             (group.clone(), key.clone()),
@@ -133,6 +137,9 @@ impl PendingOffsets {
         for offset in removed.iter().flat_map(|pending| &pending.offsets) {
             self.by_producer
                 .remove(&(offset.producer_id, offset.sequence));
+            let committed = &offset.committed;
+            self.usage
+                .subtract(&committed.owner, committed.bytes(group, topic));
         }
         if partitions.is_empty() {
             self.by_group.remove(group);
@@ -159,6 +166,10 @@ impl PendingOffsets {
             let ended = pending.offsets.extract_if(.., |it| {
                 it.producer_id == producer_id && sequences.contains(&it.sequence)
             });
+            let ended = ended.inspect(|PendingOffset { committed, .. }| {
+                self.usage
+                    .subtract(&committed.owner, committed.bytes(&group, &key.0));
+            });
             if let Some(last) = ended.last()
                 && is_commit
                 && last.sequence >= pending.superseded_below
@@ -173,13 +184,8 @@ impl PendingOffsets {
         effective
     }
 
-    /// Adds the cost of each pending offset to its owner's usage.
-    pub fn measure(&self, usage: &mut Holdings) {
-        for group in self.by_group.keys() {
-            for (topic, committed) in self.offsets(group) {
-                usage.add(&committed.owner, committed.bytes(group, topic));
-            }
-        }
+    pub fn usage(&self) -> &Holdings {
+        &self.usage
     }
 }
 
@@ -212,6 +218,7 @@ mod tests {
         assert_eq!(commit(&mut pending, 2, 9), [1]);
         assert!(commit(&mut pending, 1, 9).is_empty());
         assert!(!pending.has_group("g"));
+        assert_eq!(pending.usage().total(), 0);
     }
 
     #[test]

@@ -173,7 +173,7 @@ impl MetadataLimits {
     }
 
     /// Returns the label and the ledger of the image's bytes and of a broker's replicas, for
-    /// metrics. They list only tenants.
+    /// metrics. What administrators have created has the empty name.
     pub fn pools(self, image: &MetadataImage, broker: BrokerId) -> [(&'static str, Ledger); 2] {
         let mut bytes = Holdings::default();
         let mut replicas = Holdings::default();
@@ -181,6 +181,19 @@ impl MetadataLimits {
             bytes.add(tenant, held.bytes);
             replicas.add(tenant, held.replicas(broker));
         }
+        let no_tenant = Default::default();
+        bytes.add(
+            &no_tenant,
+            image.usage.bytes().saturating_sub(bytes.total()),
+        );
+        replicas.add(
+            &no_tenant,
+            image
+                .usage
+                .replicas(broker)
+                .saturating_sub(replicas.total()),
+        );
+
         let ledger =
             |capacity, holdings| Ledger::with_holdings(capacity, self.allowances, holdings);
         [

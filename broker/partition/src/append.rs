@@ -66,6 +66,7 @@ impl Append {
             origin,
             guard: TransactionGuard::None,
             holder: None,
+            active_producers: None,
             _queue_slot: None,
             canceled: None,
         })

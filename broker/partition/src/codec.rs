@@ -2,6 +2,7 @@
 //! against the remaining bytes.
 
 use bytes::Buf;
+use millrace_common::varint;
 
 /// An invalid partition snapshot. `position` is a byte offset from the start of the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +29,8 @@ pub enum DecodeError {
         value: i64,
         reason: &'static str,
     },
+    #[error("the row with the base of the producer states is missing or outdated")]
+    MissingBase,
     #[error("invalid manifest: {0}")]
     Manifest(#[from] millrace_tiered::FormatError),
     #[error(transparent)]
@@ -78,11 +81,23 @@ impl<'a> Reader<'a> {
     }
 
     fixed!(u8, get_u8, u8);
-    fixed!(i16, get_i16, i16);
     fixed!(i32, get_i32, i32);
     fixed!(u32, get_u32, u32);
     fixed!(i64, get_i64, i64);
     fixed!(u128, get_u128, u128);
+
+    /// Reads a zigzag varint, and adds it to `base`.
+    pub(super) fn relative<T: TryFrom<i64>>(
+        &mut self,
+        field: &'static str,
+        base: i64,
+    ) -> Result<T, DecodeError> {
+        let Some(difference) = varint::get(&mut self.bytes) else {
+            return Err(self.invalid(field, 0, "the varint is truncated or too long"));
+        };
+        let value = base.wrapping_add(varint::unzigzag(difference));
+        T::try_from(value).map_err(|_| self.invalid(field, value, "out of range"))
+    }
 
     /// Reads a count of elements that take at least `element_bytes` each. Fails if too few bytes
     /// remain.

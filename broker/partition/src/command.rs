@@ -3,6 +3,7 @@
 use super::batch_effect::BatchEffect;
 use super::mirror::{MirrorChange, MirrorCommand, MirrorRejection};
 use super::producer::ProducerRejection;
+use super::producers::active::ActiveProducers;
 use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
 use millrace_common::ids::Offset;
@@ -89,6 +90,8 @@ pub struct Append {
     pub(super) guard: TransactionGuard,
     /// The principal to which the batches' producers are charged, if any.
     pub(super) holder: Option<Holder>,
+    /// The pool that they are charged to.
+    pub(super) active_producers: Option<Arc<ActiveProducers>>,
     /// A permit that is dropped when the raft worker has taken the append from its queue.
     pub(super) _queue_slot: Option<Arc<dyn Any + Send + Sync>>,
     /// A flag with which the sender withdraws the append while it waits in that queue.
@@ -100,9 +103,12 @@ impl Append {
         Append { guard, ..self }
     }
 
-    pub fn charged_to(self, holder: Holder) -> Append {
-        let holder = Some(holder);
-        Append { holder, ..self }
+    pub fn charged_to(self, holder: Holder, pool: Arc<ActiveProducers>) -> Append {
+        Append {
+            holder: Some(holder),
+            active_producers: Some(pool),
+            ..self
+        }
     }
 
     /// Keeps `slot` for as long as the append waits in the raft worker's queue.
@@ -205,7 +211,7 @@ pub enum PartitionRejection {
         "an earlier batch of producer {producer_id} was just rejected and must be retried first"
     )]
     AwaitingEarlierBatch { producer_id: i64 },
-    #[error("this principal has too many active producers in the partition; reuse producers")]
+    #[error("too many producers have written in the last few minutes; reuse producers")]
     TooManyProducers,
     #[error(
         "the transaction of producer {producer_id} must be verified with its coordinator again"

@@ -10,7 +10,7 @@ use super::batch_effect::{BatchEffect, ControlBatchError, effect_of};
 use super::codec::{DecodeError, Reader};
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::mirror::MirrorState;
-use super::producers::ProducerStates;
+use super::producers::{MAX_PRODUCERS, ProducerStates};
 use super::restored::{RestoredLog, decode_tiered, encode_tiered};
 use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
@@ -179,6 +179,8 @@ pub(super) fn leader_epoch(entry: &Entry) -> Result<i32, PartitionFault> {
 pub(super) struct AppliedChanges {
     /// The producers that have batches in the entry.
     pub producer_ids: Vec<i64>,
+    /// The number of producers that were forgotten to make room.
+    pub evicted_producers: usize,
     pub aborted: Vec<AbortedTransaction>,
     pub is_new_epoch: bool,
     pub is_new_log_start: bool,
@@ -359,13 +361,14 @@ impl CommittedState {
         if let EntryKind::Mirrored(progress) = header.kind
             && progress.log_start > header.base_offset
         {
-            self.producers = ProducerStates::default();
+            self.producers.clear();
         }
 
         for batch in batches {
             self.apply_effect(batch, changes);
         }
         self.high_watermark = header.next_offset();
+        changes.evicted_producers = self.producers.forget(self.high_watermark, MAX_PRODUCERS);
         self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
         if let Some(time_ms) = header.append_time_ms {
             self.append_times
@@ -379,7 +382,7 @@ impl CommittedState {
             }
             // Both clusters assign the same producer IDs. A new producer's first batch could
             // otherwise be dropped as a duplicate of a mirrored one.
-            EntryKind::Promote => self.producers = ProducerStates::default(),
+            EntryKind::Promote => self.producers.clear(),
             _ => {}
         }
     }
@@ -412,7 +415,9 @@ impl CommittedState {
 
     /// Encodes a snapshot: the snapshot header, a version byte, a CRC-32C of header and body, and
     /// the body. The share groups take the end of the body.
-    pub(super) fn encode(&self) -> Bytes {
+    ///
+    /// With `base_end`, it omits the producers in the base that ends at that offset.
+    pub(super) fn encode(&self, base_end: Option<Offset>) -> Bytes {
         let header = SnapshotHeader {
             next_offset: self.high_watermark,
             log_start: self.local_start,
@@ -430,7 +435,7 @@ impl CommittedState {
         }
         body.put_i64(self.deleted_to.0);
         body.put_i64(self.max_timestamp_ms);
-        self.producers.encode(&mut body);
+        self.producers.encode(base_end, &mut body);
         self.epochs.encode(&mut body);
         self.aborted.encode(&mut body);
 
@@ -448,7 +453,35 @@ impl CommittedState {
         out.freeze()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<CommittedState, DecodeError> {
+    /// Decodes a snapshot, or a checkpoint together with its `base`.
+    pub(super) fn decode(bytes: &[u8], base: &[u8]) -> Result<CommittedState, DecodeError> {
+        let (mut committed, base_end) = CommittedState::decode_without_base(bytes)?;
+        if let Some(end) = base_end {
+            committed.producers.add_base(base, end)?;
+        }
+
+        // The producers' offsets must agree with the high watermark.
+        let producer_offsets = [
+            committed.producers.first_unstable(),
+            committed.producers.last_offset(),
+            committed
+                .aborted
+                .entries()
+                .last()
+                .map(|last| last.last_offset),
+        ];
+        let mut producer_offsets = producer_offsets.into_iter().flatten();
+        if let Some(offset) = producer_offsets.find(|offset| *offset >= committed.high_watermark) {
+            let reason = "must be below the high watermark";
+            return Err(Reader::new(bytes).invalid("producer offset", offset.0, reason));
+        }
+        Ok(committed)
+    }
+
+    /// Also returns the end of the base whose producers are missing from the state, if any.
+    pub(super) fn decode_without_base(
+        bytes: &[u8],
+    ) -> Result<(CommittedState, Option<Offset>), DecodeError> {
         let mut reader = Reader::new(bytes);
         let high_watermark = Offset(reader.i64("high watermark")?);
         let local_start = Offset(reader.i64("log start")?);
@@ -481,38 +514,23 @@ impl CommittedState {
             _ => Some(Box::new(MirrorState::decode(&mut reader)?)),
         };
 
+        let deleted_to = Offset(reader.i64("deleted offset")?);
+        let max_timestamp_ms = reader.i64("max timestamp")?;
+        let (producers, base_end) = ProducerStates::decode(&mut reader)?;
         let committed = CommittedState {
             high_watermark,
             log_start,
             local_start,
             manifest,
             mirror,
-            deleted_to: Offset(reader.i64("deleted offset")?),
-            max_timestamp_ms: reader.i64("max timestamp")?,
-            producers: ProducerStates::decode(&mut reader)?,
+            deleted_to,
+            max_timestamp_ms,
+            producers,
             epochs: LeaderEpochs::decode(&mut reader)?,
             aborted: AbortedIndex::decode(&mut reader)?,
             append_times: append_times::decode(&mut reader)?,
             shares: ShareStates::decode(reader.rest())?,
         };
-
-        // The producers' offsets must agree with the high watermark.
-        let producer_offsets = [
-            committed.producers.first_unstable(),
-            committed.producers.last_offset(),
-            committed.aborted.entries().last().map(|t| t.last_offset),
-        ];
-        if let Some(offset) = producer_offsets
-            .into_iter()
-            .flatten()
-            .find(|o| *o >= high_watermark)
-        {
-            return Err(reader.invalid(
-                "producer offset",
-                offset.0,
-                "must be below the high watermark",
-            ));
-        }
-        Ok(committed)
+        Ok((committed, base_end))
     }
 }

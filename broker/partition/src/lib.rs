@@ -18,7 +18,6 @@
 //! raft entries.
 
 pub mod aborted;
-mod active_producers;
 pub mod append;
 mod append_times;
 mod batch_effect;

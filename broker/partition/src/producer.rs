@@ -7,7 +7,6 @@
 
 use millrace_common::ids::Offset;
 use std::cmp::Ordering;
-use std::collections::VecDeque;
 
 /// `producerEpoch` of a producer that is not known, or not idempotent.
 pub const NO_EPOCH: i16 = -1;
@@ -50,12 +49,17 @@ pub struct ProducerBatch {
 
 impl ProducerBatch {
     pub fn last_sequence(&self) -> i32 {
-        if self.first_sequence == NO_SEQUENCE {
-            return NO_SEQUENCE;
+        self.to_recent().last_sequence()
+    }
+
+    fn to_recent(self) -> RecentBatch {
+        RecentBatch {
+            first_sequence: self.first_sequence,
+            last_offset_delta: i32::try_from(self.last_offset - self.base_offset)
+                .expect("a batch has an i32 last offset delta"),
+            base_offset: self.base_offset,
+            timestamp_ms: self.timestamp_ms,
         }
-        let delta = i32::try_from(self.last_offset - self.base_offset)
-            .expect("a batch has an i32 last offset delta");
-        sequence_after(self.first_sequence, delta)
     }
 }
 
@@ -74,10 +78,22 @@ pub struct EndMarker {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecentBatch {
     pub first_sequence: i32,
-    pub last_sequence: i32,
+    pub last_offset_delta: i32,
     pub base_offset: Offset,
-    pub last_offset: Offset,
     pub timestamp_ms: i64,
+}
+
+impl RecentBatch {
+    pub fn last_sequence(&self) -> i32 {
+        if self.first_sequence == NO_SEQUENCE {
+            return NO_SEQUENCE;
+        }
+        sequence_after(self.first_sequence, self.last_offset_delta)
+    }
+
+    pub fn last_offset(&self) -> Offset {
+        self.base_offset + i64::from(self.last_offset_delta)
+    }
 }
 
 /// The state of one producer in a partition.
@@ -93,7 +109,7 @@ pub struct Producer {
     /// The offset of the last record or marker.
     pub(super) last_offset: Offset,
     /// The recent batches of the current epoch, oldest first.
-    pub(super) recent: VecDeque<RecentBatch>,
+    pub(super) recent: Box<[RecentBatch]>,
 }
 
 /// The reason a producer's batch or marker was rejected. `offset` is the offset it would have been
@@ -155,8 +171,12 @@ impl Producer {
             last_timestamp_ms: -1,
             transaction_start: None,
             last_offset: Offset(-1),
-            recent: VecDeque::new(),
+            recent: Box::default(),
         }
+    }
+
+    pub fn is_unknown(&self) -> bool {
+        self.last_offset < Offset(0)
     }
 
     pub fn epoch(&self) -> i16 {
@@ -166,8 +186,8 @@ impl Producer {
     /// Returns the last sequence number written in the current epoch, or -1.
     pub fn last_sequence(&self) -> i32 {
         self.recent
-            .back()
-            .map_or(NO_SEQUENCE, |batch| batch.last_sequence)
+            .last()
+            .map_or(NO_SEQUENCE, RecentBatch::last_sequence)
     }
 
     pub fn last_offset(&self) -> Offset {
@@ -196,7 +216,7 @@ impl Producer {
             .iter()
             .find(|recent| {
                 recent.first_sequence == batch.first_sequence
-                    && recent.last_sequence == batch.last_sequence()
+                    && recent.last_sequence() == batch.last_sequence()
             })
             .copied()
     }
@@ -307,16 +327,12 @@ impl Producer {
     pub fn record(&mut self, batch: &ProducerBatch) {
         self.set_epoch(batch.epoch);
         if self.recent.len() == MAX_RECENT_BATCHES {
-            self.recent.pop_front();
+            self.recent[0] = batch.to_recent();
+            self.recent.rotate_left(1);
+        } else {
+            self.recent = [&self.recent[..], &[batch.to_recent()]].concat().into();
         }
-        self.recent.reserve_exact(1);
-        self.recent.push_back(RecentBatch {
-            first_sequence: batch.first_sequence,
-            last_sequence: batch.last_sequence(),
-            base_offset: batch.base_offset,
-            last_offset: batch.last_offset,
-            timestamp_ms: batch.timestamp_ms,
-        });
+
         self.last_timestamp_ms = batch.timestamp_ms;
         self.last_offset = batch.last_offset;
         if batch.is_transactional && self.transaction_start.is_none() {
@@ -336,7 +352,7 @@ impl Producer {
 
     fn set_epoch(&mut self, epoch: i16) {
         if self.epoch != epoch {
-            self.recent.clear();
+            self.recent = Box::default();
             self.epoch = epoch;
         }
     }

@@ -4,7 +4,7 @@
 use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// A partition is sealed early once it has this many aborted transactions in memory.
 pub const MAX_RECENT_ABORTED: usize = 1024;
@@ -15,6 +15,7 @@ pub struct MaintenanceSignals {
     has_log_start_moved: AtomicBool,
     many_aborted: Mutex<BTreeSet<RaftGroupId>>,
     share_writers: Mutex<BTreeSet<RaftGroupId>>,
+    evicted_producers: AtomicU64,
 }
 
 impl MaintenanceSignals {
@@ -45,5 +46,15 @@ impl MaintenanceSignals {
 
     pub fn take_share_writers(&self) -> BTreeSet<RaftGroupId> {
         std::mem::take(&mut *self.share_writers.lock())
+    }
+
+    pub(super) fn note_evicted_producers(&self, count: usize) {
+        self.evicted_producers
+            .fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Returns how many producers the partitions have ever forgotten before they expired.
+    pub fn evicted_producers(&self) -> u64 {
+        self.evicted_producers.load(Ordering::Relaxed)
     }
 }

@@ -40,6 +40,16 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
+    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        match self {
+            SmallMap::Vector(entries) => {
+                let at = search(entries, key).ok()?;
+                Some(&mut entries[at].1)
+            }
+            SmallMap::Tree(tree) => tree.get_mut(key),
+        }
+    }
+
     pub fn contains_key(&self, key: &K) -> bool {
         self.get(key).is_some()
     }
@@ -49,6 +59,19 @@ impl<K: Ord, V> SmallMap<K, V> {
         let (entries, tree) = match self {
             SmallMap::Vector(entries) => (&entries[..], None),
             SmallMap::Tree(tree) => (&[][..], Some(tree)),
+        };
+        let entries = entries.iter().map(|(key, value)| (key, value));
+        entries.chain(tree.into_iter().flatten())
+    }
+
+    /// Iterates over the entries whose keys are at least `from`.
+    pub fn iter_from(&self, from: &K) -> impl Iterator<Item = (&K, &V)> + use<'_, K, V> {
+        let (entries, tree) = match self {
+            SmallMap::Vector(entries) => {
+                let at = entries.partition_point(|(key, _)| key < from);
+                (&entries[at..], None)
+            }
+            SmallMap::Tree(tree) => (&[][..], Some(tree.range(from..))),
         };
         let entries = entries.iter().map(|(key, value)| (key, value));
         entries.chain(tree.into_iter().flatten())
@@ -119,6 +142,7 @@ mod tests {
                 }
                 prop_assert_eq!((map.len(), map.get(&key)), (model.len(), model.get(&key)));
                 prop_assert!(map.iter().eq(&model));
+                prop_assert!(map.iter_from(&key).eq(model.range(key..)));
                 prop_assert_eq!(&map, &SmallMap::Tree(model.clone()));
             }
         }

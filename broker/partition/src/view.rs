@@ -2,24 +2,24 @@
 //! advance (long polling).
 
 use super::aborted::{AbortedIndex, AbortedTransaction};
-use super::active_producers::ActiveProducers;
 use super::command::PartitionRejection;
 use super::committed::CommittedState;
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::mirror::{MirrorStatus, SourceReport};
 use super::producer::{ProducerBatch, is_ahead};
+use super::producers::active::PartitionProducers;
 use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
-use millrace_limits::Holder;
+use millrace_limits::{Holder, Ledger};
 use millrace_raft::RaftError;
 use millrace_share::{ShareCommand, ShareState, ShareStates};
 use millrace_tiered::{EpochRecord, Manifest};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -280,7 +280,8 @@ struct Shared {
     /// The subscriber to role changes.
     role_changes: OnceLock<(RaftGroupId, Arc<RoleChanges>)>,
     retry_guard: Mutex<RetryOrderGuard>,
-    active_producers: Mutex<ActiveProducers>,
+    active_producers: Mutex<PartitionProducers>,
+    producer_count: AtomicUsize,
     verifications: Verifications,
 }
 
@@ -317,6 +318,7 @@ impl PartitionView {
                 role_changes: OnceLock::new(),
                 retry_guard: Mutex::default(),
                 active_producers: Mutex::default(),
+                producer_count: AtomicUsize::new(0),
                 verifications: Verifications::default(),
             }),
         }
@@ -399,15 +401,36 @@ impl PartitionView {
         guard.defer(batch, holder, Instant::now())
     }
 
-    /// Returns false if the producer must retry its batch later, because the partition would forget
-    /// an active producer of another principal.
-    pub(super) fn admit_producer(&self, holder: &Holder, producer_id: i64) -> bool {
-        let mut active = self.shared.active_producers.lock();
-        active.admit(holder, producer_id, Instant::now())
+    pub(super) fn active_producers(&self) -> MutexGuard<'_, PartitionProducers> {
+        self.shared.active_producers.lock()
     }
 
-    pub(super) fn expire_active_producers(&self) {
-        self.shared.active_producers.lock().expire(Instant::now());
+    /// Returns the number of producers that have recently written through this leader.
+    pub fn active_producer_count(&self) -> usize {
+        self.active_producers().count(Instant::now())
+    }
+
+    /// Returns those producers by principal, for metrics.
+    pub fn active_producer_ledger(&self) -> Ledger {
+        self.active_producers().ledger()
+    }
+
+    /// Returns the number of producers that this replica remembers.
+    pub fn producer_count(&self) -> usize {
+        self.shared.producer_count.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn publish_producer_count(&self, count: usize) {
+        self.shared.producer_count.store(count, Ordering::Relaxed);
+    }
+
+    /// Counts producers that were forgotten before they expired.
+    pub(super) fn note_evicted_producers(&self, count: usize) {
+        if count > 0
+            && let Some((_, signals)) = &self.shared.history.lock().maintenance
+        {
+            signals.note_evicted_producers(count);
+        }
     }
 
     /// Records that this replica has a reader. A follower then learns of each commit at once, and
@@ -651,7 +674,6 @@ mod tests {
     use super::*;
     use std::future::Future;
     use std::pin::pin;
-    use std::sync::atomic::AtomicUsize;
     use std::task::{Context, Poll, Wake, Waker};
 
     struct Wakes(AtomicUsize);

@@ -54,20 +54,22 @@ impl QuotaLimiter {
     pub fn new(
         windows: QuotaWindows,
         controller_windows: QuotaWindows,
+        max_meters: usize,
         rule: AllowanceRule,
     ) -> QuotaLimiter {
+        let ledger = || Ledger::new(max_meters, rule);
         QuotaLimiter {
             windows,
             controller_windows,
             enabled: Default::default(),
             current: RwLock::default(),
             hasher: RandomState::new(),
-            produce: Mutex::new(Meters::new(windows, rule)),
-            fetch: Mutex::new(Meters::new(windows, rule)),
-            request: Mutex::new(Meters::new(windows, rule)),
-            pacers: Mutex::new(Meters::new(windows, rule)),
-            mutations: Mutex::new(Meters::new(controller_windows, rule)),
-            addresses: Mutex::new(Meters::new(windows, rule)),
+            produce: Mutex::new(Meters::new(windows, ledger())),
+            fetch: Mutex::new(Meters::new(windows, ledger())),
+            request: Mutex::new(Meters::new(windows, ledger())),
+            pacers: Mutex::new(Meters::new(windows, ledger())),
+            mutations: Mutex::new(Meters::new(controller_windows, ledger())),
+            addresses: Mutex::new(Meters::new(windows, ledger())),
         }
     }
 
@@ -333,6 +335,7 @@ mod tests {
         QuotaLimiter::new(
             QuotaWindows::new(11, 1),
             QuotaWindows::new(11, 1),
+            10_000,
             AllowanceRule::DEFAULT,
         )
     }
@@ -464,7 +467,7 @@ mod tests {
     #[test]
     fn no_connection_quota_locks_an_admin_client_out() {
         let windows = QuotaWindows::new(1, 1);
-        let limiter = QuotaLimiter::new(windows, windows, AllowanceRule::DEFAULT);
+        let limiter = QuotaLimiter::new(windows, windows, 10_000, AllowanceRule::DEFAULT);
         let entity = QuotaEntity {
             ip: Some(QuotaName::Default),
             ..Default::default()

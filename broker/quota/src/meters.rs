@@ -2,14 +2,10 @@
 
 use super::rate::{QuotaWindows, Rate};
 use super::token_bucket::TokenBucket;
-use millrace_limits::{AllowanceRule, Holder, Ledger};
+use millrace_limits::{Holder, Ledger};
 use std::collections::hash_map::{Entry, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
-
-/// Maximum clients tracked individually. A principal's clients beyond its allowance use one meter
-/// until others expire, so a client cannot evade its quota by changing its name.
-const MAX_METERS: usize = 10_000;
 
 /// A usage measurement that returns to its initial state after a period of inactivity.
 pub trait Meter {
@@ -45,11 +41,10 @@ pub struct Meters<K, M> {
 const SWEEP_INTERVAL_MS: u64 = 1_000;
 
 impl<K: Hash + Eq, M: Meter> Meters<K, M> {
-    pub fn new(windows: QuotaWindows, rule: AllowanceRule) -> Meters<K, M> {
-        Meters::bounded(windows, Ledger::new(MAX_METERS, rule))
-    }
-
-    fn bounded(windows: QuotaWindows, ledger: Ledger) -> Meters<K, M> {
+    /// `ledger` limits the clients that are tracked individually. A principal's clients beyond its
+    /// allowance use one meter until others expire, so a client cannot evade its quota by changing
+    /// its name.
+    pub fn new(windows: QuotaWindows, ledger: Ledger) -> Meters<K, M> {
         Meters {
             by_key: HashMap::new(),
             ledger,
@@ -114,6 +109,7 @@ impl<K: Hash + Eq, M: Meter> Meters<K, M> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_limits::AllowanceRule;
 
     /// A meter that expires 10 s after its creation.
     struct FakeMeter(u64);
@@ -125,7 +121,7 @@ mod tests {
     }
 
     fn meters(capacity: usize) -> Meters<u32, FakeMeter> {
-        Meters::bounded(
+        Meters::new(
             QuotaWindows::new(1, 1),
             Ledger::new(capacity, AllowanceRule::DEFAULT),
         )

@@ -10,18 +10,6 @@ use super::settings::RaftSettings;
 use super::waiters::Waiters;
 use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
 
-/// Commands that bypass backpressure may exceed a group's limits by this factor. Their senders
-/// bound them while entries commit, but keep sending after a timeout.
-const BYPASS_FACTOR: usize = 4;
-
-fn limit_for(bypasses_backpressure: bool, limit: usize) -> usize {
-    if bypasses_backpressure {
-        limit * BYPASS_FACTOR
-    } else {
-        limit
-    }
-}
-
 /// An entry that is prepared but not yet proposed, with the callers waiting for it.
 struct Proposal<O, R> {
     context: Bytes,
@@ -65,6 +53,7 @@ pub(super) struct Proposals<S: StateMachine> {
     pub(super) waiters: Waiters<S::Output, S::Rejection>,
     max_waiters: usize,
     max_uncommitted_bytes: usize,
+    bypass_factor: usize,
 }
 
 impl<S: StateMachine> Proposals<S> {
@@ -74,6 +63,15 @@ impl<S: StateMachine> Proposals<S> {
             waiters: Waiters::new(),
             max_waiters: settings.max_waiters,
             max_uncommitted_bytes: settings.max_uncommitted_bytes as usize,
+            bypass_factor: settings.bypass_factor,
+        }
+    }
+
+    fn limit_for(&self, bypasses_backpressure: bool, limit: usize) -> usize {
+        if bypasses_backpressure {
+            limit * self.bypass_factor
+        } else {
+            limit
         }
     }
 
@@ -101,7 +99,7 @@ impl<S: StateMachine> Proposals<S> {
         }
         let waiting = self.waiters.len() + self.prepared.as_ref().map_or(0, Proposal::callers);
         let bypasses_backpressure = S::bypasses_backpressure(&command);
-        if waiting >= limit_for(bypasses_backpressure, self.max_waiters) {
+        if waiting >= self.limit_for(bypasses_backpressure, self.max_waiters) {
             reply.send(Err(RaftError::Overloaded));
             return Ok(());
         }
@@ -191,7 +189,7 @@ impl<S: StateMachine> Proposals<S> {
         // One entry is always admitted, whatever its size, and so is an entry without data.
         let uncommitted_bytes = node.raft.uncommitted_size();
         let bytes = entry.data.len();
-        let max_bytes = limit_for(proposal.bypasses_backpressure, self.max_uncommitted_bytes);
+        let max_bytes = self.limit_for(proposal.bypasses_backpressure, self.max_uncommitted_bytes);
         if uncommitted_bytes > 0 && bytes > 0 && uncommitted_bytes + bytes > max_bytes {
             proposal.fail(|| RaftError::Overloaded);
             return Ok(());

@@ -38,6 +38,9 @@ pub struct RaftSettings {
     pub max_apply_bytes: u64,
     /// Maximum number of callers waiting on one group. Further commands are rejected as overloaded.
     pub max_waiters: usize,
+    /// Commands that bypass backpressure may exceed a group's limits by this factor. Their senders
+    /// bound them while entries commit, but keep sending after a timeout.
+    pub bypass_factor: usize,
     /// Maximum number of batches submitted to the log and not yet completed. At the limit, new
     /// writes accumulate in the next batch (group commit). Two are enough to keep the disk busy
     /// meanwhile.
@@ -66,6 +69,7 @@ impl Default for RaftSettings {
             max_uncommitted_bytes: 16 << 20,
             max_apply_bytes: 4 << 20,
             max_waiters: 10_000,
+            bypass_factor: 4,
             max_batches_in_flight: 2,
             max_small_batches_in_flight: 8,
             max_unsynced_bytes: 128 << 20,

@@ -35,6 +35,7 @@ mod metadata_host;
 mod mirror;
 mod mover;
 mod network;
+mod producer_eviction;
 pub mod prune;
 mod sealing;
 mod share;
@@ -569,6 +570,12 @@ impl Engine {
     /// Returns the record bytes copied by moves since startup.
     pub fn moved_bytes(&self) -> u64 {
         self.mover.moved_bytes()
+    }
+
+    /// Returns how many producers the replicas have forgotten before they expired.
+    pub fn evicted_producers(&self) -> u64 {
+        let signals = self.log_dirs.iter().map(|log_dir| &log_dir.host.signals);
+        signals.map(|signals| signals.evicted_producers()).sum()
     }
 
     /// Updates a partition's topic configuration, starting with its next append.

@@ -11,12 +11,11 @@ use super::sealing::SealingState;
 use super::shared::{ReplicaLocation, SharedPartition};
 use super::unclean_election::prepare_survivor;
 use super::{EngineOptions, Error, LogDirStatus, ReplicaSpec};
-use bytes::Bytes;
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{PeerId, RaftGroupId, StateMachine as _};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata as metadata;
 use millrace_partition::signals::MaintenanceSignals;
-use millrace_partition::{Partition, PartitionFault, RoleChanges, TopicConfig};
+use millrace_partition::{Partition, RoleChanges, TopicConfig};
 use millrace_raft::runtime::{self, RuntimeSettings, WorkerThread};
 use millrace_raft::{GroupConfig, RaftRole, RaftStatus, Worker};
 use millrace_rocksdb::RocksColumnFamilies;
@@ -80,12 +79,6 @@ pub(super) struct ReleasedPartition {
     pub log: storage::GroupLog,
     pub machine: Partition,
     pub status: RaftStatus,
-}
-
-impl PartitionVisit<'_> {
-    pub fn machine_snapshot(&mut self) -> Result<Bytes, PartitionFault> {
-        self.machine.snapshot()
-    }
 }
 
 impl Drop for LogDirHost {
@@ -405,15 +398,14 @@ impl LogDirHost {
     }
 
     fn load(&self, group: RaftGroupId, config: Arc<TopicConfig>) -> Result<LoadedReplica, Error> {
-        let start = self
+        let (start, base) = self
             .log_dir
-            .groups
-            .start_state(group)
+            .start_state_and_base(group)
             .map_err(|error| self.storage_error(error))?;
         let machine = if start.state_machine.is_empty() {
             Partition::new(config, self.max_entry_bytes)
         } else {
-            Partition::from_snapshot_row(config, self.max_entry_bytes, &start.state_machine)
+            Partition::from_checkpoint(config, self.max_entry_bytes, &start.state_machine, &base)
                 .map_err(|error| {
                     let reason = error.to_string();
                     self.corrupt.insert(group, &reason);

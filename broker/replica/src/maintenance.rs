@@ -10,6 +10,7 @@ use super::cleaner::{self, CleanerControl};
 use super::erasure;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::LogDirHost;
+use super::producer_eviction;
 use super::sealing::{self, Sealer};
 use super::share;
 use super::shared::SharedPartition;
@@ -75,6 +76,8 @@ pub struct MaintenanceOptions {
     pub cleaner_step_bytes: u64,
     /// `producer.id.expiration.check.interval.ms`
     pub producer_expiry_check_interval: Duration,
+    /// The producer states that this directory's replicas keep, unless more are active.
+    pub max_producers: usize,
     /// `millrace.erase.delay.ms`
     pub erase_delay: Duration,
 }
@@ -90,6 +93,7 @@ impl Default for MaintenanceOptions {
             cleaner_bytes_per_second: f64::MAX,
             cleaner_step_bytes: 64 << 20,
             producer_expiry_check_interval: Duration::from_secs(600),
+            max_producers: usize::MAX,
             erase_delay: Duration::from_secs(6 * 60 * 60),
         }
     }
@@ -223,6 +227,7 @@ fn run(
     let start = Instant::now();
     let mut retention_at = start;
     let mut producers_at = start;
+    let mut evicted_at = start;
     let mut checked_at = start;
     let mut reclaimed_at = start;
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
@@ -289,6 +294,9 @@ fn run(
             let now_ms = now_ms();
             let ids = host.log_dir.groups.ids();
             host.query(&ids, move |_, visit| visit.machine.expire_producers(now_ms));
+        }
+        if due(&mut evicted_at, producer_eviction::CHECK_INTERVAL) {
+            producer_eviction::evict_beyond(host, options.max_producers, now_ms());
         }
     }
 }

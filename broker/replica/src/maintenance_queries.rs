@@ -5,10 +5,11 @@ use super::log_dir_host::{LogDirHost, PartitionVisit};
 use super::shared::SharedPartition;
 use crate::cleanup_plan;
 use millrace_common::append_times::AppendTimes;
+use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
-use millrace_partition::Positions;
 use millrace_partition::cleaner::LastProducerBatch;
+use millrace_partition::{Partition, Positions};
 use millrace_storage::seal::Checkpoint;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,6 +17,9 @@ use std::sync::mpsc::channel;
 
 /// The most groups that a raft worker visits before it returns to its other events.
 pub(super) const MAX_GROUPS_PER_VISIT: usize = 2048;
+
+/// A visit also ends once its groups have this many producers, which take about 2 ms to encode.
+pub(super) const MAX_PRODUCERS_PER_VISIT: usize = 8192;
 
 impl LogDirHost {
     /// Runs `query` on each group's worker, and waits for the results. Groups that are offline or
@@ -26,7 +30,11 @@ impl LogDirHost {
         query: impl Fn(RaftGroupId, &mut PartitionVisit<'_>) -> T + Clone + Send + 'static,
     ) -> Vec<T> {
         let mut results = Vec::new();
-        for ids in ids.chunks(MAX_GROUPS_PER_VISIT) {
+        let mut remaining = ids;
+        while !remaining.is_empty() {
+            let ids;
+            (ids, remaining) = remaining.split_at(self.visit_length(remaining));
+
             let (sender, receiver) = channel();
             let query = query.clone();
             self.visit(ids.to_vec(), move |group, visit| {
@@ -36,6 +44,22 @@ impl LogDirHost {
             results.extend(receiver);
         }
         results
+    }
+
+    /// Returns how many of the groups the next visit includes.
+    pub(super) fn visit_length(&self, ids: &[RaftGroupId]) -> usize {
+        let mut producers = 0;
+        let has_room = |group: &&RaftGroupId| {
+            let is_full = producers >= MAX_PRODUCERS_PER_VISIT;
+            producers += self
+                .find(**group)
+                .map_or(0, |shared| shared.view.producer_count());
+            !is_full
+        };
+        ids.iter()
+            .take(MAX_GROUPS_PER_VISIT)
+            .take_while(has_room)
+            .count()
     }
 
     /// Returns a checkpoint of each group's state machine. Groups whose worker is overloaded are
@@ -54,7 +78,15 @@ impl LogDirHost {
             metadata.checkpoint(sender);
             checkpoints.extend(receiver);
         }
-        checkpoints.extend(self.query(&ids, checkpoint).into_iter().flatten());
+
+        let stored_base =
+            |group: &RaftGroupId| Some((*group, self.log_dir.groups.base_end(*group)?));
+        let base_ends = Arc::new(HashMap::<_, _>::from_iter(
+            ids.iter().filter_map(stored_base),
+        ));
+        checkpoints.extend(self.query(&ids, move |group, visit| {
+            checkpoint(group, visit, base_ends.get(&group).copied())
+        }));
         checkpoints
     }
 
@@ -114,16 +146,20 @@ fn is_compacted(shared: &SharedPartition) -> bool {
     shared.config.read().cleanup_policy.is_compact()
 }
 
-fn checkpoint(group: RaftGroupId, visit: &mut PartitionVisit<'_>) -> Option<Checkpoint> {
-    let state_machine = visit
-        .machine_snapshot()
-        .inspect_err(|error| tracing::error!(%group, %error, "cannot take a checkpoint"))
-        .ok()?;
-    Some(Checkpoint {
+fn checkpoint(
+    group: RaftGroupId,
+    visit: &mut PartitionVisit<'_>,
+    base_end: Option<Offset>,
+) -> Checkpoint {
+    let (state_machine, base) = visit
+        .machine
+        .checkpoint(base_end, Partition::MIN_PRODUCERS_FOR_BASE);
+    Checkpoint {
         group,
         applied: visit.applied,
         conf_state: visit.conf_state.clone(),
         state_machine,
+        base,
         aborted: visit.machine.recent_aborted().to_vec(),
-    })
+    }
 }

@@ -4,6 +4,7 @@
 use super::failure::MetadataFailure;
 use super::network::WorkerTransport;
 use super::{EngineOptions, Error};
+use millrace_common::entry::StateBase;
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{Ack, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, GROUP, MetadataStateMachine};
@@ -223,6 +224,7 @@ impl MetadataHost {
                         applied: status.applied,
                         conf_state: status.membership,
                         state_machine: machine,
+                        base: StateBase::None,
                     });
                 }
                 Err(error) => tracing::error!(%error, "cannot take a checkpoint of the metadata"),

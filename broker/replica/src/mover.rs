@@ -16,6 +16,7 @@ use super::log_dir_host::{LogDirHost, ReleasedPartition, random_salt};
 use super::maintenance::MaintenanceRequest;
 use super::shared::SharedPartition;
 use super::throttle::IoThrottle;
+use millrace_common::entry::StateBase;
 use millrace_common::ports::{RaftGroupId, StateMachine as _};
 use millrace_storage as storage;
 use millrace_storage::moving::{self, CopyStep, TakeOverError};
@@ -436,6 +437,7 @@ fn switch(
                 applied,
                 conf_state: status.membership,
                 state_machine: snapshot,
+                base: StateBase::None,
                 aborted: machine.recent_aborted().to_vec(),
             },
         ),

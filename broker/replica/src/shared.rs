@@ -4,6 +4,7 @@
 use super::Error;
 use super::backpressure::Backpressure;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
+use millrace_common::entry::StateBase;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::{Ack, PeerId, RaftGroupId, StateMachine as _};
 use millrace_metadata::BrokerId;
@@ -268,6 +269,7 @@ impl SharedPartition {
                         applied: status.applied,
                         conf_state: status.membership,
                         state_machine,
+                        base: StateBase::None,
                         aborted: machine.recent_aborted().to_vec(),
                     }));
                 }

@@ -1,4 +1,5 @@
-//! Chooses the broker's memory plan from `millrace.memory.bytes` or the container's limit.
+//! Chooses the broker's memory plan from `millrace.memory.bytes`, or from the memory of its
+//! container or machine.
 
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
@@ -14,7 +15,18 @@ pub(crate) fn plan(config: &BrokerConfig) -> MemoryPlan {
     }
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let limit = cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
-    limit.map_or(MemoryPlan::DEFAULT, MemoryPlan::for_container)
+    let available = limit.into_iter().chain(machine_bytes()).min();
+    available.map_or(MemoryPlan::DEFAULT, MemoryPlan::for_machine)
+}
+
+/// Returns the physical memory of the machine.
+fn machine_bytes() -> Option<usize> {
+    let info = fs::read_to_string("/proc/meminfo").ok()?;
+    let total = info
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: usize = total.strip_suffix("kB")?.trim().parse().ok()?;
+    Some(kib << 10)
 }
 
 /// Returns the plan for everything other than tiered storage.

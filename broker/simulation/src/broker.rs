@@ -300,10 +300,9 @@ impl Broker {
         seed: u64,
     ) -> Result<(), OpenError> {
         let running = self.running.as_mut().expect("the broker is running");
-        let start = running
+        let (start, base) = running
             .log_dir
-            .groups
-            .start_state(group)
+            .start_state_and_base(group)
             .map_err(OpenError::LogDir)?;
         let max_entry_bytes = running.log_dir.log.max_entry_bytes();
         let fail = |error: String| OpenError::Group(format!("group {group}: {error}"));
@@ -316,7 +315,7 @@ impl Broker {
                 .map(State::Metadata)
                 .map_err(|error| fail(error.to_string()))?,
             (_, true) => State::Partition(Partition::new(config, max_entry_bytes)),
-            (_, false) => Partition::from_snapshot_row(config, max_entry_bytes, row)
+            (_, false) => Partition::from_checkpoint(config, max_entry_bytes, row, &base)
                 .map(State::Partition)
                 .map_err(|error| fail(error.to_string()))?,
         };
@@ -428,13 +427,20 @@ impl RunningBroker {
             })
     }
 
+    /// Returns the applied index and the complete state as of that index.
+    pub fn snapshot(&mut self, group: RaftGroupId) -> Option<(u64, bytes::Bytes)> {
+        let applied = self.worker.status(group)?.applied;
+        Some((applied, self.worker.machine_mut(group)?.snapshot().ok()?))
+    }
+
     pub fn checkpoint(
         &mut self,
         group: RaftGroupId,
         overstate_applied: bool,
     ) -> Option<Checkpoint> {
         let status = self.worker.status(group)?;
-        let machine = self.worker.machine_mut(group)?.snapshot().ok()?;
+        let base_end = self.log_dir.groups.base_end(group);
+        let (machine, base) = self.worker.machine_mut(group)?.checkpoint(base_end)?;
         let partition = self.worker.machine(group)?.partition();
         let extra = u64::from(overstate_applied && status.last_index > status.applied);
         Some(Checkpoint {
@@ -442,6 +448,7 @@ impl RunningBroker {
             applied: status.applied + extra,
             conf_state: status.membership,
             state_machine: machine,
+            base,
             aborted: partition.map_or(Vec::new(), |it| it.recent_aborted().to_vec()),
         })
     }

@@ -233,10 +233,9 @@ impl World {
                 // Replicas move aborted transactions to disk at different times.
                 self.running(broker)
                     .release_aborted(group, Offset(i64::MAX));
-                let Some(checkpoint) = self.running(broker).checkpoint(group, false) else {
+                let Some(state) = self.running(broker).snapshot(group) else {
                     continue;
                 };
-                let state = (checkpoint.applied, checkpoint.state_machine);
                 match &first {
                     None => first = Some(state),
                     Some(first) if *first == state => {}

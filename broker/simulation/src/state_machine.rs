@@ -2,6 +2,8 @@
 //! leadership changes for the oracle.
 
 use bytes::Bytes;
+use millrace_common::entry::StateBase;
+use millrace_common::ids::Offset;
 use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, RaftGroupId, StateMachine};
 use millrace_metadata as metadata;
 use millrace_partition::{self as partition, Partition};
@@ -117,6 +119,14 @@ pub struct ObservedStateMachine {
 }
 
 impl ObservedStateMachine {
+    /// A partition uses a base from its first producer on, because the simulation has only a few.
+    pub fn checkpoint(&mut self, base_end: Option<Offset>) -> Option<(Bytes, StateBase)> {
+        match &mut self.state {
+            State::Partition(partition) => Some(partition.checkpoint(base_end, 1)),
+            State::Metadata(metadata) => Some((metadata.snapshot().ok()?, StateBase::None)),
+        }
+    }
+
     pub fn partition(&self) -> Option<&Partition> {
         match &self.state {
             State::Partition(partition) => Some(partition),

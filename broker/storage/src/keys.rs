@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | records | group u64, run number u64, base offset u64 | the entry's batches |
 //! | rows | `g` group u64 | [`super::rows::GroupRow`] |
+//! | rows | `b` group u64 | the base of the group's state machine |
 //! | rows | `r` group u64, run number u64 | [`super::rows::SealedRun`] |
 //! | rows | `a` group u64, last marker offset u64 | aborted transactions |
 //! | rows | `n` group u64 | [`super::log_dir::ReplicaLabel`] |
@@ -20,6 +21,7 @@ pub const FORMAT_VERSION_KEY: &[u8] = b"v";
 pub const ERASURE_KEY: &[u8] = b"e";
 pub const REPLAY_START_KEY: &[u8] = b"s";
 const GROUP: u8 = b'g';
+const STATE_BASE: u8 = b'b';
 const RUN: u8 = b'r';
 const ABORTED: u8 = b'a';
 const LABEL: u8 = b'n';
@@ -53,6 +55,10 @@ pub fn group(group: RaftGroupId) -> Vec<u8> {
 /// Returns the key range of all group rows.
 pub fn groups() -> (Vec<u8>, Vec<u8>) {
     (vec![GROUP], vec![GROUP + 1])
+}
+
+pub fn state_base(group: RaftGroupId) -> Vec<u8> {
+    prefixed(STATE_BASE, group)
 }
 
 pub fn run(id: RunId) -> Vec<u8> {

@@ -46,6 +46,9 @@ pub struct GroupRow {
     /// The index as of which `state_machine`, the serialized state machine, was taken.
     pub applied: Applied,
     pub state_machine: Bytes,
+    /// The end of the [base](millrace_common::entry::StateBase) that `state_machine` needs.
+    /// Without one, the group's base row is an unused leftover.
+    pub base_end: Option<Offset>,
 }
 
 /// The progress of log compaction and erasure in a group's runs.
@@ -181,6 +184,9 @@ impl GroupRow {
         out.put_u64(self.applied.index());
         put_bytes(&mut out, &conf_state);
         put_bytes(&mut out, &self.state_machine);
+        if let Some(end) = self.base_end {
+            out.put_i64(end.0);
+        }
         append_checksum(out)
     }
 
@@ -201,6 +207,7 @@ impl GroupRow {
         let conf_state =
             ConfState::parse_from_bytes(get_bytes(row)?).map_err(|_| RowError::Malformed)?;
         let state_machine = Bytes::copy_from_slice(get_bytes(row)?);
+        let base_end = row.try_get_i64().ok().map(Offset);
         if !row.is_empty() {
             return Err(RowError::Malformed);
         }
@@ -215,6 +222,7 @@ impl GroupRow {
             cleanup,
             applied,
             state_machine,
+            base_end,
         })
     }
 }
@@ -502,6 +510,7 @@ mod tests {
                 },
                 applied: Applied::from_index(n[3]),
                 state_machine: state_machine.into(),
+                base_end: generation.is_multiple_of(2).then_some(Offset(7)),
             })
     }
 

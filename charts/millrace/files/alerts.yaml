@@ -519,55 +519,41 @@ groups:
             {{ $value | humanizeDuration }} left.
           runbook: docs/operations/runbooks.md#millracecertificateexpiryimminent
 
-      - alert: MillraceConnectionsRejected
-        expr: rate(millrace_connections_rejected_total[5m]) > 0
-        for: 10m
+      - alert: MillraceLimitReached
+        expr: rate(millrace_limit_refusals_total[5m]) > 0
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: A broker rejects client connections.
+          summary: A broker refuses clients because it has reached a limit.
           description: >-
-            Listener {{ $labels.listener }} on {{ or $labels.pod $labels.instance }} of
-            {{ $labels.job }} is at a connection limit.
-          runbook: docs/operations/runbooks.md#millraceconnectionsrejected
+            The limit {{ $labels.limit }} on {{ or $labels.pod $labels.instance }} of
+            {{ $labels.job }} has refused connections or requests.
+          runbook: docs/operations/runbooks.md#millracelimitreached
 
-      # Caches are expected to be full.
-      - alert: MillraceMemoryShareExhausted
-        expr: millrace_memory_used_bytes{holder!~".*_cache"} / millrace_memory_limit_bytes > 0.9
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: A share of the broker's memory is nearly used up.
-          description: >-
-            {{ $labels.holder }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} uses
-            {{ $value | humanizePercentage }} of its share.
-          runbook: docs/operations/runbooks.md#millracememoryshareexhausted
-
-      # Tenants together can fill seven eighths of a pool. Clients work without the excluded pools.
+      # Tenants together can fill seven eighths of a pool, and this is 80% of that. Clients work
+      # without the excluded pools.
       - alert: MillracePoolNearlyFull
-        expr: >-
-          sum without (principal) (millrace_pool_held{pool!~"fetch_session.*|telemetry_.*"})
-          / millrace_pool_capacity > 0.75
-        for: 15m
+        expr: millrace_pool_used{pool!~"fetch_session.*|telemetry_.*"} / millrace_pool_capacity > 0.7
+        for: 5m
         labels: { severity: warning }
         annotations:
           summary: A pool that all principals share is nearly full.
           description: >-
-            The largest holders use {{ $value | humanizePercentage }} of {{ $labels.pool }} on
+            {{ $value | humanizePercentage }} of {{ $labels.pool }} is in use on
             {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
           runbook: docs/operations/runbooks.md#millracepoolnearlyfull
 
-      # By default, a tenant can hold at most 44% of a pool.
       - alert: MillracePrincipalNearItsAllowance
         expr: >-
           millrace_pool_held{pool!~"fetch_session.*|telemetry_.*", principal=~"User:.*", principal!="User:ANONYMOUS"}
-          / ignoring (principal) group_left millrace_pool_capacity > 0.35
-        for: 15m
-        labels: { severity: info }
+          / millrace_pool_allowance > 0.8
+        for: 5m
+        labels: { severity: warning }
         annotations:
-          summary: One principal holds a large part of a shared pool.
+          summary: One principal has nearly used up its allowance of a shared pool.
           description: >-
-            {{ $labels.principal }} holds {{ $value | humanizePercentage }} of {{ $labels.pool }} on
-            {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
+            {{ $labels.principal }} holds {{ $value | humanizePercentage }} of its allowance of
+            {{ $labels.pool }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
           runbook: docs/operations/runbooks.md#millraceprincipalnearitsallowance
 
   - name: millrace-operator

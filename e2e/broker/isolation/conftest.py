@@ -13,8 +13,8 @@ from .administrator import Administrator
 from .attacker import Attacker
 from .victim import Victim
 
-# The tenants do not follow a leader that moves.
-SETTINGS = {"millrace.balancer.enabled": "false"}
+# The tenants do not follow a leader that moves. The memory is that of a container of 1 GiB.
+SETTINGS = {"millrace.balancer.enabled": "false", "millrace.memory.bytes": 512 << 20}
 
 
 @pytest.fixture(scope="session")

@@ -11,7 +11,7 @@ from . import broker_attacks, gateway_attacks
 pytestmark = [
     pytest.mark.millrace_only("Apache Kafka has no limits for each principal"),
     pytest.mark.expect_warnings(
-        "would exceed the memory for groups or transactions.*User:mallory",
+        "a limit refused a client.*User:mallory",
         r"connection closed.*127\.0\.0\.2:.*too slowly",
         # The attacker's quota can delay its own reads, replays and health probes past the gateway's
         # deadlines. The victim checks each of its responses.

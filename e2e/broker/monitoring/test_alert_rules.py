@@ -83,19 +83,13 @@ def lag(*by_broker):
     }
 
 
-def pool(name, **held):
-    holders = {
-        series("pool_held", pool=name, principal=f"User:{user}"): amount
-        for user, amount in held.items()
-    }
-    return holders | {series("pool_capacity", pool=name): 100}
+def pool(name, used):
+    return {series("pool_used", pool=name): used, series("pool_capacity", pool=name): 100}
 
 
-def memory(holder, used):
-    return {
-        series("memory_used_bytes", holder=holder): used,
-        series("memory_limit_bytes", holder=holder): 100,
-    }
+def holder(user, held, allowance):
+    labels = {"pool": "connections", "principal": f"User:{user}"}
+    return {series("pool_held", **labels): held, series("pool_allowance", **labels): allowance}
 
 
 UP, READY, BUILD = series("up"), series("ready"), series("build_info")
@@ -214,21 +208,12 @@ CASES = {
     # The clock starts at the Unix epoch.
     "CertificateExpiring": single("certificate_expiry_timestamp_seconds", 6 * DAY_S, 8 * DAY_S),
     "CertificateExpiryImminent": single("certificate_expiry_timestamp_seconds", 60, 2 * DAY_S),
-    "ConnectionsRejected": single("connections_rejected_total", rising(1), "0x5 99x50"),
-    "MemoryShareExhausted": [
-        memory("group_offsets", 95),
-        memory("group_offsets", 85),
-        memory("block_cache", 100),
-    ],
-    "PoolNearlyFull": [
-        pool("connections", a=30, b=30, c=20),
-        pool("connections", a=30, b=30),
-        pool("fetch_sessions", a=100),
-    ],
+    "LimitReached": single("limit_refusals_total", rising(1), "0x5 99x50", limit="connections"),
+    "PoolNearlyFull": [pool("logins", 75), pool("logins", 65), pool("fetch_sessions", 99)],
     "PrincipalNearItsAllowance": [
-        pool("connections", a=40, b=5),
-        pool("connections", a=30, b=30),
-        pool("connections", ANONYMOUS=50),
+        holder("a", 9, allowance=10),
+        holder("a", 30, allowance=44),
+        holder("ANONYMOUS", 50, allowance=44),
     ],
     "ClusterStalled": single("operator_cluster_stalled", 1, 0, briefly(1, 20)),
     "EvictionsBlocked": single("operator_cluster_evictions_blocked", 1, 0, briefly(1, 40)),

@@ -41,6 +41,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         cleanup: CleanupState::default(),
         applied: Applied::Through(9),
         state_machine: Bytes::from_static(b"machine"),
+        base_end: Some(Offset(900)),
     };
     let run = SealedRun {
         number: RunNumber(1),

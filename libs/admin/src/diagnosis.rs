@@ -198,7 +198,7 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
             BrokerStatus::Refusing => (
                 "closes new connections".to_owned(),
                 "Check its limits on connections \
-                 (docs/operations/runbooks.md#millraceconnectionsrejected).",
+                 (docs/operations/runbooks.md#millracelimitreached).",
             ),
         };
         let problem = format!("Broker {id} at {} {problem}.", broker.address);

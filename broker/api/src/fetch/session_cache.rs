@@ -11,7 +11,8 @@ use millrace_limits::{AllowanceRule, Holder, Ledger};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::FetchRequest;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The epoch that starts a session.
@@ -22,7 +23,12 @@ const FINAL_EPOCH: i32 = -1;
 /// A session idle for this long can be evicted by any new session (Kafka's value).
 const IDLE_EVICTION_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The memory that a session needs for each partition.
+/// A full cache is searched for idle sessions at most this often. Each of its clients without a
+/// session asks for one with every fetch.
+const IDLE_SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The memory that a session needs for its maps, and for each partition.
+const SESSION_BYTES: usize = 2048;
 const CACHED_PARTITION_BYTES: usize = 384;
 
 /// No topic has a longer name. Sessions do not store such names.
@@ -57,8 +63,18 @@ pub struct FetchSessions {
 #[derive(Debug)]
 struct SessionCache {
     sessions: HashMap<i32, Session>,
+    /// The sessions from the smallest to the largest, in total and for each owner.
+    by_size: BTreeSet<SizedSession>,
+    by_owner: BTreeSet<(Arc<str>, SizedSession)>,
     slots: Ledger,
     memory: Ledger,
+    searched_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct SizedSession {
+    bytes: usize,
+    id: i32,
 }
 
 impl FetchSessions {
@@ -66,6 +82,9 @@ impl FetchSessions {
         FetchSessions {
             inner: Mutex::new(SessionCache {
                 sessions: HashMap::new(),
+                by_size: BTreeSet::new(),
+                by_owner: BTreeSet::new(),
+                searched_at: None,
                 slots: Ledger::new(slots, rule),
                 memory: Ledger::new(memory_bytes, rule),
             }),
@@ -146,7 +165,7 @@ impl FetchSessions {
         // Every fetch needs this lock, and an update hashes the topic name of each partition. An
         // update that is larger than any session of this holder is therefore not applied.
         let forgotten_count: usize = forgotten.iter().map(|topic| topic.partitions.len()).sum();
-        let update_bytes = targets.len().max(forgotten_count) * CACHED_PARTITION_BYTES;
+        let update_bytes = bytes_for(targets.len().max(forgotten_count));
         let growth_bytes = update_bytes.saturating_sub(old_bytes);
         if !is_cacheable || inner.memory.check(holder, growth_bytes).is_err() {
             inner.remove(id);
@@ -157,17 +176,32 @@ impl FetchSessions {
         session.epoch = next_epoch(epoch);
         session.last_used = Instant::now();
         let new_bytes = session_bytes(session);
+        let targets = Vec::from_iter(session.targets().cloned());
+
         let fits = inner
             .memory
             .check(holder, new_bytes.saturating_sub(old_bytes));
-        inner.memory.add(holder.name(), new_bytes);
-        inner.memory.subtract(holder.name(), old_bytes);
+        if new_bytes != old_bytes {
+            inner.discharge(
+                holder.name(),
+                SizedSession {
+                    bytes: old_bytes,
+                    id,
+                },
+            );
+            inner.charge(
+                holder.name(),
+                SizedSession {
+                    bytes: new_bytes,
+                    id,
+                },
+            );
+        }
         if fits.is_err() {
             inner.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
 
-        let targets = Vec::from_iter(session.targets().cloned());
         // An empty session is closed.
         if targets.is_empty() {
             inner.remove(id);
@@ -210,7 +244,7 @@ impl FetchSessions {
 impl SessionCache {
     /// Creates a session and returns its ID, or 0 if it does not fit.
     fn create(&mut self, targets: &[FetchTarget], holder: &Holder) -> i32 {
-        if targets.is_empty() || !self.make_room(holder, targets.len() * CACHED_PARTITION_BYTES) {
+        if targets.is_empty() || !self.make_room(holder, bytes_for(targets.len())) {
             return 0;
         }
         let id = loop {
@@ -220,8 +254,8 @@ impl SessionCache {
             }
         };
         let session = Session::new(holder.name().clone(), next_epoch(INITIAL_EPOCH), targets);
-        self.slots.add(holder.name(), 1);
-        self.memory.add(holder.name(), session_bytes(&session));
+        let bytes = session_bytes(&session);
+        self.charge(holder.name(), SizedSession { bytes, id });
         self.sessions.insert(id, session);
         id
     }
@@ -229,26 +263,56 @@ impl SessionCache {
     /// Returns whether a session of this size fits. If necessary, this evicts the idle sessions, and
     /// then a smaller one. Only an administrator can evict another principal's active session.
     fn make_room(&mut self, holder: &Holder, bytes: usize) -> bool {
-        if self.memory.check(holder, bytes).is_err() || self.slots.check(holder, 1).is_err() {
-            self.remove_if(|session| session.last_used.elapsed() > IDLE_EVICTION_TIMEOUT);
+        let is_full =
+            self.memory.check(holder, bytes).is_err() || self.slots.check(holder, 1).is_err();
+        let now = Instant::now();
+        if is_full
+            && self
+                .searched_at
+                .is_none_or(|at| now >= at + IDLE_SEARCH_INTERVAL)
+        {
+            self.searched_at = Some(now);
+            self.remove_if(|session| now > session.last_used + IDLE_EVICTION_TIMEOUT);
         }
+
         if self.memory.check(holder, bytes).is_err() {
             return false;
         }
         if self.slots.check(holder, 1).is_ok() {
             return true;
         }
-        let smallest = self
-            .sessions
-            .iter()
-            .filter(|(_, session)| holder.is_administrator() || session.owner == *holder.name())
-            .map(|(id, session)| (session_bytes(session), *id))
-            .min();
-        let Some((_, id)) = smallest.filter(|(smallest_bytes, _)| *smallest_bytes < bytes) else {
+        let Some(smaller) = self
+            .smallest_for(holder)
+            .filter(|smallest| smallest.bytes < bytes)
+        else {
             return false;
         };
-        self.remove(id);
+        self.remove(smaller.id);
         true
+    }
+
+    /// Returns the smallest session that `holder` may evict.
+    fn smallest_for(&self, holder: &Holder) -> Option<SizedSession> {
+        if holder.is_administrator() {
+            return self.by_size.first().copied();
+        }
+        let from = (holder.name().clone(), SizedSession::default());
+        let (owner, smallest) = self.by_owner.range(from..).next()?;
+        (owner == holder.name()).then_some(*smallest)
+    }
+
+    fn charge(&mut self, owner: &Arc<str>, session: SizedSession) {
+        self.slots.add(owner, 1);
+        self.memory.add(owner, session.bytes);
+        self.by_size.insert(session);
+        self.by_owner.insert((owner.clone(), session));
+    }
+
+    fn discharge(&mut self, owner: &Arc<str>, session: SizedSession) {
+        self.slots.subtract(owner, 1);
+        self.memory.subtract(owner, session.bytes);
+        self.by_size.remove(&session);
+        self.by_owner.remove(&(owner.clone(), session));
     }
 
     fn remove_if(&mut self, matches: impl Fn(&Session) -> bool) {
@@ -260,15 +324,18 @@ impl SessionCache {
 
     fn remove(&mut self, id: i32) {
         if let Some(session) = self.sessions.remove(&id) {
-            self.slots.subtract(&session.owner, 1);
-            self.memory
-                .subtract(&session.owner, session_bytes(&session));
+            let bytes = session_bytes(&session);
+            self.discharge(&session.owner, SizedSession { bytes, id });
         }
     }
 }
 
 fn session_bytes(session: &Session) -> usize {
-    session.targets().len() * CACHED_PARTITION_BYTES
+    bytes_for(session.targets().len())
+}
+
+fn bytes_for(partitions: usize) -> usize {
+    SESSION_BYTES + partitions * CACHED_PARTITION_BYTES
 }
 
 #[cfg(test)]

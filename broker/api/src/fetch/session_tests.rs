@@ -221,12 +221,12 @@ fn tenant_neither_fills_the_slots_nor_evicts_another_tenant() {
     );
     assert_ne!(open_as(&sessions, "alice", 1), 0);
     sessions.release("bob");
-    assert_eq!(sessions.used_bytes(), 2 * CACHED_PARTITION_BYTES);
+    assert_eq!(sessions.used_bytes(), 2 * bytes_for(1));
 }
 
 #[test]
 fn session_cannot_grow_beyond_the_allowance_of_its_tenant() {
-    let sessions = FetchSessions::new(16, 16 * CACHED_PARTITION_BYTES, AllowanceRule::DEFAULT);
+    let sessions = FetchSessions::new(16, bytes_for(7) * 16 / 7 + 16, AllowanceRule::DEFAULT);
     assert_eq!(open_as(&sessions, "bob", 8), 0);
     let id = open_as(&sessions, "bob", 7);
     assert_ne!(id, 0);
@@ -286,7 +286,7 @@ fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
 #[test]
 fn oversized_list_of_forgotten_partitions_ends_the_session() {
     for (name_bytes, count) in [(MAX_TOPIC_NAME_BYTES + 1, 1), (1, 11)] {
-        let sessions = FetchSessions::new(1, 10 * CACHED_PARTITION_BYTES, AllowanceRule::DEFAULT);
+        let sessions = FetchSessions::new(1, bytes_for(10), AllowanceRule::DEFAULT);
         let created = sessions.begin(&request(0, 0, &[("a", 0, 0)]), &administrator());
         let id = created.expect("the session should fit").session_id;
         let mut update = forget(request(id, 1, &[]), &"x".repeat(name_bytes), 0);

@@ -1,25 +1,35 @@
 //! Counts client connections and enforces the connection limits.
 //!
 //! A connection is *authenticating* until its TLS and SASL handshakes are complete. Such connections
-//! have their own limit and do not count against `max.connections`, so strangers cannot use up the
-//! slots of real clients. At that limit, the address with the most of them loses its oldest.
+//! have [their own limit](super::pending_logins) and do not count against `max.connections`, so
+//! strangers cannot use up the slots of real clients.
 //!
-//! An established connection counts against its principal's allowance of the broker's limit and of
-//! its listener's limit.
+//! An established connection counts against its principal's allowance of the broker's limit, of
+//! its listener's limit and of the file descriptors.
 
+use super::pending_logins::{PendingLogin, PendingLogins};
 use super::throttle::ConnectionThrottle;
+use millrace_common::metrics::Limit;
 use millrace_config::BrokerConfig;
 use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger};
 use millrace_security::ListenerSecurity;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// The limit on authenticating connections, unless the open file limit allows only fewer.
-const MAX_AUTHENTICATING: usize = 2048;
+/// The most file descriptors that authenticating connections may use beyond those for established
+/// ones, so that an administrator can still log in.
+const MAX_EXTRA_LOGINS: usize = 2048;
+
+/// A connection that a limit has refused.
+#[derive(Debug)]
+pub(super) struct Refusal {
+    pub limit: Limit,
+    pub reason: String,
+}
 
 /// Limits and counters shared by all of a broker's client connections.
 #[derive(Debug)]
@@ -34,6 +44,8 @@ pub struct ConnectionLimits {
     pub max_open: usize,
     /// The number of connections that tenants share if `max.connections` is not set.
     pub max_by_memory: usize,
+    /// The most authenticating connections that the memory allows.
+    pub max_logins: usize,
     pub open: OpenConnections,
     pub throttle: ConnectionThrottle,
 }
@@ -56,9 +68,8 @@ struct Counts {
     /// The established connections of each principal, in total and on each listener.
     by_principal: Holdings,
     by_listener: HashMap<Arc<str>, Holdings>,
-    /// The tokens that close the authenticating connections, by [`Holder::address`], oldest first.
-    authenticating: HashMap<Arc<str>, BTreeMap<u64, CancellationToken>>,
-    /// Connections that have closed while one of their requests was still running.
+    authenticating: PendingLogins,
+    /// Connections that have closed, and may have a request that is still running.
     draining: Vec<EstablishedConnection>,
     next_id: u64,
 }
@@ -78,7 +89,7 @@ impl OpenConnections {
         let counts = self.0.lock();
         let mut ended = Vec::new();
         for connection in counts.established.values().chain(&counts.draining) {
-            if *connection.principal == *principal {
+            if *connection.principal == *principal && !connection.ended.is_cancelled() {
                 connection.aborted.cancel();
                 ended.push(connection.ended.clone());
             }
@@ -95,32 +106,7 @@ impl OpenConnections {
     }
 
     pub fn authenticating(&self) -> usize {
-        self.0.lock().authenticating()
-    }
-}
-
-impl Counts {
-    fn authenticating(&self) -> usize {
-        self.authenticating.values().map(BTreeMap::len).sum()
-    }
-
-    fn end_authentication(&mut self, address: &str, id: u64) -> Option<CancellationToken> {
-        let connections = self.authenticating.get_mut(address)?;
-        let closing = connections.remove(&id);
-        if connections.is_empty() {
-            self.authenticating.remove(address);
-        }
-        closing
-    }
-
-    fn evict(&mut self) -> Option<()> {
-        let (address, connections) = self
-            .authenticating
-            .iter()
-            .max_by_key(|(_, it)| (it.len(), std::cmp::Reverse(it.keys().next())))?;
-        self.end_authentication(&address.clone(), *connections.keys().next()?)?
-            .cancel();
-        Some(())
+        self.0.lock().authenticating.count()
     }
 }
 
@@ -138,28 +124,38 @@ pub(super) struct ConnectionSlot {
 impl ConnectionLimits {
     /// Returns the number of established connections from which tenants get their allowances.
     fn shared_capacity(&self, config: &BrokerConfig) -> usize {
-        self.max_open.min(match config.max_connections {
+        match config.max_connections {
             i32::MAX => self.max_by_memory,
             configured => usize::try_from(configured).unwrap_or(0),
-        })
+        }
     }
 
-    /// Authenticating connections do not count against `max_open`. This cap keeps them within the
-    /// file descriptors that `max_open` leaves unused.
-    fn max_authenticating(&self) -> usize {
-        MAX_AUTHENTICATING.min(self.max_open / 8)
+    /// Authenticating connections may use the file descriptors that established ones leave, and
+    /// some of those that `max_open` leaves.
+    fn max_authenticating(&self, counts: &Counts) -> usize {
+        let unused = self.max_open.saturating_sub(counts.established.len());
+        let extra = MAX_EXTRA_LOGINS.min(self.max_open / 8);
+        self.max_logins.min(unused.saturating_add(extra))
     }
 
-    pub(crate) fn pools(&self, config: &BrokerConfig) -> [(&'static str, Ledger); 2] {
+    pub(crate) fn pools(&self, config: &BrokerConfig) -> [(&'static str, Ledger); 3] {
         let rule = AllowanceRule::new(config.principal_allowance_percent);
         let counts = self.open.0.lock();
-        let established = counts.by_principal.clone();
-        let established = Ledger::with_holdings(self.shared_capacity(config), rule, established);
-        let mut logins = Ledger::new(self.max_authenticating(), rule);
-        for (address, connections) in &counts.authenticating {
-            logins.add(address, connections.len());
-        }
-        [("connections", established), ("logins", logins)]
+        let established =
+            |capacity, rule| Ledger::with_holdings(capacity, rule, counts.by_principal.clone());
+        let logins = counts.authenticating.holdings();
+        let logins = Ledger::with_holdings(self.max_authenticating(&counts), rule, logins);
+        [
+            (
+                Limit::Connections.label(),
+                established(self.shared_capacity(config), rule),
+            ),
+            (
+                Limit::OpenFiles.label(),
+                established(self.max_open, AllowanceRule::FLEET),
+            ),
+            (Limit::Logins.label(), logins),
+        ]
     }
 
     /// Admits a connection within the limit for its address.
@@ -167,13 +163,14 @@ impl ConnectionLimits {
         self: &Arc<Self>,
         config: &BrokerConfig,
         address: IpAddr,
-    ) -> Result<ConnectionSlot, String> {
+    ) -> Result<ConnectionSlot, Refusal> {
         let mut counts = self.open.0.lock();
         let open = counts.by_address.get(&address).copied().unwrap_or(0);
         if open >= usize::try_from(config.max_connections_from(address)).unwrap_or(0) {
-            return Err(format!(
-                "the address already has {open} connections (max.connections.per.ip)"
-            ));
+            return Err(Refusal {
+                limit: Limit::AddressConnections,
+                reason: format!("the address already has {open} connections"),
+            });
         }
         counts.by_address.insert(address, open + 1);
         counts.next_id += 1;
@@ -188,17 +185,40 @@ impl ConnectionLimits {
 }
 
 impl ConnectionSlot {
-    /// Counts the connection as authenticating. `closing` is canceled if it has to make room.
-    pub fn begin_authentication(&self, closing: CancellationToken) {
+    /// Counts the connection as authenticating. `closing` is canceled if it has to make room later.
+    /// Returns the address whose login has made room for this one, if any.
+    pub fn begin_authentication(
+        &self,
+        config: &BrokerConfig,
+        closing: CancellationToken,
+    ) -> Result<Option<Arc<str>>, Refusal> {
+        let holder = Holder::address(self.address);
+        let started_at = Instant::now();
         let mut counts = self.limits.open.0.lock();
-        if counts.authenticating() >= self.limits.max_authenticating() {
-            counts.evict();
+
+        let limit = self.limits.max_authenticating(&counts);
+        let logins = &mut counts.authenticating;
+        let mut evicted = None;
+        if logins.count() >= limit {
+            let stalled_after = Duration::from_millis(config.authentication_timeout_ms / 2);
+            evicted = logins.make_room(holder.name(), started_at, stalled_after);
+            if evicted.is_none() {
+                return Err(Refusal {
+                    limit: Limit::Logins,
+                    reason: format!("{} connections are already logging in", logins.count()),
+                });
+            }
         }
-        counts
-            .authenticating
-            .entry(Holder::address(self.address).name().clone())
-            .or_default()
-            .insert(self.id, closing);
+
+        logins.insert(
+            holder.name(),
+            self.id,
+            PendingLogin {
+                started_at,
+                closing,
+            },
+        );
+        Ok(evicted)
     }
 
     /// Counts the connection as established, unless that exceeds a limit or the holder's allowance.
@@ -207,45 +227,45 @@ impl ConnectionSlot {
         config: &BrokerConfig,
         listener: &ListenerSecurity,
         holder: &Holder,
-    ) -> Result<(), String> {
-        let mut counts = self.limits.open.0.lock();
-        counts.end_authentication(Holder::address(self.address).name(), self.id);
+    ) -> Result<(), Refusal> {
+        let counts = &mut *self.limits.open.0.lock();
+        counts
+            .authenticating
+            .remove(Holder::address(self.address).name(), self.id);
 
-        let total = counts.established.len();
-        if total >= usize::try_from(config.max_connections).unwrap_or(0) {
-            return Err(format!(
-                "the broker already has {total} connections (max.connections)"
-            ));
-        }
-        if total >= self.limits.max_open {
-            return Err(format!(
-                "the broker already has {total} connections (open file limit, ulimit -n)"
-            ));
-        }
-
+        let check = |limit, open: &Holdings, rule, capacity| {
+            open.check(rule, capacity, holder, 1)
+                .map_err(|exceeded| Refusal {
+                    limit,
+                    reason: format!(
+                        "{holder} has {} connections and may have {}, with {} of {capacity} in use",
+                        exceeded.held,
+                        exceeded.limit,
+                        open.total()
+                    ),
+                })
+        };
         let rule = AllowanceRule::new(config.principal_allowance_percent);
-        let capacity = self.limits.shared_capacity(config);
-        if !holder.is_administrator()
-            && let Err(exceeded) = counts.by_principal.check(rule, capacity, holder, 1)
-        {
-            return Err(format!(
-                "{holder} already has {} connections, which is its allowance of {capacity} \
-                 (max.connections, millrace.principal.allowance.percent)",
-                exceeded.held
-            ));
-        }
+        let all = &counts.by_principal;
 
+        // Only an explicit max.connections applies to administrators.
+        if !holder.is_administrator() || config.max_connections < i32::MAX {
+            check(
+                Limit::Connections,
+                all,
+                rule,
+                self.limits.shared_capacity(config),
+            )?;
+        }
+        check(
+            Limit::OpenFiles,
+            all,
+            AllowanceRule::FLEET,
+            self.limits.max_open,
+        )?;
         let open = counts.by_listener.entry(listener.name.clone()).or_default();
-        if let Some(capacity) = listener.settings.max_connections
-            && let Err(exceeded) = open.check(rule, capacity, holder, 1)
-        {
-            return Err(format!(
-                "listener {} already has {} connections, and {holder} may have {} \
-                 (max.connections, millrace.principal.allowance.percent)",
-                listener.name,
-                open.total(),
-                exceeded.limit
-            ));
+        if let Some(capacity) = listener.settings.max_connections {
+            check(Limit::ListenerConnections, open, rule, capacity)?;
         }
 
         open.add(holder.name(), 1);
@@ -264,7 +284,9 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut counts = self.limits.open.0.lock();
-        counts.end_authentication(Holder::address(self.address).name(), self.id);
+        counts
+            .authenticating
+            .remove(Holder::address(self.address).name(), self.id);
         if let Some(connection) = counts.established.remove(&self.id) {
             counts.by_principal.subtract(&connection.principal, 1);
             counts
@@ -272,10 +294,14 @@ impl Drop for ConnectionSlot {
                 .entry(connection.listener.clone())
                 .or_default()
                 .subtract(&connection.principal, 1);
-            counts.draining.push(connection);
-            counts
-                .draining
-                .retain(|closed| !closed.ended.is_cancelled());
+
+            // Pruning only a full vector keeps the end of thousands of connections cheap.
+            let draining = &mut counts.draining;
+            if draining.len() == draining.capacity() {
+                draining.retain(|closed| !closed.ended.is_cancelled());
+                draining.reserve(draining.len());
+            }
+            draining.push(connection);
         }
         if let Some(open) = counts.by_address.get_mut(&self.address) {
             *open -= 1;

@@ -24,6 +24,7 @@ fn limits() -> Arc<ConnectionLimits> {
     Arc::new(ConnectionLimits {
         max_open: 3 * 8,
         max_by_memory: 16,
+        max_logins: 100,
         idle: Duration::from_secs(1),
         max_request_bytes: 1,
         backlog: 1,
@@ -42,7 +43,9 @@ fn connections_are_limited_in_total_and_per_address() {
     let config = config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
     let authenticating = limits.admit(&config, address(4)).unwrap();
-    authenticating.begin_authentication(CancellationToken::new());
+    authenticating
+        .begin_authentication(&config, CancellationToken::new())
+        .unwrap();
     let admit = |last: u8| {
         let slot = limits.admit(&config, address(last))?;
         slot.establish(&config, &listener, &Holder::administrator("admin"))
@@ -50,9 +53,9 @@ fn connections_are_limited_in_total_and_per_address() {
     };
     let first = admit(1).unwrap();
     let _second = admit(1).unwrap();
-    assert!(admit(1).err().unwrap().contains("per.ip"));
+    assert_eq!(admit(1).err().unwrap().limit, Limit::AddressConnections);
     let _third = admit(2).unwrap();
-    assert!(admit(3).err().unwrap().contains("(max.connections)"));
+    assert_eq!(admit(3).err().unwrap().limit, Limit::Connections);
     drop(first);
     assert!(admit(9).is_err(), "this address has an override of 0");
     let _again = admit(1).unwrap();
@@ -82,28 +85,47 @@ fn tenants_share_the_connections_that_memory_allows_and_leave_room() {
 }
 
 #[test]
-fn address_with_the_most_handshakes_loses_its_oldest() {
+fn one_tenant_can_use_most_of_the_file_descriptors() {
+    let mut limits = limits();
+    let sizes = Arc::get_mut(&mut limits).unwrap();
+    sizes.max_open = max_connections_for(Some(20_000));
+    sizes.max_by_memory = 100_000;
+    let mut config = config();
+    config.max_connections = i32::MAX;
+    config.max_connections_per_ip = i32::MAX;
+    let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
+
+    let fill = |holder: Holder| {
+        Vec::from_iter(std::iter::from_fn(|| {
+            let slot = limits.admit(&config, address(1)).unwrap();
+            slot.establish(&config, &listener, &holder).ok()?;
+            Some(slot)
+        }))
+    };
+    let tenants = ["fleet", "other"].map(|name| fill(Holder::tenant(name)));
+    assert_eq!(tenants.each_ref().map(Vec::len), [11_813, 1_181]);
+}
+
+#[test]
+fn logins_use_the_file_descriptors_that_established_connections_leave() {
     let limits = limits();
-    let connections = (0..).zip([1, 2, 2, 3]).map(|(id, host)| {
-        let address = address(host);
-        let slot = ConnectionSlot {
-            limits: limits.clone(),
-            address,
-            id,
-            aborted: CancellationToken::new(),
-            ended: CancellationToken::new(),
-        };
-        let closing = CancellationToken::new();
-        slot.begin_authentication(closing.clone());
-        (slot, closing)
-    });
-    let connections: Vec<_> = connections.collect();
-    let closed: Vec<bool> = connections
-        .iter()
-        .map(|(_, closing)| closing.is_cancelled())
-        .collect();
-    assert_eq!(closed, [false, true, false, false]);
-    drop(connections);
+    let mut config = config();
+    config.max_connections_per_ip = i32::MAX;
+    let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
+    let established = limits.admit(&config, address(1)).unwrap();
+    let holder = Holder::administrator("admin");
+    established.establish(&config, &listener, &holder).unwrap();
+
+    let closing = CancellationToken::new();
+    let logins = Vec::from_iter(std::iter::from_fn(|| {
+        let slot = limits.admit(&config, address(1)).unwrap();
+        slot.begin_authentication(&config, closing.clone()).ok()?;
+        Some(slot)
+    }));
+    assert_eq!(logins.len(), 24 - 1 + 3);
+    assert!(!closing.is_cancelled());
+
+    drop(logins);
     assert_eq!(limits.open.authenticating(), 0);
 }
 

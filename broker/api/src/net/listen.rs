@@ -1,11 +1,12 @@
 //! Accepts client connections, and starts a task for each.
 
 use super::connection;
-use super::limits::ConnectionSlot;
-use super::login::{self, Handshake};
+use super::limits::{ConnectionSlot, Refusal};
+use super::login::{self, Handshake, QueueTime};
 use super::throttle::{ConnectionThrottle, DelayedClosePermit};
 use crate::Broker;
 use millrace_common::log_limiter::LogLimiter;
+use millrace_common::metrics::Limit;
 use millrace_limits::Holder;
 use millrace_security::{Access, ListenerSecurity, Principal};
 use std::io;
@@ -168,19 +169,8 @@ impl BoundListener {
             }
 
             let closing = stop.child_token();
-            let admitted = limits
-                .admit(&broker.config(), address.ip())
-                .and_then(|slot| {
-                    if listener.security.has_handshake() {
-                        slot.begin_authentication(closing.clone())
-                    } else {
-                        let holder = listener.anonymous_holder(address);
-                        slot.establish(&broker.config(), &listener.security, &holder)?
-                    }
-                    Ok(slot)
-                });
-            match admitted {
-                Err(reason) => listener.reject(address, &reason),
+            match listener.admit(address, &closing) {
+                Err(refusal) => listener.reject(address, &refusal),
                 Ok(slot) => {
                     counters.accepted.fetch_add(1, Ordering::Relaxed);
                     tasks.spawn(listener.clone().serve(socket, address, slot, closing));
@@ -198,6 +188,26 @@ struct Listener {
 }
 
 impl Listener {
+    /// Counts a new connection as authenticating, or as established if it needs no handshake.
+    fn admit(
+        &self,
+        address: SocketAddr,
+        closing: &CancellationToken,
+    ) -> Result<ConnectionSlot, Refusal> {
+        let config = self.broker.config();
+        let slot = self.broker.connections.admit(&config, address.ip())?;
+        if !self.security.has_handshake() {
+            slot.establish(&config, &self.security, &self.anonymous_holder(address))?;
+        } else if let Some(evicted) = slot.begin_authentication(&config, closing.clone())? {
+            let reason = "its login was closed to make room for a new one";
+            self.broker
+                .metrics
+                .refusals
+                .record(Limit::Logins, evicted, reason);
+        }
+        Ok(slot)
+    }
+
     async fn serve(
         self: Arc<Self>,
         socket: TcpStream,
@@ -210,17 +220,18 @@ impl Listener {
 
         let listener = self.clone();
         let ended = slot.ended.clone().drop_guard();
+        let queue_time = QueueTime::default();
+        let waited = queue_time.clone();
         // The future is boxed, so that an established connection does not keep its memory.
         let login = Box::pin(async move {
             let handshake = Handshake::new(&listener.broker, &listener.security, address);
-            login::run(handshake, socket, closing, ended).await
+            login::run(handshake, socket, closing, ended, &waited).await
         });
         let established = if self.security.has_handshake() {
-            self.broker
-                .work
-                .logins
-                .drive(&Holder::address(address.ip()), login)
-                .await
+            let holder = Holder::address(address.ip());
+            let on_dequeued = move |wait| queue_time.add(wait);
+            let pool = &self.broker.work.logins;
+            pool.drive_reporting(&holder, login, on_dequeued).await
         } else {
             login.await
         };
@@ -229,13 +240,13 @@ impl Listener {
         };
 
         if self.security.has_handshake()
-            && let Err(reason) = slot.establish(
+            && let Err(refusal) = slot.establish(
                 &self.broker.config(),
                 &self.security,
                 &caller.holder(&self.broker),
             )
         {
-            return self.reject(address, &reason);
+            return self.reject(address, &refusal);
         }
 
         let served = connection::serve(
@@ -265,15 +276,13 @@ impl Listener {
             .holder(&self.broker.metadata.acls())
     }
 
-    fn reject(&self, address: SocketAddr, reason: &str) {
+    fn reject(&self, address: SocketAddr, refusal: &Refusal) {
         self.security
             .counters
             .rejected
             .fetch_add(1, Ordering::Relaxed);
-        log_limited(
-            &self.log_limiter,
-            |more| tracing::warn!(%address, reason, more, "connection rejected"),
-        );
+        let refusals = &self.broker.metrics.refusals;
+        refusals.record(refusal.limit, address, &refusal.reason);
     }
 }
 

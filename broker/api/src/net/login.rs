@@ -13,15 +13,48 @@ use millrace_wire::frame::{RequestHeader, decode_request_header};
 use millrace_wire::messages::traits::Encodable;
 use millrace_wire::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use millrace_wire::{ApiKey, decode_request, encode_response};
+use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// A shorter wait for a thread is the usual cost of a hand-off, and no sign of overload.
+const MIN_QUEUE_TIME: Duration = Duration::from_millis(10);
+
+/// How long a login has waited for the broker's threads. This time extends its deadline. Otherwise,
+/// with more handshakes than the cores can finish in time, each would fail after its costly step.
+#[derive(Clone, Default)]
+pub struct QueueTime(Arc<Mutex<Duration>>);
+
+impl QueueTime {
+    pub fn add(&self, wait: Duration) {
+        if wait >= MIN_QUEUE_TIME {
+            *self.0.lock() += wait;
+        }
+    }
+
+    /// Runs `future`, unless that takes longer than `timeout` plus this time.
+    async fn timeout<T>(&self, timeout: Duration, future: impl Future<Output = T>) -> Option<T> {
+        let started_at = Instant::now();
+        let earlier_waits = *self.0.lock();
+        let deadline = || started_at + timeout + (*self.0.lock() - earlier_waits);
+
+        let mut future = std::pin::pin!(future);
+        while Instant::now() < deadline() {
+            if let Ok(output) = timeout_at(deadline(), &mut future).await {
+                return Some(output);
+            }
+        }
+        None
+    }
+}
 
 pub enum ClientStream {
     Plain(TcpStream),
@@ -65,15 +98,16 @@ pub async fn run(
     socket: TcpStream,
     closing: CancellationToken,
     ended: DropGuard,
+    queue_time: &QueueTime,
 ) -> Option<(ClientStream, Caller)> {
     let config = &handshake.broker.static_config;
     let timeout = Duration::from_millis(config.authentication_timeout_ms);
     let mut session = SaslSession::new(&handshake.audit, &handshake.broker.metadata);
-    let login = tokio::time::timeout(timeout, handshake.log_in(socket, session.as_mut()));
+    let login = queue_time.timeout(timeout, handshake.log_in(socket, session.as_mut()));
     let result = closing
         .run_until_cancelled(login)
         .await?
-        .unwrap_or_else(|_| {
+        .unwrap_or_else(|| {
             Err(LoginError::Failed(format!(
                 "the handshake took more than {timeout:?} (millrace.authentication.timeout.ms)"
             )))
@@ -280,4 +314,26 @@ fn oversized(length: usize, max_bytes: usize) -> String {
         || format!("a request has {length} bytes, but sasl.server.max.receive.size is {max_bytes}"),
         str::to_owned,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_waits_for_a_busy_broker_extend_the_deadline() {
+        let seconds = Duration::from_secs;
+        let completes = async |waits: &[Duration]| {
+            let queue_time = QueueTime::default();
+            let login = async {
+                waits.iter().for_each(|wait| queue_time.add(*wait));
+                tokio::time::sleep(seconds(12)).await;
+            };
+            queue_time.timeout(seconds(10), login).await.is_some()
+        };
+
+        assert!(completes(&[seconds(3)]).await);
+        assert!(!completes(&[seconds(1)]).await);
+        assert!(!completes(&[MIN_QUEUE_TIME / 2; 1000]).await);
+    }
 }

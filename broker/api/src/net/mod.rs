@@ -11,6 +11,7 @@ mod limits;
 mod listen;
 mod login;
 mod pace;
+mod pending_logins;
 mod responses;
 mod throttle;
 

@@ -349,7 +349,7 @@ async fn append(
         |append| {
             append
                 .with_guard(guard)
-                .charged_to(params.holder)
+                .charged_to(params.holder, broker.active_producers.clone())
                 .holding_while_queued(slot)
         },
         move |result| {

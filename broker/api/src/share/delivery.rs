@@ -9,6 +9,7 @@ use super::{PartitionId, ShareStats, resize};
 use crate::Broker;
 use crate::raft_commands::RAFT_SLOT_TIMEOUT;
 use millrace_common::ids::Offset;
+use millrace_common::metrics::Limit;
 use millrace_config::ShareGroupConfig;
 use millrace_limits::{Holder, Reservation};
 use millrace_partition::FetchIsolation;
@@ -103,7 +104,13 @@ impl Delivery {
             .share
             .memory
             .try_reserve(holder, DELIVERY_BYTES + machine.memory_bytes())
-            .map_err(|_| ErrorCode::OffsetNotAvailable)?;
+            .map_err(|exceeded| {
+                broker
+                    .metrics
+                    .refusals
+                    .record(Limit::ShareDelivery, holder, exceeded);
+                ErrorCode::OffsetNotAvailable
+            })?;
 
         Ok(Delivery {
             group: group.clone(),

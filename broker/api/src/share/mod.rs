@@ -92,7 +92,7 @@ impl ShareService {
             sessions: Mutex::default(),
             session_slots: Pool::new(slots, rule),
             deliveries: Deliveries::default(),
-            memory: Pool::new(plan.share(MemoryHolder::WaitingFetches), rule),
+            memory: Pool::new(plan.share(MemoryHolder::GroupMembers), rule),
             dead_letter_writes: Pool::new(MAX_DEAD_LETTER_WRITES, rule),
             configs: Mutex::default(),
             counts: Mutex::default(),

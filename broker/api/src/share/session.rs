@@ -6,6 +6,8 @@
 use super::{PartitionId, ShareService, resize};
 use crate::RequestContext;
 use crate::api_error::ApiError;
+use millrace_common::metrics::Limit;
+use millrace_limits::Pool;
 use millrace_limits::Reservation;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
@@ -126,17 +128,20 @@ impl ShareService {
         key: SessionKey,
     ) -> Result<Arc<ShareSession>, ErrorCode> {
         let holder = ctx.holder();
-        let memory = self
-            .memory
-            .try_reserve(&holder, SESSION_BYTES)
-            .map_err(|_| ErrorCode::ShareSessionLimitReached)?;
+        let reserve = |pool: &Pool, amount, limit| {
+            pool.try_reserve(&holder, amount).map_err(|exceeded| {
+                ctx.broker.metrics.refusals.record(limit, &holder, exceeded);
+                ErrorCode::ShareSessionLimitReached
+            })
+        };
+        let memory = reserve(&self.memory, SESSION_BYTES, Limit::ShareDelivery)?;
 
         let mut sessions = self.sessions.lock();
         let previous = sessions.get(&key);
-        let slot = previous
-            .and_then(|previous| previous.end())
-            .or_else(|| self.session_slots.try_reserve(&holder, 1).ok())
-            .ok_or(ErrorCode::ShareSessionLimitReached)?;
+        let slot = match previous.and_then(|previous| previous.end()) {
+            Some(slot) => slot,
+            None => reserve(&self.session_slots, 1, Limit::ShareSessions)?,
+        };
         let lock_owner = match previous {
             Some(previous) => previous.lock_owner.clone(),
             None => Arc::from(uuid::random().to_string()),

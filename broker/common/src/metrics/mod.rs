@@ -5,18 +5,23 @@
 //! values. Any layer may depend on this module, and it depends on none of them.
 
 mod histogram;
+mod refusals;
 mod requests;
 pub mod table;
 mod throttles;
 mod topics;
 
 pub use histogram::{BOUNDS_US, Histogram, HistogramSnapshot};
+pub use refusals::{Limit, Refusals};
 pub use requests::{ApiSnapshot, CLOSED, ConnectionMetrics, ListenerCounters, RequestMetrics};
 pub use throttles::{KINDS as THROTTLE_KINDS, MutedGuard, ThrottleMetrics};
 pub use topics::{OTHER, TopicCounters, TopicMetrics, TopicTraffic};
 
+use std::sync::Arc;
+
 #[derive(Debug)]
 pub struct Metrics {
+    pub refusals: Arc<Refusals>,
     pub requests: RequestMetrics,
     pub connections: ConnectionMetrics,
     pub topics: TopicMetrics,
@@ -26,6 +31,7 @@ pub struct Metrics {
 impl Metrics {
     pub fn new(max_topics: usize) -> Metrics {
         Metrics {
+            refusals: Arc::default(),
             requests: RequestMetrics::default(),
             connections: ConnectionMetrics::default(),
             topics: TopicMetrics::new(max_topics),

@@ -117,8 +117,18 @@ metrics! {
     POOL_HELD: Gauge "millrace_pool_held" ["pool", "principal"]
         "The amount of a shared pool that each of its five largest holders holds, in the pool's \
          unit.",
+    POOL_ALLOWANCE: Gauge "millrace_pool_allowance" ["pool", "principal"]
+        "The most that each of these holders may hold at present, unless it is an administrator.",
+    POOL_USED: Gauge "millrace_pool_used" ["pool"]
+        "The amount of a shared pool that all of its holders hold together.",
     POOL_CAPACITY: Gauge "millrace_pool_capacity" ["pool"]
         "The size of a shared pool: bytes for memory, and otherwise a count.",
+    LIMIT_REFUSALS: Counter "millrace_limit_refusals" ["limit"]
+        "Connections and requests that were refused because a limit was reached.",
+    PRODUCER_STATES: Gauge "millrace_producer_states" []
+        "Idempotent producers that this broker remembers, counted once for each of its replicas.",
+    PRODUCER_STATES_EVICTED: Counter "millrace_producer_states_evicted" []
+        "Idle producers that a replica forgot before they expired, to make room for others.",
     WORK_JOBS: Gauge "millrace_work_jobs" ["pool", "principal"]
         "Running and queued jobs in a work pool, for the five principals that have the most.",
     WORK_QUEUED: Gauge "millrace_work_queued_jobs" ["pool"]

@@ -6,6 +6,7 @@ use crate::GroupCoordinators;
 use crate::peers::RPC_TIMEOUT;
 use futures_util::future::join_all;
 use millrace_common::ids::Offset;
+use millrace_common::metrics::Limit;
 use millrace_group::share::{ShareProgress, StateAction, StateChange, StateOutcome, StateRequest};
 use millrace_partition::PartitionRejection;
 use millrace_raft::RaftError;
@@ -40,16 +41,12 @@ impl GroupCoordinators {
         // Leave time for the response, so that one slow partition does not fail the others.
         let applied = tokio::time::timeout(RPC_TIMEOUT * 3 / 4, apply(handle, batch, change));
         let outcome = applied.await.ok()??;
-        if outcome == StateOutcome::TooManyGroups
-            && let Some(suppressed) = self.share.log_limiter.try_acquire()
-        {
-            tracing::warn!(
-                group = &*batch.group,
-                topic = topic.topic.name.as_str(),
-                partition = request.partition.index,
-                suppressed,
-                "a partition has too many share groups to admit another; delete unused ones"
-            );
+        if outcome == StateOutcome::TooManyGroups {
+            let partition = request.partition.index;
+            let reason = format_args!("{}-{partition} has too many share groups", topic.topic.name);
+            let group = format_args!("group {}", batch.group);
+            self.refusals
+                .record(Limit::PartitionShareGroups, group, reason);
         }
         Some((request, outcome))
     }

@@ -12,7 +12,6 @@ pub use background::ShareLag;
 
 use crate::GroupCoordinators;
 use crate::peers::{RequestPools, holder_of};
-use millrace_common::log_limiter::LogLimiter;
 use millrace_group::Name;
 use millrace_group::share::{PartitionId, ShareProgress, StateOutcome, StateRequest};
 use millrace_limits::{AllowanceRule, Holder};
@@ -34,7 +33,6 @@ pub(crate) struct ShareRuntime {
     pub requests: RequestPools,
     /// The result of the last survey, by group and topic.
     lags: Mutex<BTreeMap<(Name, Name), ShareLag>>,
-    log_limiter: LogLimiter,
 }
 
 impl ShareRuntime {
@@ -42,7 +40,6 @@ impl ShareRuntime {
         ShareRuntime {
             requests: RequestPools::new(rpc::MAX_BATCHES_PER_BROKER, rule),
             lags: Mutex::default(),
-            log_limiter: LogLimiter::default(),
         }
     }
 }

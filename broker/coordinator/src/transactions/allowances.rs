@@ -4,6 +4,7 @@ use super::{COMPLETION_WAIT_TIMEOUT, TransactionCoordinators};
 use crate::peers::RequestPools;
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_common::metrics::{Limit, Refusals};
 use millrace_limits::{AllowanceRule, Holder, Holdings, Ledger, Pool, Reservation};
 use millrace_transaction::{Partitions, Rejection, Usage};
 use millrace_wire::ErrorCode;
@@ -37,12 +38,16 @@ pub(crate) struct TransactionBudgets {
 }
 
 impl TransactionBudgets {
-    pub fn new(memory: MemoryPlan, rule: AllowanceRule) -> TransactionBudgets {
+    pub fn new(
+        memory: MemoryPlan,
+        rule: AllowanceRule,
+        refusals: &Arc<Refusals>,
+    ) -> TransactionBudgets {
         let bytes = memory.share(MemoryHolder::Transactions);
         let requests = || RequestPools::new(MAX_REQUESTS_PER_BROKER, rule);
         TransactionBudgets {
-            ids: StateBudget::new("transactional_ids", bytes / 4 * 3, rule),
-            partitions: StateBudget::new("transaction_partitions", bytes, rule),
+            ids: StateBudget::new(Limit::TransactionalIds, bytes / 4 * 3, rule, refusals),
+            partitions: StateBudget::new(Limit::TransactionPartitions, bytes, rule, refusals),
             records: Pool::new(RECORD_POOL_BYTES, rule),
             verifications: requests(),
             markers: requests(),

@@ -79,15 +79,15 @@ impl TransactionCoordinators {
             usize::try_from(config.transaction_state_log_replication_factor).unwrap_or(1),
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(replicated));
+
+        let rule = AllowanceRule::new(config.principal_allowance_percent);
+        let budgets = allowances::TransactionBudgets::new(memory, rule, &groups.refusals);
         let this = Arc::new(TransactionCoordinators {
             slots: CoordinatorSlots::new(replicas.clone(), COMMIT_TIMEOUT),
             replicas,
             metadata,
             groups,
-            budgets: allowances::TransactionBudgets::new(
-                memory,
-                AllowanceRule::new(config.principal_allowance_percent),
-            ),
+            budgets,
             completing: Mutex::default(),
             strays: strays::StrayCache::default(),
             stop,

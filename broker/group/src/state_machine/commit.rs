@@ -72,7 +72,9 @@ impl GroupStateMachine {
             }
             None => return Err(ErrorCode::IllegalGeneration),
         };
-        self.groups.entry(id.clone()).and_modify(Group::note_commit);
+        if let Some(group) = self.groups.get_mut(&id) {
+            group.note_commit();
+        }
 
         let catalog = self.catalog.clone();
         let is_transactional = producer_id.is_some();
@@ -139,7 +141,7 @@ impl GroupStateMachine {
                 }
                 None => {
                     self.pending.supersede(&id, &topic, partition);
-                    self.offsets.set(&id, topic, partition, committed);
+                    self.offsets.set(&id, &topic, partition, committed);
                 }
             }
             results.push(None);

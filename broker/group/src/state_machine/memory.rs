@@ -1,5 +1,6 @@
 //! Estimates the memory of all groups by owner, and how much a request would add to it.
 
+use super::group_table::GroupUsage;
 use super::{CommitPartition, Group, GroupStateMachine};
 use crate::classic::{JoinParams, SyncParams};
 use crate::consumer::{ConsumerGroup, HeartbeatParams, JOIN_EPOCH};
@@ -8,52 +9,51 @@ use millrace_limits::{Holder, Holdings};
 
 impl GroupStateMachine {
     /// Adds the cost of the groups and of their committed and pending offsets to `usage`.
-    pub fn measure_offsets(&self, usage: &mut Holdings) {
+    pub fn measure_offsets(&mut self, usage: &mut Holdings) {
         self.measure_committed(usage);
-        self.pending.measure(usage);
+        usage.extend(self.pending.usage().iter());
     }
 
     /// Like [`Self::measure_offsets`], but without the pending offsets.
-    pub fn measure_committed(&self, usage: &mut Holdings) {
-        for (id, group) in &self.groups {
-            usage.add(group.owner(), group_bytes(id, group.owner()));
-        }
-        for (group, topics) in self.offsets.groups() {
-            for (topic, partitions) in topics {
-                for committed in partitions.values() {
-                    usage.add(&committed.owner, committed.bytes(group, topic));
-                }
-            }
-        }
+    pub fn measure_committed(&mut self, usage: &mut Holdings) {
+        usage.extend(self.group_usage().groups.iter());
+        usage.extend(self.offsets.usage().iter());
     }
 
     /// Adds the cost of all members, and of the groups that only members have caused, to `usage`.
-    pub fn measure_members(&self, usage: &mut Holdings) {
-        for (id, group) in &self.groups {
+    pub fn measure_members(&mut self, usage: &mut Holdings) {
+        usage.extend(self.group_usage().members.iter());
+    }
+
+    fn group_usage(&mut self) -> &GroupUsage {
+        self.groups.usage(|id, group, members| {
             let has_had_commit = match group {
                 Group::Classic(group) => {
-                    group.measure_members(usage);
+                    group.measure_members(members);
                     group.has_had_commit
                 }
                 Group::Consumer(group) => {
-                    group.measure_members(&self.catalog, usage);
+                    group.measure_members(&self.catalog, members);
                     group.has_had_commit
                 }
                 Group::Streams(group) => {
-                    group.measure_members(usage);
+                    group.measure_members(members);
                     group.has_had_commit
                 }
                 Group::Share(group) => {
-                    group.measure(usage);
+                    group.measure(members);
                     false
                 }
             };
-            // A commit admits its group to the larger pool for offsets. If the group returned here when it
-            // lost its offsets, its owner could exceed its allowance.
+
+            // A commit admits its group to the larger pool for offsets. If the group returned here
+            // when it lost its offsets, its owner could exceed its allowance.
+            let bytes = group_bytes(id, group.owner());
             if !has_had_commit && self.offsets.for_group(id).is_none() {
-                usage.add(group.owner(), group_bytes(id, group.owner()));
+                members.add(group.owner(), bytes);
             }
-        }
+            bytes
+        })
     }
 
     pub fn join_growth(&self, holder: &Holder, group: &str, join: &JoinParams) -> MemberGrowth {

@@ -8,6 +8,7 @@ mod admin;
 mod commit;
 mod consumer;
 mod expiry;
+mod group_table;
 mod memory;
 mod release;
 mod replay;
@@ -32,16 +33,17 @@ use super::share::ShareGroup;
 use super::streams::StreamsGroup;
 use super::timers::{Timer, Timers};
 use super::{GroupRejection, Name, Now, StepContext};
+use group_table::GroupTable;
 use millrace_wire::ErrorCode;
 use millrace_wire::group_records::GroupRecord;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct GroupStateMachine {
     settings: Arc<CoordinatorSettings>,
     catalog: Arc<TopicCatalog>,
-    groups: HashMap<Name, Group>,
+    groups: GroupTable,
     offsets: OffsetStore,
     pending: PendingOffsets,
     timers: Timers,
@@ -151,7 +153,7 @@ impl GroupStateMachine {
         GroupStateMachine {
             settings: settings.into(),
             catalog,
-            groups: HashMap::new(),
+            groups: GroupTable::default(),
             offsets: OffsetStore::default(),
             pending: PendingOffsets::default(),
             timers: Timers::default(),
@@ -276,6 +278,12 @@ impl GroupStateMachine {
 
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.values()
+    }
+
+    pub fn has_members(&self, group: &str) -> bool {
+        self.groups
+            .get(group)
+            .is_some_and(|group| group.member_count() > 0)
     }
 
     pub fn offsets(&self) -> &OffsetStore {

@@ -52,7 +52,7 @@ impl Group {
 impl GroupStateMachine {
     pub fn count_owned(&self, owner: &str) -> OwnedCounts {
         let mut counts = OwnedCounts::default();
-        for (id, group) in &self.groups {
+        for (id, group) in self.groups.iter() {
             counts.members += group.members_of(owner).len();
             counts.offsets += self.count_offsets(id, owner);
         }

@@ -5,7 +5,7 @@ use crate::classic::ClassicGroup;
 use crate::consumer::ConsumerGroup;
 use crate::effects::Effects;
 use crate::share::ShareGroup;
-use crate::{Name, Now, StepContext};
+use crate::{Name, Now};
 use millrace_wire::group_records::GroupRecord;
 use millrace_wire::owner_tag;
 
@@ -27,10 +27,10 @@ impl GroupStateMachine {
                 let partition = key.partition;
                 if let Some(value) = value {
                     self.pending.supersede(group, topic, partition);
-                    self.ensure_group(
-                        group,
-                        &owner_tag::read_creator(&value.unknown_tagged_fields),
-                    );
+                    if !self.groups.contains_key(group) {
+                        let creator = owner_tag::read_creator(&value.unknown_tagged_fields);
+                        self.ensure_group(group, &creator);
+                    }
                 } else {
                     self.pending.remove(group, topic, partition);
                 }
@@ -90,26 +90,14 @@ impl GroupStateMachine {
         for id in with_offsets {
             self.ensure_group(&id, &Name::default());
         }
-        let GroupStateMachine {
-            settings,
-            catalog,
-            groups,
-            timers,
-            ..
-        } = self;
-        for group in groups.values_mut() {
-            let mut ctx = StepContext {
-                now,
-                settings,
-                catalog,
-                timers,
-                effects,
-            };
-            match group {
-                Group::Classic(group) => group.resume(&mut ctx),
-                Group::Consumer(group) => group.resume(&mut ctx),
-                Group::Share(group) => group.resume(&mut ctx),
-                Group::Streams(group) => group.resume_after_replay(&mut ctx),
+
+        for id in Vec::from_iter(self.groups.keys().cloned()) {
+            match self.group_with_context(now, effects, &id) {
+                Some((Group::Classic(group), mut ctx)) => group.resume(&mut ctx),
+                Some((Group::Consumer(group), mut ctx)) => group.resume(&mut ctx),
+                Some((Group::Share(group), mut ctx)) => group.resume(&mut ctx),
+                Some((Group::Streams(group), mut ctx)) => group.resume_after_replay(&mut ctx),
+                None => {}
             }
         }
     }

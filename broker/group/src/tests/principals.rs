@@ -24,7 +24,7 @@ fn populated() -> Harness {
     harness
 }
 
-fn usage(harness: &Harness) -> Holdings {
+fn usage(harness: &mut Harness) -> Holdings {
     let mut usage = Holdings::default();
     harness.state_machine.measure_members(&mut usage);
     harness.state_machine.measure_offsets(&mut usage);
@@ -46,11 +46,11 @@ fn release(harness: &mut Harness, delete_offsets: bool) -> (usize, usize) {
 #[test]
 fn all_state_keeps_its_owner_across_a_reload() {
     let mut harness = populated();
-    let before = usage(&harness);
+    let before = usage(&mut harness);
     assert_eq!(before.held_by(""), 0);
     assert_ne!(before.held_by("alice"), 0);
     harness.run("reload");
-    assert_eq!(usage(&harness), before);
+    assert_eq!(usage(&mut harness), before);
 }
 
 #[test]
@@ -221,10 +221,10 @@ fn subscription_is_charged_before_its_partitions_are_assigned() {
     harness.state_machine.set_settings(&settings.into());
     harness.run("topics t=1 u=1000\nbeat g a 0 topics=t\nbeat g a 2 topics=t,u");
     assert_eq!(harness.state_machine.list()[0].state, "Assigning");
-    let before = usage(&harness);
+    let before = usage(&mut harness);
     harness.run("advance 1000\nbeat g a 2");
     assert_eq!(harness.state_machine.list()[0].state, "Stable");
-    assert_eq!(usage(&harness), before);
+    assert_eq!(usage(&mut harness), before);
 }
 
 #[test]

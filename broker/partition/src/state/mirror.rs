@@ -7,7 +7,6 @@ use crate::mirror::{
     MirrorAppend, MirrorChange, MirrorCommand, MirrorRejection, MirrorState, SourceReport,
     check_end,
 };
-use crate::producers::MAX_PRODUCERS;
 use crate::tail::{PendingEntry, UncommittedTail};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, MirrorProgress};
@@ -19,6 +18,9 @@ use millrace_wire::{BatchBuilder, BatchSettings};
 
 /// The size of a batch with one transaction marker.
 const MARKER_BYTES: usize = 78;
+
+/// The most open transactions in a mirror. No coordinator of this cluster limits their number.
+const MAX_OPEN_TRANSACTIONS: usize = 10_000;
 
 /// An idle mirror replicates the time at which it was caught up this many times within
 /// `delete.retention.ms`. The copier stops a compacted mirror that is behind for that long.
@@ -222,7 +224,7 @@ impl Partition {
             }
         }
 
-        let limit = MAX_PRODUCERS.min(self.max_entry_bytes / MARKER_BYTES);
+        let limit = MAX_OPEN_TRANSACTIONS.min(self.max_entry_bytes / MARKER_BYTES);
         if open.len() > limit {
             return Err(MirrorRejection::TooManyTransactions { limit });
         }

@@ -5,8 +5,10 @@
 //! neither: its result is held in `pending` until raft reports the index of the new entry.
 //!
 //! `prepare.rs`, `mirror.rs`, `share.rs` and `tiered.rs` turn commands into entries, and
-//! `coalesce.rs` merges several appends into one entry.
+//! `coalesce.rs` merges several appends into one entry. `checkpoint.rs` decides how much of the
+//! state a checkpoint writes.
 
+mod checkpoint;
 mod coalesce;
 mod mirror;
 mod prepare;
@@ -21,7 +23,8 @@ use super::committed::{CommittedState, PartitionFault};
 use super::config::TopicConfig;
 use super::epochs::leader_epoch_of;
 use super::producer::{Producer, ProducerRejection};
-use super::producers::IdleProducers;
+use super::producers::active::{ACTIVE_PERIOD, PartitionProducers};
+use super::producers::idle::IdleProducers;
 use super::tail::{PendingEntry, UncommittedTail};
 use super::view::{PartitionView, Positions, Role};
 use bytes::Bytes;
@@ -66,6 +69,8 @@ pub struct Partition {
     /// The producers whose transactions `pending` ends, each with the last epoch that it ends.
     pending_ends: Vec<(i64, i16)>,
     idle: IdleProducers,
+    /// The producer states that checkpoints have written since the last one with a new base.
+    producers_since_base: usize,
     view: PartitionView,
 }
 
@@ -83,7 +88,17 @@ impl Partition {
         max_entry_bytes: usize,
         row: &[u8],
     ) -> Result<Partition, PartitionFault> {
-        let committed = CommittedState::decode(row)?;
+        Partition::from_checkpoint(config, max_entry_bytes, row, &[])
+    }
+
+    /// Restores a partition from the output of [`Partition::checkpoint`] and its stored `base`.
+    pub fn from_checkpoint(
+        config: impl Into<Arc<TopicConfig>>,
+        max_entry_bytes: usize,
+        row: &[u8],
+        base: &[u8],
+    ) -> Result<Partition, PartitionFault> {
+        let committed = CommittedState::decode(row, base)?;
         Ok(Partition::with_state(
             config.into(),
             max_entry_bytes,
@@ -115,6 +130,7 @@ impl Partition {
         view.publish_manifest(&committed.manifest);
         view.reset_shares(&committed.shares);
         view.publish_mirror(&committed);
+        view.publish_producer_count(committed.producers.len());
         Partition {
             config,
             max_entry_bytes,
@@ -123,6 +139,7 @@ impl Partition {
             pending: None,
             pending_ends: Vec::new(),
             idle: IdleProducers::default(),
+            producers_since_base: 0,
             view,
         }
     }
@@ -164,7 +181,8 @@ impl Partition {
 
     /// Returns the [`Partition::recent_aborted`] of the partition that wrote the snapshot `row`.
     pub fn aborted_in_snapshot_row(row: &[u8]) -> Result<Vec<AbortedTransaction>, PartitionFault> {
-        Ok(CommittedState::decode(row)?.aborted.entries().to_vec())
+        let (committed, _) = CommittedState::decode_without_base(row)?;
+        Ok(committed.aborted.entries().to_vec())
     }
 
     /// Drops the aborted transactions with markers below `sealed_end` from memory, once the storage
@@ -177,9 +195,9 @@ impl Partition {
 
     /// Returns the last batch of each producer. Log compaction keeps the headers of these batches.
     pub fn last_producer_batches(&self) -> Vec<(i64, LastProducerBatch)> {
-        let last = |producer: &Producer| match producer.recent.back() {
+        let last = |producer: &Producer| match producer.recent.last() {
             Some(batch) => LastProducerBatch::Data {
-                last_offset: batch.last_offset.0,
+                last_offset: batch.last_offset().0,
             },
             None => LastProducerBatch::Marker {
                 producer_epoch: producer.epoch,
@@ -193,16 +211,25 @@ impl Partition {
     /// Removes producers that have been idle for `producer.id.expiration.ms` and returns their
     /// number. Every replica must call this every few minutes.
     pub fn expire_producers(&mut self, now_ms: i64) -> usize {
-        self.view.expire_active_producers();
-        let expired = self.idle.expired(
-            &self.committed.producers,
-            now_ms,
-            self.config.producer_id_expiration_ms,
-        );
-        for producer_id in &expired {
-            self.committed.producers.remove(*producer_id);
-        }
-        expired.len()
+        // Counting frees the counts of a partition that is no longer written to.
+        self.view.active_producer_count();
+        self.forget_idle_producers(now_ms, self.config.producer_id_expiration_ms, 0)
+    }
+
+    /// Frees memory by forgetting the oldest producers beyond `keep`, as far as they can no longer
+    /// be retrying a batch. That takes two calls which are at least [`ACTIVE_PERIOD`] apart.
+    pub fn evict_producers(&mut self, now_ms: i64, keep: usize) {
+        let idle_ms = ACTIVE_PERIOD.as_millis() as i64;
+        let evicted = self.forget_idle_producers(now_ms, idle_ms, keep);
+        self.view.note_evicted_producers(evicted);
+    }
+
+    fn forget_idle_producers(&mut self, now_ms: i64, idle_ms: i64, keep: usize) -> usize {
+        let producers = &mut self.committed.producers;
+        let idle_below = self.idle.idle_below(producers, now_ms, idle_ms);
+        let forgotten = producers.forget(idle_below, keep);
+        self.view.publish_producer_count(producers.len());
+        forgotten
     }
 
     /// Records that an offline recovery continues this replica's log in `term`, so that the objects
@@ -236,6 +263,7 @@ impl Partition {
         self.pending = None;
         self.tail = tail.map(Box::new);
         self.view.verifications().cancel_all();
+        *self.view.active_producers() = PartitionProducers::default();
         self.view.publish_source_report(None);
         let epochs = match &self.tail {
             Some(tail) => &tail.epochs,
@@ -453,6 +481,9 @@ impl StateMachine for Partition {
             self.view.publish_share(command);
         }
         self.publish_committed(entry.term);
+        self.view
+            .publish_producer_count(self.committed.producers.len());
+        self.view.note_evicted_producers(changes.evicted_producers);
         if self.committed.mirror.is_some() {
             self.view.publish_mirror(&self.committed);
         }
@@ -468,14 +499,16 @@ impl StateMachine for Partition {
     fn persisted(&mut self, _index: u64) {}
 
     fn snapshot(&mut self) -> Result<Bytes, PartitionFault> {
-        Ok(self.committed.encode())
+        Ok(self.committed.encode(None))
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), PartitionFault> {
-        self.committed = CommittedState::decode(&snapshot.data)?;
+        self.committed = CommittedState::decode(&snapshot.data, &[])?;
         self.tail = None;
         self.pending = None;
         self.idle = IdleProducers::default();
+        self.view
+            .publish_producer_count(self.committed.producers.len());
         self.view.reset_shares(&self.committed.shares);
         self.view.publish_mirror(&self.committed);
         self.view.publish_manifest(&self.committed.manifest);

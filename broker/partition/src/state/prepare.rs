@@ -15,6 +15,7 @@ use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
 use millrace_common::ports::PreparedCommand;
 use millrace_wire::buffer::PooledBuffer;
+use std::time::Instant;
 
 /// An append that has been positioned at `header.base_offset`.
 pub(super) struct PlacedAppend {
@@ -143,7 +144,7 @@ impl Partition {
                 .duplicate_of(batch)?;
             originals = Some(match originals {
                 None => (original, original),
-                Some((first, last)) if original.base_offset == last.last_offset + 1 => {
+                Some((first, last)) if original.base_offset == last.last_offset() + 1 => {
                     (first, original)
                 }
                 Some(_) => return None,
@@ -153,15 +154,15 @@ impl Partition {
         let (first, last) = originals?;
         let output = Output::Appended(AppendInfo {
             base_offset: first.base_offset,
-            last_offset: last.last_offset,
+            last_offset: last.last_offset(),
             log_append_time_ms: match self.config.message_timestamp_type {
                 TimestampType::CreateTime => None,
                 TimestampType::LogAppendTime => Some(last.timestamp_ms),
             },
             log_start: self.committed.log_start,
         });
-        Some(match tail.index_of(last.last_offset) {
-            Some(index) if last.last_offset >= self.committed.high_watermark => {
+        Some(match tail.index_of(last.last_offset()) {
+            Some(index) if last.last_offset() >= self.committed.high_watermark => {
                 PreparedCommand::After { index, output }
             }
             _ => PreparedCommand::Done(output),
@@ -188,14 +189,23 @@ impl Partition {
 
     /// Counts the producer as active. This must be the last check of a batch, because the replicas
     /// count only the batches that are appended.
-    fn admit_producer(&self, append: &Append, producer_id: i64) -> Result<(), PartitionRejection> {
-        if let Some(holder) = &append.holder
-            && !self.view.admit_producer(holder, producer_id)
-        {
-            self.view.record_retriable_rejection_of(Some(holder));
-            return Err(PartitionRejection::TooManyProducers);
+    fn admit_producer(
+        &self,
+        append: &Append,
+        producer: &Producer,
+        batch: &ProducerBatch,
+    ) -> Result<(), PartitionRejection> {
+        let (Some(holder), Some(active)) = (&append.holder, &append.active_producers) else {
+            return Ok(());
+        };
+        let mut partition = self.view.active_producers();
+        if active.admit(&mut partition, holder, producer, batch, Instant::now()) {
+            return Ok(());
         }
-        Ok(())
+
+        drop(partition);
+        self.view.record_retriable_rejection_of(Some(holder));
+        Err(PartitionRejection::TooManyProducers)
     }
 
     fn check_marker_guard(
@@ -262,7 +272,7 @@ impl Partition {
                             producer.check_first_sequence(batch)?;
                         }
                     }
-                    self.admit_producer(append, batch.producer_id)?;
+                    self.admit_producer(append, producer, batch)?;
                     producer.record(batch);
                 }
                 BatchEffect::Marker(marker) => {

@@ -2,9 +2,12 @@
 
 use super::*;
 use crate::producers::MAX_PRODUCERS;
+use crate::producers::active::{ACTIVE_PERIOD, ActiveProducers};
 use crate::view::{MAX_DEFERRED_PRODUCERS, RETRY_WINDOW};
-use millrace_limits::Holder;
+use millrace_common::entry::StateBase;
+use millrace_limits::{AllowanceRule, Holder};
 use millrace_raft::RaftError;
+use std::sync::Arc;
 use std::time::Instant;
 
 const PRODUCER_ID: i64 = 0;
@@ -12,7 +15,9 @@ const PRODUCER_ID: i64 = 0;
 fn write_as(tenant: &str, producer_id: i64, sequence: i32) -> Command {
     let batch = idempotent(producer_id, 0, sequence, 1);
     let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
-    Command::Append(append.unwrap().charged_to(Holder::tenant(tenant)))
+    let pool = ActiveProducers::new(usize::MAX, AllowanceRule::DEFAULT, Arc::default());
+    let holder = Holder::tenant(tenant);
+    Command::Append(append.unwrap().charged_to(holder, Arc::new(pool)))
 }
 
 /// Writes one batch each for more producers than the partition tracks.
@@ -21,6 +26,69 @@ fn flood(leader: &mut Replica, batch: fn(i64, i16, i32, usize) -> Bytes) {
         leader.submit(append(batch(producer_id, 0, 0, 1))).unwrap();
     }
     leader.apply_all();
+}
+
+fn write_once(leader: &mut Replica, producer_ids: std::ops::Range<i64>) {
+    for producer_id in producer_ids {
+        let batch = idempotent(producer_id, 0, 0, 1);
+        leader.submit(append(batch)).unwrap();
+    }
+    leader.apply_all();
+}
+
+#[test]
+fn quiet_producer_continues_at_once_after_20_000_others_and_a_leader_change() {
+    let mut leader = Replica::leader();
+    write_once(&mut leader, 0..20_001);
+
+    leader.partition = restored(&leader.snapshot());
+    leader.lead(2);
+    leader.partition.view().record_retriable_rejection();
+    let next = idempotent(PRODUCER_ID, 0, 1, 1);
+    leader.submit(append(next)).unwrap();
+}
+
+#[test]
+fn eviction_spares_the_producers_that_may_still_retry() {
+    let period_ms = ACTIVE_PERIOD.as_millis() as i64;
+    let mut leader = Replica::leader();
+    write_once(&mut leader, 0..100);
+    leader.partition.evict_producers(0, 10);
+    write_once(&mut leader, 100..150);
+
+    let mut remaining_at = |now_ms| {
+        leader.partition.evict_producers(now_ms, 10);
+        leader.partition.view().producer_count()
+    };
+    assert_eq!(remaining_at(period_ms - 1), 150);
+    assert_eq!(remaining_at(period_ms), 50);
+    assert_eq!(remaining_at(2 * period_ms), 10);
+}
+
+#[test]
+fn checkpoints_write_only_the_producers_that_have_changed() {
+    let mut leader = Replica::leader();
+    write_once(&mut leader, 0..2_000);
+    let (_, StateBase::New { end, data }) = leader.partition.checkpoint(None, 1) else {
+        panic!("the first checkpoint has a new base");
+    };
+
+    write_once(&mut leader, 2_000..2_010);
+    let (row, base) = leader.partition.checkpoint(Some(end), 1);
+    assert_eq!(base, StateBase::Stored { end });
+    assert!(row.len() < 300, "{} bytes", row.len());
+
+    let restore = |base| Partition::from_checkpoint(TopicConfig::default(), 1 << 20, &row, base);
+    assert_eq!(restore(&data).unwrap().snapshot(), Ok(leader.snapshot()));
+    assert!(restore(&[]).is_err());
+
+    let is_new = |_: &i32| {
+        matches!(
+            leader.partition.checkpoint(Some(end), 1).1,
+            StateBase::New { .. }
+        )
+    };
+    assert_eq!((2..1_000).find(is_new), Some(201));
 }
 
 #[test]

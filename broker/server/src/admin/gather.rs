@@ -1,6 +1,6 @@
 //! Collects the current value of every metric in the metrics table.
 
-use super::groups::RemoteRanges;
+use super::group_lag::RemoteRanges;
 use super::process::ProcessStats;
 use super::{Admin, Readiness};
 use millrace_api::net::ConnectionLimits;

@@ -18,6 +18,7 @@ mod cluster_health;
 mod control;
 mod exposition;
 mod gather;
+mod group_lag;
 mod groups;
 mod http;
 mod liveness;
@@ -33,7 +34,7 @@ mod share_delivery;
 pub mod strays;
 mod transactions;
 
-use groups::RemoteRanges;
+use group_lag::RemoteRanges;
 use http::HttpPort;
 use liveness::Liveness;
 use millrace_api::Broker;
@@ -157,7 +158,7 @@ impl Admin {
         let broker = self.broker()?;
         let listing = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            (groups::remote_partitions(&broker), broker)
+            (group_lag::remote_partitions(&broker), broker)
         });
         let (partitions, broker) = listing.await.ok()?;
         Some(

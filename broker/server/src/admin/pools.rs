@@ -2,8 +2,9 @@
 
 use super::gather::{MetricFamily, MetricValue};
 use millrace_api::Broker;
-use millrace_common::metrics::table;
+use millrace_common::metrics::{Limit, table};
 use millrace_limits::Ledger;
+use millrace_replica::PartitionHandle;
 
 /// Returns the label and the ledger of every shared pool.
 fn ledgers(broker: &Broker) -> Vec<(&'static str, Ledger)> {
@@ -16,20 +17,63 @@ fn ledgers(broker: &Broker) -> Vec<(&'static str, Ledger)> {
     ledgers
 }
 
+/// Returns the active producers of the partition that has the most.
+fn fullest_partition(partitions: &[PartitionHandle]) -> Option<(&'static str, Ledger)> {
+    let views = partitions.iter().map(PartitionHandle::view);
+    let fullest = views.max_by_key(|view| view.active_producer_count())?;
+    Some((
+        Limit::PartitionProducers.label(),
+        fullest.active_producer_ledger(),
+    ))
+}
+
 pub(super) fn pools(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let partitions = broker.replicas.engine().partitions();
+    let mut ledgers = ledgers(broker);
+    ledgers.extend(fullest_partition(&partitions));
+
     let mut held = Vec::new();
+    let mut allowances = Vec::new();
+    let mut used = Vec::new();
     let mut capacities = Vec::new();
-    let value = |amount: usize| MetricValue::Integer(amount as u64);
-    for (pool, ledger) in ledgers(broker) {
-        capacities.push((vec![pool.to_owned()], value(ledger.capacity())));
+    for (pool, ledger) in ledgers {
+        let total = ledger.holdings().total();
+        used.push((vec![pool.to_owned()], integer(total)));
+        capacities.push((vec![pool.to_owned()], integer(ledger.capacity())));
+
         for (principal, amount) in ledger.holdings().largest() {
-            held.push((vec![pool.to_owned(), principal.to_string()], value(amount)));
+            let labels = vec![pool.to_owned(), principal.to_string()];
+            let allowance = ledger
+                .rule()
+                .tenant_limit(ledger.capacity(), total - amount);
+            held.push((labels.clone(), integer(amount)));
+            allowances.push((labels, integer(allowance)));
         }
     }
+
+    let refusals = Limit::ALL.map(|limit| {
+        let count = broker.metrics.refusals.count(limit);
+        (vec![limit.label().to_owned()], MetricValue::Integer(count))
+    });
+    let producers = partitions
+        .iter()
+        .map(|handle| handle.view().producer_count() as u64);
     families.extend([
         MetricFamily::new(&table::POOL_HELD, held),
+        MetricFamily::new(&table::POOL_ALLOWANCE, allowances),
+        MetricFamily::new(&table::POOL_USED, used),
         MetricFamily::new(&table::POOL_CAPACITY, capacities),
+        MetricFamily::new(&table::LIMIT_REFUSALS, refusals),
+        MetricFamily::single(&table::PRODUCER_STATES, producers.sum()),
+        MetricFamily::single(
+            &table::PRODUCER_STATES_EVICTED,
+            broker.replicas.engine().evicted_producers(),
+        ),
     ]);
+}
+
+fn integer(amount: usize) -> MetricValue {
+    MetricValue::Integer(amount as u64)
 }
 
 pub(super) fn work(families: &mut Vec<MetricFamily>, broker: &Broker) {

@@ -87,6 +87,7 @@ pub(super) fn connection_limits(config: &BrokerConfig, plan: MemoryPlan) -> Conn
         backlog: u32::try_from(config.socket_listen_backlog_size).unwrap_or(1024),
         max_open: net::max_connections_for(getrlimit(Resource::Nofile).current),
         max_by_memory: plan.max_connections(),
+        max_logins: plan.max_logins(),
         open: Default::default(),
         throttle: Default::default(),
     }

@@ -24,9 +24,9 @@ const MAX_DEFAULT_LOG_BUDGET_BYTES: u64 = 64 << 30;
 /// With this many sealing threads, the log thread is a directory's slowest stage.
 const MAX_SEAL_THREADS: usize = 4;
 
-/// The cleaner's key map may take this many times its share of the memory plan, which makes a
-/// quarter of `millrace.memory.bytes`. Only a round over millions of keys needs that much.
-const MAX_CLEANER_SHARES: usize = 8;
+/// The cleaner's key map may take `millrace.memory.bytes` divided by this, which is far more than
+/// its share of the memory plan. Only a round over millions of keys needs that much.
+const CLEANER_MEMORY_DIVISOR: usize = 4;
 
 pub(super) async fn open_engine(
     config: &Arc<BrokerConfig>,
@@ -126,6 +126,13 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     options.log_dir.seal_threads = (cores / 4).clamp(2, MAX_SEAL_THREADS).min(cores);
     options.log_dir.min_free_bytes = config.min_free_bytes;
     let plan = memory::local_plan(config);
+
+    // The coordinators' records are bounded by the pool for responses, and by its overdrafts.
+    let raft = &mut options.raft;
+    let coordinator_bytes = 2 * plan.share(MemoryHolder::Responses);
+    let factor = coordinator_bytes.div_ceil(raft.max_uncommitted_bytes as usize);
+    raft.bypass_factor = raft.bypass_factor.max(factor);
+
     let share_per_directory = |holder| plan.share(holder) / config.log_dirs.len();
     options.log_dir.cache_bytes = share_per_directory(MemoryHolder::TailCache);
     options.log_dir.base_run_bytes = config.sealed_run_bytes;
@@ -144,13 +151,14 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
 
     // The directories share the cleaner's limits, as Kafka's cleaner threads do.
     let directories = config.log_dirs.len();
-    let max_buffer_bytes = plan.share(MemoryHolder::Compaction) * MAX_CLEANER_SHARES;
+    let max_buffer_bytes = plan.total_bytes / CLEANER_MEMORY_DIVISOR;
     let buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(usize::MAX);
     maintenance.cleaner_buffer_bytes = buffer_bytes.min(max_buffer_bytes) / directories;
     maintenance.cleaner_load_factor = config.log_cleaner_io_buffer_load_factor;
     let rate = config.log_cleaner_io_max_bytes_per_second / directories as f64;
     maintenance.cleaner_bytes_per_second = if rate > 0.0 { rate } else { f64::MAX };
 
+    maintenance.max_producers = plan.max_producers() / directories;
     maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());
     options

@@ -164,6 +164,7 @@ impl Server {
             metadata.clone(),
             config.clone(),
             plan,
+            metrics.refusals.clone(),
             stop.clone(),
             &tasks,
         );

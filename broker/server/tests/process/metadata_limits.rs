@@ -57,7 +57,8 @@ fn assert_memory_is_bounded(server: &ServerProcess) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quotas_cannot_exhaust_a_broker_at_once_or_step_by_step() {
-    let brokers = Brokers::new(1);
+    let mut brokers = Brokers::new(1);
+    brokers.add_settings(0, &format!("millrace.memory.bytes={MEMORY_LIMIT_BYTES}\n"));
     let server = block_in_place(|| brokers.start(0));
     let client = brokers.client_for(&[0]);
     let rejected = alter(&client, 0, 0..2_200, LONG, Some(1.0)).await;

@@ -112,6 +112,7 @@ fn row_of_snapshot(
         conf_state: metadata.get_conf_state().clone(),
         applied: Applied::from_index(metadata.index),
         state_machine: snapshot.data.clone(),
+        base_end: None,
         cleanup: group.sealed.lock().row.cleanup,
     })
 }

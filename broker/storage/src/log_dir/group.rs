@@ -8,6 +8,7 @@ use crate::rows::{Applied, CleanupState, GroupRow, SealedRun};
 use crate::runs::{RunLimits, RunList};
 use crate::seal::Checkpoint;
 use bytes::Bytes;
+use millrace_common::entry::StateBase;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId, RaftGroupId};
 use parking_lot::{Mutex, MutexGuard, ReentrantMutex};
@@ -42,6 +43,8 @@ pub struct GroupStartState {
     pub applied: Index,
     /// The serialized state machine as of `applied`. Empty for a new group.
     pub state_machine: Bytes,
+    /// Set if `state_machine` is complete only with the base from [`LogDir::start_state_and_base`].
+    pub base_end: Option<Offset>,
 }
 
 impl GroupStorage {
@@ -138,6 +141,9 @@ impl GroupStorage {
             applied: row.applied.index(),
             conf_state: row.conf_state.clone(),
             state_machine: row.state_machine.clone(),
+            base: row
+                .base_end
+                .map_or(StateBase::None, |end| StateBase::Stored { end }),
             aborted: Vec::new(),
         }
     }
@@ -189,5 +195,6 @@ pub(super) fn initial_row(voters: &[PeerId], position: Position) -> GroupRow {
         cleanup: CleanupState::default(),
         applied: Applied::Through(start),
         state_machine: Bytes::new(),
+        base_end: None,
     }
 }

@@ -177,7 +177,13 @@ impl GroupTable {
             log: group.log.clone(),
             applied: sealed.row.applied.index(),
             state_machine: sealed.row.state_machine.clone(),
+            base_end: sealed.row.base_end,
         })
+    }
+
+    /// Returns the end of the base that the group's stored checkpoint refers to.
+    pub fn base_end(&self, id: RaftGroupId) -> Option<Offset> {
+        self.get(id).ok()?.sealed.lock().row.base_end
     }
 
     /// Returns the checkpoint in a group's row. It stands in for a replica that is not running.

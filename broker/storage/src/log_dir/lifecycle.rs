@@ -4,12 +4,13 @@
 //! removes the files last, and a [sweep](crate::runs::sweep) finds any that a crash has left.
 
 use super::group::initial_row;
-use super::{GroupStorage, LogDir, ReplicaLabel};
+use super::{GroupStartState, GroupStorage, LogDir, ReplicaLabel};
 use crate::column_families::RowChange;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::keys;
 use crate::rows::{Applied, GroupRow};
+use bytes::Bytes;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +54,21 @@ impl LogDir {
             self.groups.cache_label(id, Some(Arc::new(label)));
         }
         Ok(())
+    }
+
+    /// Returns the state from which a group starts, and the base of its state machine, which is
+    /// empty if it has none.
+    pub fn start_state_and_base(&self, id: RaftGroupId) -> Result<(GroupStartState, Bytes), Error> {
+        let start = self.groups.start_state(id)?;
+        if start.base_end.is_none() {
+            return Ok((start, Bytes::new()));
+        }
+
+        // A checkpoint could otherwise replace the base between the two reads.
+        let _rows = self.rows.lock()?;
+        let start = self.groups.start_state(id)?;
+        let base = self.rows.get(&keys::state_base(id))?;
+        Ok((start, base.unwrap_or_default()))
     }
 
     /// Salvages the records of a group with an unreadable entry, durably marks the group as
@@ -102,6 +118,7 @@ impl LogDir {
         let mut changes = Vec::new();
         for (id, sealed) in ids.iter().zip(&sealed) {
             changes.push((keys::group(*id), None));
+            changes.push((keys::state_base(*id), None));
             changes.push((keys::leaving(*id), None));
             changes.push((keys::label(*id), None));
             changes.extend(self.rows.removals(keys::aborted_of(*id))?);
@@ -126,6 +143,7 @@ impl LogDir {
         let mut changes = self.rows.run_removals(id)?;
         changes.extend([
             (keys::group(id), None),
+            (keys::state_base(id), None),
             (keys::leaving(id), None),
             (keys::label(id), None),
             (keys::arriving(id), None),

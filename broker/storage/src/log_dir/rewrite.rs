@@ -57,6 +57,7 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
             conf_state: change.conf_state.clone(),
             applied: Applied::from_index(applied),
             state_machine: change.state_machine.clone(),
+            base_end: None,
             ..group.sealed.lock().row.clone()
         };
         if change.discard_entries {

@@ -37,14 +37,15 @@ struct TransferState {
 /// copied, and this call copies the log entries from `from`. Afterward, the caller deletes the
 /// group in `from`.
 ///
-/// `checkpoint` is the applied state at the time the group was stopped. If the group resumes in
-/// `from` instead, call [`cancel_leaving`] there.
+/// `checkpoint` is the applied state at the time the group was stopped, and has no base. If the
+/// group resumes in `from` instead, call [`cancel_leaving`] there.
 pub fn take_over(
     log_dir: &LogDir,
     from: &LogDir,
     checkpoint: &Checkpoint,
 ) -> Result<GroupStartState, TakeOverError> {
     let id = checkpoint.group;
+    debug_assert_eq!(checkpoint.base.end(), None);
     let source = from.groups.get(id)?;
     let (move_id, copied_runs) = log_dir
         .groups
@@ -109,6 +110,7 @@ fn receive(
         log: group.log.clone(),
         applied: row.applied.index(),
         state_machine: row.state_machine,
+        base_end: None,
     };
     log_dir.groups.extend([(id, group)]);
     log_dir.groups.remove_incoming(id);
@@ -192,6 +194,7 @@ fn freeze_source(
         conf_state: checkpoint.conf_state.clone(),
         applied: Applied::Through(checkpoint.applied),
         state_machine: checkpoint.state_machine.clone(),
+        base_end: None,
         ..row.clone()
     };
 

@@ -70,7 +70,7 @@ impl<'a> SealBatch<'a> {
             return;
         }
         // Retention may have stored a newer checkpoint, so the row update would be rejected.
-        if group.sealed.lock().row.applied.index() > checkpoint.applied {
+        if checkpoint.is_outdated_by(&group.sealed.lock().row) {
             report.busy += 1;
             return;
         }

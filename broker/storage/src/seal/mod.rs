@@ -24,11 +24,12 @@ pub(crate) use row_update::{RowUpdate, write_rows};
 
 use super::error::Error;
 use super::log_dir::{DirectoryLog, GroupStorage, LogDir};
+use super::rows::GroupRow;
 use super::runs::LockQueue;
 use batch::{SealBatch, SealMethod};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
-use millrace_common::entry::SnapshotHeader;
+use millrace_common::entry::{SnapshotHeader, StateBase};
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, RaftGroupId};
 use raft::eraftpb::ConfState;
@@ -49,6 +50,7 @@ pub struct Checkpoint {
     pub conf_state: ConfState,
     /// The state machine snapshot. It starts with a [`SnapshotHeader`].
     pub state_machine: Bytes,
+    pub base: StateBase,
     /// The aborted transactions in the state machine, ordered by marker.
     pub aborted: Vec<AbortedTransaction>,
 }
@@ -56,6 +58,13 @@ pub struct Checkpoint {
 impl Checkpoint {
     pub fn log_start(&self) -> Offset {
         SnapshotHeader::decode(&self.state_machine).map_or(Offset(0), |header| header.log_start)
+    }
+
+    /// Returns true if `row` has a newer checkpoint, or no longer has this checkpoint's base.
+    fn is_outdated_by(&self, row: &GroupRow) -> bool {
+        let lacks_base =
+            matches!(self.base, StateBase::Stored { end } if row.base_end != Some(end));
+        lacks_base || row.applied.index() > self.applied
     }
 }
 

@@ -10,6 +10,7 @@ use crate::log::Position;
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::{Applied, CleanupUpdate, GroupRow, Placement, SealedRun};
 use crate::runs;
+use millrace_common::entry::StateBase;
 use millrace_common::ports::{Index, RaftGroupId};
 use std::sync::Arc;
 
@@ -139,7 +140,7 @@ impl<'a> RowUpdate<'a> {
         if cut.through > checkpoint.applied
             // The checkpoint is from a replica that has since been deleted and recreated.
             || checkpoint.applied > self.group.log.last_index()
-            || sealed.row.applied.index() > checkpoint.applied
+            || checkpoint.is_outdated_by(&sealed.row)
             || sealed.row.truncated_index > cut.through
         {
             return None;
@@ -159,6 +160,7 @@ impl<'a> RowUpdate<'a> {
             conf_state: checkpoint.conf_state.clone(),
             applied: Applied::from_index(checkpoint.applied),
             state_machine: checkpoint.state_machine.clone(),
+            base_end: checkpoint.base.end(),
             cleanup,
         })
     }
@@ -179,6 +181,11 @@ impl AcceptedUpdate<'_> {
 
         if update.checkpoint.is_some() || update.cleanup != CleanupUpdate::default() {
             changes.push((keys::group(id), Some(self.row.encode())));
+        }
+        if let Some(checkpoint) = update.checkpoint
+            && let StateBase::New { data, .. } = &checkpoint.base
+        {
+            changes.push((keys::state_base(id), Some(data.to_vec())));
         }
         changes
     }

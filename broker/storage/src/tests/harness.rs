@@ -192,6 +192,7 @@ impl Harness {
             applied,
             conf_state: log.conf_state(),
             state_machine: machine,
+            base: Default::default(),
         }
     }
 

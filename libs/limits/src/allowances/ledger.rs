@@ -43,6 +43,11 @@ impl Holdings {
         self.by_name.get(name).copied().unwrap_or(0)
     }
 
+    /// Returns the shared copy of a holder's name, if it holds anything.
+    pub fn interned(&self, name: &str) -> Option<&Arc<str>> {
+        self.by_name.get_key_value(name).map(|(name, _)| name)
+    }
+
     pub fn total(&self) -> usize {
         self.total
     }

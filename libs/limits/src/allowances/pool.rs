@@ -50,17 +50,25 @@ impl PoolState {
 
     /// Returns the charge for a reservation, or `None` if the reservation has to wait.
     fn charge_for(&self, holder: &Holder, amount: usize) -> Option<Charge> {
-        let Err(exceeded) = self.ledger.check(holder, amount) else {
-            return Some(Charge::exact(amount));
-        };
         let max_overdrafts = if holder.is_administrator() {
             MAX_ADMINISTRATOR_OVERDRAFTS
         } else {
             MAX_TENANT_OVERDRAFTS
         };
         let is_same_kind = |other: &&Holder| other.is_administrator() == holder.is_administrator();
-        let overdrafts = self.overdrawn.iter().filter(is_same_kind).count();
-        (exceeded.held == 0 && overdrafts < max_overdrafts).then_some(Charge {
+        let may_overdraw = self.overdrawn.iter().filter(is_same_kind).count() < max_overdrafts;
+
+        // Each release of a full pool comes here for every waiting holder, so avoid its lookup.
+        let ledger = &self.ledger;
+        let total = ledger.holdings().total();
+        if !may_overdraw && amount > ledger.rule().limit(holder, ledger.capacity(), total) {
+            return None;
+        }
+
+        let Err(exceeded) = ledger.check(holder, amount) else {
+            return Some(Charge::exact(amount));
+        };
+        (exceeded.held == 0 && may_overdraw).then_some(Charge {
             // The charge is never zero, so that the holder cannot take a second overdraft.
             amount: exceeded.limit.max(1),
             is_overdraft: true,

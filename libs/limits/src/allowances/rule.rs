@@ -35,6 +35,10 @@ impl Default for AllowanceRule {
 impl AllowanceRule {
     pub const DEFAULT: AllowanceRule = AllowanceRule { tenant_percent: 50 };
 
+    /// The rule for a pool whose size no setting of the server raises. One principal often stands
+    /// for a whole fleet of clients, so the first tenant can take 79% and the second 8%.
+    pub const FLEET: AllowanceRule = AllowanceRule { tenant_percent: 90 };
+
     pub fn new(tenant_percent: usize) -> AllowanceRule {
         AllowanceRule {
             tenant_percent: tenant_percent.clamp(1, 100),

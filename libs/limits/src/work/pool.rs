@@ -103,14 +103,31 @@ impl WorkPool {
         holder: &Holder,
         future: impl Future<Output = T> + Send + 'static,
     ) -> T {
+        self.drive_reporting(holder, future, |_| ()).await
+    }
+
+    /// Like [`WorkPool::drive`]. Before each poll, `on_dequeued` learns how long that poll has
+    /// waited for a thread.
+    pub async fn drive_reporting<T: Send + 'static>(
+        &self,
+        holder: &Holder,
+        future: impl Future<Output = T> + Send + 'static,
+        on_dequeued: impl Fn(Duration) + Clone + Send + 'static,
+    ) -> T {
         let wakeup = Arc::new(Wakeup::default());
         let mut future = Box::pin(future);
         loop {
             let waker = Waker::from(wakeup.clone());
-            let poll = move || match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-                Poll::Ready(value) => Ok(value),
-                Poll::Pending => Err(future),
+            let on_dequeued = on_dequeued.clone();
+            let queued_at = Instant::now();
+            let poll = move || {
+                on_dequeued(queued_at.elapsed());
+                match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                    Poll::Ready(value) => Ok(value),
+                    Poll::Pending => Err(future),
+                }
             };
+
             match self.run(holder, poll).await.0 {
                 Ok(value) => return value,
                 Err(pending) => future = pending,

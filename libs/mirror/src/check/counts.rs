@@ -1,7 +1,7 @@
 //! Compares the source's replicas and groups with the size limits in `docs/limitations.md`.
 //!
-//! The limits for each broker assume a target with as many brokers as the source, and with the
-//! default `millrace.memory.bytes`.
+//! The limits for each broker assume a target with as many brokers as the source, each with the
+//! operator's default of 1 GiB of memory.
 
 use super::{Finding, Severity};
 use millrace_client::admin::{ListedGroup, SHARE_GROUP_TYPE};
@@ -103,8 +103,8 @@ pub async fn check_groups(source: &Client, groups: &[ListedGroup], brokers: usiz
 
 fn check_total(subject: &str, count: usize, limit: usize) -> Option<Finding> {
     let problem = format!(
-        "there are {count}, but as many Millrace brokers hold about {limit} by default; raise \
-         millrace.memory.bytes or add brokers"
+        "there are {count}, but as many Millrace brokers hold about {limit} with 1 GiB of memory \
+         each; give them more memory or add brokers"
     );
     (count > limit).then(|| Severity::Warning.finding(subject, problem))
 }

@@ -1,6 +1,6 @@
 //! Broker settings for consumer groups and committed offsets.
 
-use super::reasons::{COORDINATOR_LOG, NO_CLASSES, PATTERNS, SHARED_LOG, STREAMS_TAGS, THREADS};
+use super::reasons::{COORDINATOR_LOG, NO_CLASSES, PATTERNS, STREAMS_TAGS, THREADS};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Items, OneOfAnyCase};
@@ -21,8 +21,9 @@ settings! {
     "offsets.topic.replication.factor", Short, "3", AtLeast(1), High, ReadOnly, Supported,
         "The replication factor of __consumer_offsets. The topic has fewer replicas until there \
          are enough brokers.";
-    "offsets.topic.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Ignored(SHARED_LOG),
-        "The segment size of __consumer_offsets.";
+    "offsets.topic.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Supported,
+        "The segment.bytes with which __consumer_offsets is created, but at least 1 MiB. A \
+         coordinator that takes over reads up to this much that is not compacted yet.";
     "offsets.topic.compression.codec", Int, "0", Any, High, ReadOnly, Ignored(COORDINATOR_LOG),
         "The numeric ID of the compression codec for __consumer_offsets.";
     "group.initial.rebalance.delay.ms", Int, "3000", Any, Medium, ReadOnly, Supported,

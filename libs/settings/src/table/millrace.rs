@@ -24,8 +24,8 @@ settings! {
          directory also reserves this much space, at most 160 MiB, for use on a full disk.";
     "millrace.memory.bytes", Long, "-1", BetweenOr(67_108_864, 1_099_511_627_776, -1), High, ReadOnly, Supported,
         "The memory for all of the broker's caches, requests, responses and consumer group state. \
-         With -1, it is half of the container's memory limit, between 64 MiB and 2 GiB, or 512 MiB \
-         if there is no limit.";
+         With -1, it is half of the container's memory limit or of the machine's memory, and at \
+         least 64 MiB. It is a limit, and memory is only allocated when it is needed.";
     "millrace.principal.allowance.percent", Int, "50", Between(1, 100), Medium, ReadOnly, Supported,
         "How much of each shared pool, such as memory or connections, one principal may hold, as a \
          percentage of what other principals leave free. It does not apply to principals that may \

@@ -43,12 +43,13 @@ settings! {
         "The size limit for a request. A larger request closes its connection.";
     "queued.max.request.bytes", Long, "-1", Any, Medium, ReadOnly, Supported,
         "The limit on the total size of in-flight Produce and Fetch requests. With -1, it is an \
-         eighth of millrace.memory.bytes.";
+         eighth of the first 2 GiB of millrace.memory.bytes, and 1/32 of the rest.";
     "queued.max.requests", Int, "500", AtLeast(1), High, ReadOnly, Ignored("in-flight requests are \
          limited by size; see queued.max.request.bytes"),
         "How many requests may wait for a handler thread.";
-    "socket.listen.backlog.size", Int, "50", AtLeast(1), Medium, ReadOnly, Supported,
-        "How many connections the kernel queues until the broker accepts them.";
+    "socket.listen.backlog.size", Int, "4096", AtLeast(1), Medium, ReadOnly, Supported,
+        "How many connections the kernel queues until the broker accepts them. Kafka's default \
+         is 50.";
     "socket.receive.buffer.bytes", Int, "102400", Any, High, ReadOnly, Ignored(KERNEL_BUFFERS),
         "The size of a socket's receive buffer. With -1, the kernel decides.";
     "socket.send.buffer.bytes", Int, "102400", Any, High, ReadOnly, Ignored(KERNEL_BUFFERS),
@@ -69,8 +70,9 @@ settings! {
         "The size limit for a Fetch response, regardless of what the client requests. A response \
          exceeds 8 MiB only if the client's per-partition limit or minimum size is larger than \
          that.";
-    "max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), Medium, ReadOnly, Supported,
-        "How many fetch sessions the broker caches.";
+    "max.incremental.fetch.session.cache.slots", Int, "100000", AtLeast(0), Medium, ReadOnly, Supported,
+        "How many fetch sessions the broker caches, as far as they fit in their share of \
+         millrace.memory.bytes. Kafka's default is 1000.";
     "max.request.partition.size.limit", Int, "2000", AtLeast(1), Medium, ReadOnly, Supported,
         "How many partitions one DescribeTopicPartitions response may contain.";
     "fetch.purgatory.purge.interval.requests", Int, "1000", Any, Medium, ReadOnly, Ignored(PURGATORY),

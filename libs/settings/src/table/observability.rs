@@ -13,12 +13,12 @@ settings! {
         "The host:port of the HTTP server for admin commands such as /log-level. It has no \
          authentication. An empty value disables the server. If this is unset and the default port \
          is in use, a free port is chosen.";
-    "millrace.metrics.max.topics", Int, "200", Between(0, 100_000), Low, ReadOnly, Supported,
+    "millrace.metrics.max.topics", Int, "2000", Between(0, 100_000), Low, ReadOnly, Supported,
         "How many topics get their own label in metrics. The remaining topics are aggregated as \
          _other.";
-    "millrace.metrics.max.group.topics", Int, "500", Between(0, 100_000), Low, ReadOnly, Supported,
-        "How many group and topic pairs get their own lag metric. The remaining pairs are \
-         aggregated as _other.";
+    "millrace.metrics.max.group.topics", Int, "10000", Between(0, 100_000), Low, ReadOnly, Supported,
+        "How many group and topic pairs get their own lag metric. Groups with members come first, \
+         and then those with the latest commits. The other pairs are aggregated as _other.";
     "millrace.slow.request.ms", Long, "1000", AtLeast(0), Low, ReadOnly, Supported,
         "Requests that take longer than this are logged, not counting the time that a fetch waits \
          for records. With 0, none are logged.";

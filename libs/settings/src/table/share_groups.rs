@@ -38,8 +38,9 @@ settings! {
         "The longest record lock duration that a share group may configure.";
     "group.share.max.session.timeout.ms", Int, "60000", AtLeast(1), Medium, ReadOnly, Supported,
         "The longest session timeout that a share group may configure.";
-    "group.share.max.share.sessions", Int, "2000", AtLeast(1), Medium, ReadOnly, Supported,
-        "How many share sessions the broker caches.";
+    "group.share.max.share.sessions", Int, "100000", AtLeast(1), Medium, ReadOnly, Supported,
+        "How many share sessions the broker caches, as far as they fit in their share of \
+         millrace.memory.bytes. Kafka's default is 2000.";
     "group.share.max.size", Int, "200", Between(1, 1000), Medium, ReadOnly, Supported,
         "How many members a share group may have.";
     "group.share.min.assignment.interval.ms", Int, "0", AtLeast(0), Medium, ReadOnly, Supported,

@@ -1,6 +1,6 @@
 //! Transactions and idempotent producers.
 
-use super::reasons::{COORDINATOR_LOG, RETRIES, SHARED_LOG};
+use super::reasons::{COORDINATOR_LOG, RETRIES};
 use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast};
@@ -28,8 +28,9 @@ settings! {
          are too few brokers.";
     "transaction.state.log.min.isr", Int, "2", AtLeast(1), High, ReadOnly, Supported,
         "How many in-sync replicas a write to __transaction_state requires.";
-    "transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Ignored(SHARED_LOG),
-        "The segment size of __transaction_state.";
+    "transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1), High, ReadOnly, Supported,
+        "The segment.bytes with which __transaction_state is created, but at least 1 MiB. A \
+         coordinator that takes over reads up to this much that is not compacted yet.";
     "transaction.state.log.load.buffer.size", Int, "5242880", AtLeast(1), High, ReadOnly, Ignored(COORDINATOR_LOG),
         "How many bytes a transaction coordinator reads at a time when it loads its log.";
     "add.partitions.to.txn.retry.backoff.ms", Int, "20", AtLeast(1), High, ReadOnly, Ignored(RETRIES),

@@ -328,6 +328,7 @@ impl FakeReplica {
             applied: log.last_index(),
             conf_state: log.conf_state(),
             state_machine: self.partition.snapshot().expect("snapshot"),
+            base: Default::default(),
             aborted: Vec::new(),
         }
     }

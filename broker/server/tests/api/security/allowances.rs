@@ -211,7 +211,12 @@ async fn write_as_producers(client: &mut Client, ids: std::ops::Range<i64>) -> V
 
 #[tokio::test]
 async fn duplicates_do_not_let_a_flood_of_producers_evict_another_principals() {
-    let broker = start(&[]).await;
+    // A tenant may have 5,735 active producers.
+    let settings = [
+        "millrace.memory.bytes=67108864",
+        "millrace.principal.allowance.percent=5",
+    ];
+    let broker = start(&settings).await;
     let mut admin = connect_as(&broker, "admin").await;
     admin.create_topic("t", 1, &[]).await;
     admin.allow("*", Write, Topic, "t").await;

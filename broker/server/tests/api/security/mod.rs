@@ -4,6 +4,7 @@ mod acls;
 mod allowances;
 mod coordinator_allowances;
 mod delegation_tokens;
+mod fleet;
 mod metadata_allowances;
 mod sasl;
 mod share_delivery;

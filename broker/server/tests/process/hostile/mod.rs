@@ -18,8 +18,9 @@ use server::{ServerProcess, peak_anonymous_bytes, peak_memory_bytes};
 use std::time::{Duration, Instant};
 
 /// A single broker on an ephemeral port. Slow-request logging is disabled, because a busy machine
-/// would trigger it.
-const SETTINGS: &str = "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:0\nmillrace.slow.request.ms=0\n";
+/// would trigger it. Its memory is that of a container of 1 GiB.
+const SETTINGS: &str = "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:0\nmillrace.slow.request.ms=0\n\
+    millrace.memory.bytes=536870912\n";
 
 /// Upper bound on the broker's memory use for any input.
 const MEMORY_LIMIT_BYTES: u64 = 256 << 20;

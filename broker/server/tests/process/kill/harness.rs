@@ -129,6 +129,7 @@ impl Harness {
             log_start,
         };
         Ok(Checkpoint {
+            base: Default::default(),
             aborted: Vec::new(),
             group: RaftGroupId(id),
             applied: log.last_index(),

@@ -124,7 +124,7 @@ fn rewrite(
     let (state_machine, rewind) = if is_metadata {
         rewound_metadata(log_dirs, fenced, *last_index)?
     } else {
-        let mut partition = replay_partition(start)?;
+        let mut partition = replay_partition(log_dirs, RaftGroupId(order.group))?;
         if uses_bucket || partition.view().manifest().is_some() {
             partition.note_recovery(*term);
         }
@@ -168,12 +168,18 @@ pub(super) fn rewound_metadata(
     Ok((snapshot, state_machine.image().last_rewind))
 }
 
-fn replay_partition(start: &GroupStartState) -> Result<Partition, String> {
+fn replay_partition(log_dirs: &OfflineLogDirs, group: RaftGroupId) -> Result<Partition, String> {
+    let (index, _) = log_dirs.find(group).ok_or("the replica is missing")?;
+    let (_, log_dir) = &log_dirs.dirs[index];
+    let (start, base) = &log_dir
+        .start_state_and_base(group)
+        .map_err(|error| error.to_string())?;
+
     let config = TopicConfig::default();
     let mut state_machine = if start.state_machine.is_empty() {
         Partition::new(config, MAX_ENTRY_BYTES)
     } else {
-        Partition::from_snapshot_row(config, MAX_ENTRY_BYTES, &start.state_machine)
+        Partition::from_checkpoint(config, MAX_ENTRY_BYTES, &start.state_machine, base)
             .map_err(|fault| fault.to_string())?
     };
     for_each_entry(start, |entry| match entry.get_entry_type() {
