@@ -14,7 +14,8 @@ from .common.run import Run, log
 
 COMMANDS = (
     "standard compare groups replicated failover scale many_brokers move tiered write_once "
-    "volume catch_up aged_store transactions queues security sql connect mirror gateway report"
+    "volume catch_up aged_store fleet transactions queues security sql connect mirror gateway "
+    "report"
 ).split()
 
 
