@@ -175,10 +175,6 @@ impl Producer {
         }
     }
 
-    pub fn is_unknown(&self) -> bool {
-        self.last_offset < Offset(0)
-    }
-
     pub fn epoch(&self) -> i16 {
         self.epoch
     }

@@ -58,6 +58,7 @@ pub use groups::LeadershipOp;
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
+pub use producer_eviction::ProducerLimit;
 pub use stored::StoredLog;
 pub use unclean_election::{LogSummary, survivor_membership};
 

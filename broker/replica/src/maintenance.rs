@@ -10,7 +10,7 @@ use super::cleaner::{self, CleanerControl};
 use super::erasure;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::LogDirHost;
-use super::producer_eviction;
+use super::producer_eviction::{self, ProducerLimit};
 use super::sealing::{self, Sealer};
 use super::share;
 use super::shared::SharedPartition;
@@ -34,6 +34,9 @@ const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often RocksDB is checked for a failed background flush or compaction.
 const BACKGROUND_ERROR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the eviction of producers is logged while it lasts.
+const EVICTION_WARNING_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// How long retention waits for the proposed log starts of one slice to be applied.
 const LOG_START_TIMEOUT: Duration = Duration::from_secs(5);
@@ -76,8 +79,8 @@ pub struct MaintenanceOptions {
     pub cleaner_step_bytes: u64,
     /// `producer.id.expiration.check.interval.ms`
     pub producer_expiry_check_interval: Duration,
-    /// The producer states that this directory's replicas keep, unless more are active.
-    pub max_producers: usize,
+    /// The producer states that the replicas keep, unless more are active.
+    pub producer_limit: ProducerLimit,
     /// `millrace.erase.delay.ms`
     pub erase_delay: Duration,
 }
@@ -93,7 +96,7 @@ impl Default for MaintenanceOptions {
             cleaner_bytes_per_second: f64::MAX,
             cleaner_step_bytes: 64 << 20,
             producer_expiry_check_interval: Duration::from_secs(600),
-            max_producers: usize::MAX,
+            producer_limit: ProducerLimit::new(usize::MAX),
             erase_delay: Duration::from_secs(6 * 60 * 60),
         }
     }
@@ -228,6 +231,7 @@ fn run(
     let mut retention_at = start;
     let mut producers_at = start;
     let mut evicted_at = start;
+    let mut warned_at: Option<Instant> = None;
     let mut checked_at = start;
     let mut reclaimed_at = start;
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
@@ -295,8 +299,16 @@ fn run(
             let ids = host.log_dir.groups.ids();
             host.query(&ids, move |_, visit| visit.machine.expire_producers(now_ms));
         }
-        if due(&mut evicted_at, producer_eviction::CHECK_INTERVAL) {
-            producer_eviction::evict_beyond(host, options.max_producers, now_ms());
+        if due(&mut evicted_at, producer_eviction::CHECK_INTERVAL)
+            && producer_eviction::evict_beyond(host, &options.producer_limit, now_ms())
+            && warned_at.is_none_or(|at| at.elapsed() >= EVICTION_WARNING_INTERVAL)
+        {
+            warned_at = Some(Instant::now());
+            tracing::warn!(
+                path = host.path,
+                "too many producer states, so those that are idle for five minutes may be \
+                 forgotten; reuse producers, or raise millrace.memory.bytes"
+            );
         }
     }
 }

@@ -545,7 +545,7 @@ groups:
 
       - alert: MillracePrincipalNearItsAllowance
         expr: >-
-          millrace_pool_held{pool!~"fetch_session.*|telemetry_.*", principal=~"User:.*", principal!="User:ANONYMOUS"}
+          millrace_pool_held{pool!~"fetch_session.*|telemetry_.*", principal=~"User:.*"}
           / millrace_pool_allowance > 0.8
         for: 5m
         labels: { severity: warning }

@@ -211,9 +211,8 @@ CASES = {
     "LimitReached": single("limit_refusals_total", rising(1), "0x5 99x50", limit="connections"),
     "PoolNearlyFull": [pool("logins", 75), pool("logins", 65), pool("fetch_sessions", 99)],
     "PrincipalNearItsAllowance": [
-        holder("a", 9, allowance=10),
+        holder("ANONYMOUS", 9, allowance=10),
         holder("a", 30, allowance=44),
-        holder("ANONYMOUS", 50, allowance=44),
     ],
     "ClusterStalled": single("operator_cluster_stalled", 1, 0, briefly(1, 20)),
     "EvictionsBlocked": single("operator_cluster_evictions_blocked", 1, 0, briefly(1, 40)),

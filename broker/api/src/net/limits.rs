@@ -17,12 +17,13 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The most file descriptors that authenticating connections may use beyond those for established
-/// ones, so that an administrator can still log in.
-const MAX_EXTRA_LOGINS: usize = 2048;
+/// The most file descriptors that connections may use beyond those for established ones. Half of
+/// them are for logins, so that an administrator can still log in. The other half are for logins
+/// that have been told to make room, and have not closed yet.
+const MAX_EXTRA_SOCKETS: usize = 2048;
 
 /// A connection that a limit has refused.
 #[derive(Debug)]
@@ -62,7 +63,8 @@ pub struct OpenConnections(Mutex<Counts>);
 
 #[derive(Debug, Default)]
 struct Counts {
-    /// All connections, including the authenticating ones.
+    /// All connections, including the authenticating ones, in total and by address.
+    sockets: usize,
     by_address: HashMap<IpAddr, usize>,
     established: HashMap<u64, EstablishedConnection>,
     /// The established connections of each principal, in total and on each listener.
@@ -102,7 +104,7 @@ impl OpenConnections {
     }
 
     pub fn count(&self) -> usize {
-        self.0.lock().by_address.values().sum()
+        self.0.lock().sockets
     }
 
     pub fn authenticating(&self) -> usize {
@@ -130,12 +132,15 @@ impl ConnectionLimits {
         }
     }
 
-    /// Authenticating connections may use the file descriptors that established ones leave, and
-    /// some of those that `max_open` leaves.
+    fn extra_sockets(&self) -> usize {
+        MAX_EXTRA_SOCKETS.min(self.max_open / 8)
+    }
+
+    /// Authenticating connections may use the file descriptors that established ones leave.
     fn max_authenticating(&self, counts: &Counts) -> usize {
         let unused = self.max_open.saturating_sub(counts.established.len());
-        let extra = MAX_EXTRA_LOGINS.min(self.max_open / 8);
-        self.max_logins.min(unused.saturating_add(extra))
+        self.max_logins
+            .min(unused.saturating_add(self.extra_sockets() / 2))
     }
 
     pub(crate) fn pools(&self, config: &BrokerConfig) -> [(&'static str, Ledger); 3] {
@@ -158,7 +163,7 @@ impl ConnectionLimits {
         ]
     }
 
-    /// Admits a connection within the limit for its address.
+    /// Admits a connection within the limits for its address and for all sockets.
     pub(super) fn admit(
         self: &Arc<Self>,
         config: &BrokerConfig,
@@ -172,6 +177,14 @@ impl ConnectionLimits {
                 reason: format!("the address already has {open} connections"),
             });
         }
+        if counts.sockets >= self.max_open.saturating_add(self.extra_sockets()) {
+            return Err(Refusal {
+                limit: Limit::OpenFiles,
+                reason: format!("the broker already has {} connections", counts.sockets),
+            });
+        }
+
+        counts.sockets += 1;
         counts.by_address.insert(address, open + 1);
         counts.next_id += 1;
         Ok(ConnectionSlot {
@@ -186,39 +199,22 @@ impl ConnectionLimits {
 
 impl ConnectionSlot {
     /// Counts the connection as authenticating. `closing` is canceled if it has to make room later.
-    /// Returns the address whose login has made room for this one, if any.
-    pub fn begin_authentication(
-        &self,
-        config: &BrokerConfig,
-        closing: CancellationToken,
-    ) -> Result<Option<Arc<str>>, Refusal> {
-        let holder = Holder::address(self.address);
-        let started_at = Instant::now();
+    pub fn begin_authentication(&self, closing: CancellationToken) {
+        let address = Holder::address(self.address).name().clone();
         let mut counts = self.limits.open.0.lock();
+        counts
+            .authenticating
+            .insert(self.id, PendingLogin { address, closing });
+    }
 
-        let limit = self.limits.max_authenticating(&counts);
-        let logins = &mut counts.authenticating;
-        let mut evicted = None;
-        if logins.count() >= limit {
-            let stalled_after = Duration::from_millis(config.authentication_timeout_ms / 2);
-            evicted = logins.make_room(holder.name(), started_at, stalled_after);
-            if evicted.is_none() {
-                return Err(Refusal {
-                    limit: Limit::Logins,
-                    reason: format!("{} connections are already logging in", logins.count()),
-                });
-            }
+    /// Closes a login if this new connection has brought them over their limit, and returns its
+    /// address. A connection without a handshake does that by taking their file descriptors.
+    pub fn make_room(&self) -> Option<Arc<str>> {
+        let mut counts = self.limits.open.0.lock();
+        if counts.authenticating.count() <= self.limits.max_authenticating(&counts) {
+            return None;
         }
-
-        logins.insert(
-            holder.name(),
-            self.id,
-            PendingLogin {
-                started_at,
-                closing,
-            },
-        );
-        Ok(evicted)
+        counts.authenticating.make_room()
     }
 
     /// Counts the connection as established, unless that exceeds a limit or the holder's allowance.
@@ -229,9 +225,7 @@ impl ConnectionSlot {
         holder: &Holder,
     ) -> Result<(), Refusal> {
         let counts = &mut *self.limits.open.0.lock();
-        counts
-            .authenticating
-            .remove(Holder::address(self.address).name(), self.id);
+        counts.authenticating.remove(self.id);
 
         let check = |limit, open: &Holdings, rule, capacity| {
             open.check(rule, capacity, holder, 1)
@@ -284,9 +278,7 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut counts = self.limits.open.0.lock();
-        counts
-            .authenticating
-            .remove(Holder::address(self.address).name(), self.id);
+        counts.authenticating.remove(self.id);
         if let Some(connection) = counts.established.remove(&self.id) {
             counts.by_principal.subtract(&connection.principal, 1);
             counts
@@ -303,6 +295,7 @@ impl Drop for ConnectionSlot {
             }
             draining.push(connection);
         }
+        counts.sockets -= 1;
         if let Some(open) = counts.by_address.get_mut(&self.address) {
             *open -= 1;
             if *open == 0 {

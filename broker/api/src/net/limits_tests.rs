@@ -20,6 +20,13 @@ fn config() -> BrokerConfig {
     BrokerConfig::load(&sources).unwrap().config
 }
 
+fn unlimited_config() -> BrokerConfig {
+    let mut config = config();
+    config.max_connections = i32::MAX;
+    config.max_connections_per_ip = i32::MAX;
+    config
+}
+
 fn limits() -> Arc<ConnectionLimits> {
     Arc::new(ConnectionLimits {
         max_open: 3 * 8,
@@ -43,9 +50,7 @@ fn connections_are_limited_in_total_and_per_address() {
     let config = config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
     let authenticating = limits.admit(&config, address(4)).unwrap();
-    authenticating
-        .begin_authentication(&config, CancellationToken::new())
-        .unwrap();
+    authenticating.begin_authentication(CancellationToken::new());
     let admit = |last: u8| {
         let slot = limits.admit(&config, address(last))?;
         slot.establish(&config, &listener, &Holder::administrator("admin"))
@@ -65,9 +70,7 @@ fn connections_are_limited_in_total_and_per_address() {
 #[test]
 fn tenants_share_the_connections_that_memory_allows_and_leave_room() {
     let limits = limits();
-    let mut config = config();
-    config.max_connections = i32::MAX;
-    config.max_connections_per_ip = i32::MAX;
+    let config = unlimited_config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
     let fill = |holder: Holder| {
         Vec::from_iter(std::iter::from_fn(|| {
@@ -90,9 +93,7 @@ fn one_tenant_can_use_most_of_the_file_descriptors() {
     let sizes = Arc::get_mut(&mut limits).unwrap();
     sizes.max_open = max_connections_for(Some(20_000));
     sizes.max_by_memory = 100_000;
-    let mut config = config();
-    config.max_connections = i32::MAX;
-    config.max_connections_per_ip = i32::MAX;
+    let config = unlimited_config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
 
     let fill = |holder: Holder| {
@@ -107,26 +108,32 @@ fn one_tenant_can_use_most_of_the_file_descriptors() {
 }
 
 #[test]
-fn logins_use_the_file_descriptors_that_established_connections_leave() {
+fn logins_and_established_connections_share_the_file_descriptors() {
     let limits = limits();
-    let mut config = config();
-    config.max_connections_per_ip = i32::MAX;
+    let config = unlimited_config();
     let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
-    let established = limits.admit(&config, address(1)).unwrap();
-    let holder = Holder::administrator("admin");
-    established.establish(&config, &listener, &holder).unwrap();
-
-    let closing = CancellationToken::new();
-    let logins = Vec::from_iter(std::iter::from_fn(|| {
+    let mut logins = Vec::new();
+    for _ in 0..24 + 1 {
         let slot = limits.admit(&config, address(1)).unwrap();
-        slot.begin_authentication(&config, closing.clone()).ok()?;
-        Some(slot)
-    }));
-    assert_eq!(logins.len(), 24 - 1 + 3);
-    assert!(!closing.is_cancelled());
+        let closing = CancellationToken::new();
+        slot.begin_authentication(closing.clone());
+        assert_eq!(slot.make_room(), None);
+        logins.push((slot, closing));
+    }
 
-    drop(logins);
-    assert_eq!(limits.open.authenticating(), 0);
+    let connect = || {
+        let slot = limits.admit(&config, address(2)).ok()?;
+        let holder = Holder::administrator("admin");
+        slot.establish(&config, &listener, &holder).ok()?;
+        assert!(slot.make_room().is_some());
+        Some(slot)
+    };
+    let established = Vec::from_iter(std::iter::from_fn(connect));
+    assert_eq!(established.len(), 2, "the evicted logins are still open");
+
+    logins.retain(|(_, closing)| !closing.is_cancelled());
+    assert_eq!(limits.open.count(), 24 + 1);
+    assert!(connect().is_some());
 }
 
 #[test]

@@ -196,9 +196,13 @@ impl Listener {
     ) -> Result<ConnectionSlot, Refusal> {
         let config = self.broker.config();
         let slot = self.broker.connections.admit(&config, address.ip())?;
-        if !self.security.has_handshake() {
+        if self.security.has_handshake() {
+            slot.begin_authentication(closing.clone());
+        } else {
             slot.establish(&config, &self.security, &self.anonymous_holder(address))?;
-        } else if let Some(evicted) = slot.begin_authentication(&config, closing.clone())? {
+        }
+
+        if let Some(evicted) = slot.make_room() {
             let reason = "its login was closed to make room for a new one";
             self.broker
                 .metrics

@@ -1,110 +1,128 @@
 //! The connections that have not completed their handshakes, and which of them must make room.
 //!
-//! At the limit, a login that is in progress has priority over a newcomer. Otherwise, in a storm of
-//! reconnecting clients, each newcomer would close a login that is about to finish, and none would.
-//! A newcomer still gets in if an address has a stalled login, or far more logins than its own.
+//! At the limit, a newcomer always gets in, so stalled handshakes cannot lock other clients out. It
+//! replaces the login in the middle by age. The older half is thus left to finish, even in a storm
+//! of reconnecting clients, and the newcomer has as long as it takes to replace the newer half.
+//!
+//! While any address has several logins, only those of the address with the most are considered.
 
 use millrace_limits::Holdings;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 #[derive(Debug)]
 pub(super) struct PendingLogin {
-    pub started_at: Instant,
+    /// The name of its [address](millrace_limits::Holder::address).
+    pub address: Arc<str>,
     /// Closes the connection when it is canceled.
     pub closing: CancellationToken,
 }
 
-/// An address's place in the order of eviction. The last has the most logins, and then the oldest.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    logins: usize,
-    oldest_id: Reverse<u64>,
-    address: Arc<str>,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct PendingLogins {
-    /// The logins of each [address](millrace_limits::Holder::address), by ascending connection ID.
-    by_address: HashMap<Arc<str>, BTreeMap<u64, PendingLogin>>,
-    ranks: BTreeSet<Rank>,
-    count: usize,
+    /// By connection ID, which ascends with time.
+    by_id: HashMap<u64, PendingLogin>,
+    all: Halves,
+    by_address: HashMap<Arc<str>, Halves>,
+    /// For each address, its number of logins and the ID of its middle one.
+    ranks: BTreeSet<(usize, u64)>,
+}
+
+/// A set of IDs that knows its middle one, which is the first of the newer half.
+#[derive(Debug, Default)]
+struct Halves {
+    older: BTreeSet<u64>,
+    newer: BTreeSet<u64>,
+}
+
+impl Halves {
+    fn len(&self) -> usize {
+        self.older.len() + self.newer.len()
+    }
+
+    fn middle(&self) -> Option<u64> {
+        self.newer.first().copied()
+    }
+
+    fn rank(&self) -> Option<(usize, u64)> {
+        Some((self.len(), self.middle()?))
+    }
+
+    fn insert(&mut self, id: u64) {
+        if self.middle().is_some_and(|middle| id < middle) {
+            self.older.insert(id);
+        } else {
+            self.newer.insert(id);
+        }
+        self.balance();
+    }
+
+    fn remove(&mut self, id: u64) {
+        self.older.remove(&id);
+        self.newer.remove(&id);
+        self.balance();
+    }
+
+    fn balance(&mut self) {
+        if self.older.len() > self.newer.len() {
+            self.newer.extend(self.older.pop_last());
+        } else if self.newer.len() > self.older.len() + 1 {
+            self.older.extend(self.newer.pop_first());
+        }
+    }
 }
 
 impl PendingLogins {
     pub fn count(&self) -> usize {
-        self.count
+        self.by_id.len()
     }
 
     pub fn holdings(&self) -> Holdings {
         let mut holdings = Holdings::default();
-        holdings.extend(self.ranks.iter().map(|rank| (&rank.address, rank.logins)));
+        holdings.extend(
+            self.by_address
+                .iter()
+                .map(|(address, ids)| (address, ids.len())),
+        );
         holdings
     }
 
-    pub fn insert(&mut self, address: &Arc<str>, id: u64, login: PendingLogin) {
-        self.update(address, |logins| logins.insert(id, login));
+    pub fn insert(&mut self, id: u64, login: PendingLogin) {
+        self.all.insert(id);
+        self.update(&login.address, |ids| ids.insert(id));
+        self.by_id.insert(id, login);
     }
 
-    pub fn remove(&mut self, address: &Arc<str>, id: u64) -> Option<PendingLogin> {
-        self.update(address, |logins| logins.remove(&id))
+    pub fn remove(&mut self, id: u64) -> Option<PendingLogin> {
+        let login = self.by_id.remove(&id)?;
+        self.all.remove(id);
+        self.update(&login.address, |ids| ids.remove(id));
+        Some(login)
     }
 
-    /// Closes a login in favor of a new one from `newcomer`, and returns its address. Returns
-    /// `None` if the newcomer must be rejected instead.
-    pub fn make_room(
-        &mut self,
-        newcomer: &str,
-        now: Instant,
-        stalled_after: Duration,
-    ) -> Option<Arc<str>> {
-        let address = self.ranks.last()?.address.clone();
-        let logins = self.by_address.get(&address)?;
-        let own_count = self.by_address.get(newcomer).map_or(0, BTreeMap::len);
-
-        let (oldest_id, oldest) = logins.first_key_value()?;
-        let id = if now >= oldest.started_at + stalled_after {
-            *oldest_id
-        } else if logins.len() > 2 * own_count + 1 {
-            // The newest login has made the least progress.
-            *logins.last_key_value()?.0
-        } else {
-            return None;
+    /// Closes one login, and returns its address.
+    pub fn make_room(&mut self) -> Option<Arc<str>> {
+        let id = match self.ranks.last()? {
+            (1, _) => self.all.middle()?,
+            (_, middle) => *middle,
         };
-
-        self.remove(&address, id)?.closing.cancel();
-        Some(address)
+        let login = self.remove(id)?;
+        login.closing.cancel();
+        Some(login.address)
     }
 
-    fn update<T>(
-        &mut self,
-        address: &Arc<str>,
-        change: impl FnOnce(&mut BTreeMap<u64, PendingLogin>) -> T,
-    ) -> T {
-        let rank_of = |logins: &BTreeMap<u64, PendingLogin>| {
-            Some(Rank {
-                logins: logins.len(),
-                oldest_id: Reverse(*logins.first_key_value()?.0),
-                address: address.clone(),
-            })
-        };
-
-        let mut logins = self.by_address.remove(address).unwrap_or_default();
-        if let Some(rank) = rank_of(&logins) {
+    fn update(&mut self, address: &Arc<str>, change: impl FnOnce(&mut Halves)) {
+        let mut ids = self.by_address.remove(address).unwrap_or_default();
+        if let Some(rank) = ids.rank() {
             self.ranks.remove(&rank);
-            self.count -= rank.logins;
         }
 
-        let result = change(&mut logins);
-        if let Some(rank) = rank_of(&logins) {
-            self.count += rank.logins;
+        change(&mut ids);
+        if let Some(rank) = ids.rank() {
             self.ranks.insert(rank);
-            self.by_address.insert(address.clone(), logins);
+            self.by_address.insert(address.clone(), ids);
         }
-        result
     }
 }
 
@@ -112,53 +130,36 @@ impl PendingLogins {
 mod tests {
     use super::*;
 
-    const STALLED_AFTER: Duration = Duration::from_secs(5);
-
-    /// Starts a login from each of `addresses`, and then one from `newcomer` after `delay`. Returns
-    /// the position of the login that is closed for it.
-    fn closed_for(addresses: &[&str], newcomer: &str, delay: Duration) -> Option<usize> {
-        let started_at = Instant::now();
+    /// Starts a login from each address in turn, with room for 8. Returns those that remain.
+    fn remaining(addresses: impl IntoIterator<Item = u64>) -> Vec<u64> {
         let mut logins = PendingLogins::default();
         let mut tokens = Vec::new();
         for (id, address) in (0..).zip(addresses) {
-            let closing = CancellationToken::new();
-            tokens.push(closing.clone());
-            logins.insert(
-                &Arc::from(*address),
-                id,
-                PendingLogin {
-                    started_at,
-                    closing,
-                },
-            );
+            if logins.count() == 8 {
+                logins.make_room();
+            }
+            let login = PendingLogin {
+                address: address.to_string().into(),
+                closing: CancellationToken::new(),
+            };
+            tokens.push((id, login.closing.clone()));
+            logins.insert(id, login);
         }
 
-        let evicted = logins.make_room(newcomer, started_at + delay, STALLED_AFTER);
-        assert_eq!(
-            logins.count() + usize::from(evicted.is_some()),
-            addresses.len()
-        );
-        tokens.iter().position(CancellationToken::is_cancelled)
+        tokens.retain(|(_, closing)| !closing.is_cancelled());
+        tokens.into_iter().map(|(id, _)| id).collect()
     }
 
     #[test]
-    fn newcomer_does_not_close_logins_that_are_in_progress() {
-        let delay = STALLED_AFTER / 2;
-        assert_eq!(closed_for(&["a", "a", "a"], "a", delay), None);
-        assert_eq!(closed_for(&["a", "b", "c"], "d", delay), None);
+    fn storm_closes_neither_the_oldest_logins_nor_the_newest() {
+        let expected = [0, 1, 2, 3, 96, 97, 98, 99];
+        assert_eq!(remaining([7; 100]), expected, "one address");
+        assert_eq!(remaining(0..100), expected, "an address for each");
     }
 
     #[test]
-    fn flooding_address_loses_its_newest_login() {
-        assert_eq!(
-            closed_for(&["a", "b", "b", "c"], "d", Duration::ZERO),
-            Some(2)
-        );
-    }
-
-    #[test]
-    fn stalled_login_makes_room_even_for_its_own_address() {
-        assert_eq!(closed_for(&["a", "b", "b"], "b", STALLED_AFTER), Some(1));
-        assert_eq!(closed_for(&["a", "b", "c"], "d", STALLED_AFTER), Some(0));
+    fn flood_from_one_address_closes_only_its_own_logins() {
+        let addresses = (0..100).map(|id| if id == 50 { 1 } else { 2 });
+        assert!(remaining(addresses).contains(&50));
     }
 }

@@ -1,9 +1,9 @@
 //! Limits the producers that write at the same time, so that no replica has to forget one of them.
 //!
 //! A forgotten producer's retry would be appended twice. Replicas therefore make room by forgetting
-//! only idle producers, and the leader rejects a new producer while too many are *active*: they
-//! have written to the partition in the current period of [`ACTIVE_PERIOD`], or in the one before.
-//! A producer that the partition remembers is never rejected.
+//! only idle producers, and the leader rejects a further producer while too many are *active*:
+//! they have written to the partition in the current period of [`ACTIVE_PERIOD`], or in the one
+//! before. An active producer is never rejected, and neither is the retry of an appended batch.
 //!
 //! Each principal has an allowance of one partition's active producers, and of those in all the
 //! partitions that a broker leads. The leader keeps only counts. A producer's last offset shows
@@ -18,8 +18,9 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a producer may retry a batch. This is the default of `delivery.timeout.ms`.
-pub const ACTIVE_PERIOD: Duration = Duration::from_secs(120);
+/// How long a producer may retry a batch. This is librdkafka's default `delivery.timeout.ms`, and
+/// Java's is shorter.
+pub const ACTIVE_PERIOD: Duration = Duration::from_secs(300);
 
 /// The active producers in all partitions that a broker leads. A producer counts once for each.
 #[derive(Debug)]
@@ -109,7 +110,8 @@ impl ActiveProducers {
 
         let mut counts = self.counts.lock();
         counts.advance_to(period);
-        if producer.is_unknown()
+        let was_active = producer.last_offset >= partition.previous_start;
+        if !was_active
             && let Err((limit, exceeded)) = self.check(&counts, &partition.counts, holder)
         {
             drop(counts);
@@ -117,7 +119,6 @@ impl ActiveProducers {
             return false;
         }
 
-        let was_active = producer.last_offset >= partition.previous_start;
         counts.add(holder, was_active);
         partition.counts.add(holder, was_active);
         true
@@ -225,7 +226,7 @@ mod tests {
         let mut leader = Leader::new();
         assert_eq!(leader.write("mallory", 0..1000), 350);
         assert_eq!(leader.write("alice", 1000..2000), 175);
-        assert_eq!(leader.write("mallory", 0..350), 350, "known producers");
+        assert_eq!(leader.write("mallory", 0..350), 350, "active producers");
         assert_eq!(leader.broker.refusals.count(Limit::ActiveProducers), 1475);
     }
 
@@ -250,5 +251,16 @@ mod tests {
         assert_eq!(leader.write("alice", 1000..2000), 0);
         leader.now += ACTIVE_PERIOD;
         assert_eq!(leader.write("alice", 1000..2000), 350);
+    }
+
+    #[test]
+    fn waking_idle_producers_does_not_exceed_the_allowance() {
+        let mut leader = Leader::new();
+        leader.write("mallory", 0..350);
+        leader.now += 2 * ACTIVE_PERIOD;
+        leader.write("mallory", 350..700);
+
+        assert_eq!(leader.write("mallory", 0..350), 0);
+        assert_eq!(leader.write("alice", 1000..2000), 175);
     }
 }

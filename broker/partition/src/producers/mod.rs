@@ -2,8 +2,8 @@
 //!
 //! A replica forgets producers in the order of their last writes: when they [expire](idle), when
 //! its broker has too many, and beyond [`MAX_PRODUCERS`]. The leader admits only as many
-//! [active] producers as these limits have room for, so no producer that may still retry a batch is
-//! forgotten.
+//! [active] producers as these limits have room for, so no producer is forgotten while it retries
+//! a batch with the default timeouts.
 //!
 //! Replicas may forget producers at different times, and a change of these rules needs no feature
 //! level. No offset or aborted transaction depends on a forgotten producer, because a producer with

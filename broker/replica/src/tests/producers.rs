@@ -3,7 +3,7 @@
 use super::{open, open_with_leader};
 use crate::maintenance_queries::MAX_PRODUCERS_PER_VISIT;
 use crate::test_util::{append, options, wait_until};
-use crate::{PartitionHandle, producer_eviction};
+use crate::{PartitionHandle, ProducerLimit, producer_eviction};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_partition::TopicConfig;
@@ -73,10 +73,11 @@ fn directory_with_too_many_producers_evicts_idle_ones() {
     let (engine, handle) = open_with_leader(&options(&[dir.path()]), &TopicConfig::default());
     let host = &engine.log_dirs[0].host;
     write_as(&handle, 0..500);
+    let limit = ProducerLimit::new(200);
 
-    producer_eviction::evict_beyond(host, 200, 0);
+    producer_eviction::evict_beyond(host, &limit, 0);
     assert_eq!(handle.view().producer_count(), 500);
-    producer_eviction::evict_beyond(host, 200, ACTIVE_PERIOD.as_millis() as i64);
+    producer_eviction::evict_beyond(host, &limit, ACTIVE_PERIOD.as_millis() as i64);
     assert_eq!(handle.view().producer_count(), 200);
     assert_eq!(engine.evicted_producers(), 300);
 }

@@ -51,6 +51,11 @@ pub(super) fn pools(families: &mut Vec<MetricFamily>, broker: &Broker) {
         }
     }
 
+    // Without an authorizer, every client is an administrator.
+    if !broker.static_config.has_authorizer() {
+        allowances.clear();
+    }
+
     let refusals = Limit::ALL.map(|limit| {
         let count = broker.metrics.refusals.count(limit);
         (vec![limit.label().to_owned()], MetricValue::Integer(count))

@@ -9,7 +9,7 @@ use millrace_cluster::Cluster;
 use millrace_common::memory_plan::MemoryHolder;
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
-use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
+use millrace_replica::{self as replica, Engine, EngineOptions, ProducerLimit, SharedNetwork};
 use millrace_storage::log_dir::LogDirOptions;
 use millrace_wire::buffer;
 use rustix::process::{Resource, getrlimit};
@@ -158,7 +158,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     let rate = config.log_cleaner_io_max_bytes_per_second / directories as f64;
     maintenance.cleaner_bytes_per_second = if rate > 0.0 { rate } else { f64::MAX };
 
-    maintenance.max_producers = plan.max_producers() / directories;
+    maintenance.producer_limit = ProducerLimit::new(plan.max_producers());
     maintenance.producer_expiry_check_interval =
         ms(config.producer_id_expiration_check_interval_ms.into());
     options
