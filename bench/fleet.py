@@ -53,10 +53,12 @@ TIMEOUT_S = 3600
 class Benchmark:
     """The measurements on one broker. Each part is a method."""
 
-    def __init__(self, options, node, request):
+    def __init__(self, options, node, request, request_bystander):
         self._options = options
         self._node = node
         self._request = request
+        # The bystander has its own process, so that the fleet's garbage collection cannot delay it.
+        self._request_bystander = request_bystander
 
     def fleet(self):
         _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -64,8 +66,10 @@ class Benchmark:
         log(f"{connections} clients connect")
         self._measure("connect", connections, self._scaled(GROUPS), self._scaled(PRODUCERS))
 
-        self._request("write", self._options.seconds)
-        self._measure("write", self._options.seconds)
+        self._request("work")
+        self._request_bystander("bystander", self._options.seconds)
+        self._measure("bystander", self._options.seconds)
+        self._request("rest")
 
         started = time.monotonic()
         self._node.process.terminate()
@@ -88,7 +92,8 @@ class Benchmark:
         """Runs a command of the client, and prints its results together with the broker's."""
         pid = self._node.process.pid
         cpu_s = machine.cpu_s(pid)
-        results = json.loads(" ".join(self._request(command, *arguments)))
+        request = self._request_bystander if command == "bystander" else self._request
+        results = json.loads(" ".join(request(command, *arguments)))
         results |= {
             "broker CPU, s": machine.cpu_s(pid) - cpu_s,
             "RSS, MiB": machine.memory_mib(pid),
@@ -129,9 +134,11 @@ def start(run, system, topics):
         command = [go_program(programs.BENCH / "clients" / "fleet"), "-broker", node.address]
         command += ["-topics", topics, "-principals", principals]
         command += ["-password-suffix", PASSWORD_SUFFIX]
-        log_path = cluster.directory / "client.log"
-        with programs.interactive(command, log_path, " ", TIMEOUT_S) as request:
-            yield Benchmark(run.options, node, request)
+        with (
+            programs.interactive(command, cluster.directory / "fleet.log", " ", TIMEOUT_S) as fleet,
+            programs.interactive(command, cluster.directory / "other.log", " ", TIMEOUT_S) as other,
+        ):
+            yield Benchmark(run.options, node, fleet, other)
 
 
 def main(run):

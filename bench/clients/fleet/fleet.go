@@ -124,9 +124,9 @@ func (f *fleet) serve(number int, client role) bool {
 	return true
 }
 
-// Lets the fleet work, while a bystander writes single records to a topic of its own. A latency
-// counts from the record's scheduled time, so a stall also delays the records behind it.
-func (f *fleet) write(duration time.Duration) results {
+// Writes single records to a topic of its own. A latency counts from the record's scheduled time,
+// so a stall also delays the records behind it.
+func runBystander(duration time.Duration) results {
 	c, err := dial(0)
 	must(err)
 	defer c.Close()
@@ -134,8 +134,6 @@ func (f *fleet) write(duration time.Duration) results {
 	must(bystander.resume(c))
 
 	var measured latencies
-	f.isWorking.Store(true)
-	defer f.isWorking.Store(false)
 	started := time.Now()
 	for due := started; time.Since(started) < duration; due = due.Add(bystanderInterval) {
 		time.Sleep(time.Until(due))
@@ -144,8 +142,8 @@ func (f *fleet) write(duration time.Duration) results {
 	}
 
 	return results{
-		"bystander's p50, ms":     measured.percentileMs(50),
-		"bystander's p99, ms":     measured.percentileMs(99),
-		"bystander's maximum, ms": measured.percentileMs(100),
+		"p50, ms":     measured.percentileMs(50),
+		"p99, ms":     measured.percentileMs(99),
+		"maximum, ms": measured.percentileMs(100),
 	}
 }

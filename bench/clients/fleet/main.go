@@ -2,7 +2,8 @@
 // to each with a JSON object of results:
 //
 //	connect CONNECTIONS GROUPS PRODUCERS   starts the fleet, and waits until it has its state
-//	write SECONDS                          lets the fleet work, and measures a bystander meanwhile
+//	work, rest                             makes the fleet start and stop writing and committing
+//	bystander SECONDS                      measures the latency of another topic's producer
 //	disconnect                             waits until each client has noticed the broker's stop
 //	reconnect                              waits until each client is back after a restart
 //	transactions COUNT                     runs transactions, and reads the committed ones
@@ -19,6 +20,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,6 +78,9 @@ func (l *latencies) percentileMs(percent int) float64 {
 
 func main() {
 	flag.Parse()
+	// Each collection scans the stacks of all clients, on the cores that the broker needs.
+	debug.SetGCPercent(800)
+
 	var clients fleet
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		words := strings.Fields(input.Text())
@@ -89,8 +94,10 @@ func main() {
 		switch words[0] {
 		case "connect":
 			reply = clients.connect(number(1), number(2), number(3))
-		case "write":
-			reply = clients.write(time.Duration(number(1)) * time.Second)
+		case "work", "rest":
+			clients.isWorking.Store(words[0] == "work")
+		case "bystander":
+			reply = runBystander(time.Duration(number(1)) * time.Second)
 		case "disconnect":
 			clients.awaitDisconnects()
 		case "reconnect":
