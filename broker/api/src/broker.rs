@@ -32,8 +32,8 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Each kind of quota can meter as many clients as may connect, and at least this many.
-const MIN_QUOTA_METERS: usize = 10_000;
+/// Telemetry and each kind of quota track as many clients as may connect, and at least this many.
+const MIN_TRACKED_CLIENTS: usize = 10_000;
 
 /// The components from which a [`Broker`] is built.
 pub struct BrokerParts {
@@ -106,13 +106,13 @@ impl Broker {
         let rule = AllowanceRule::new(config.principal_allowance_percent);
         let plan = parts.memory.plan;
         let refusals = parts.metrics.refusals.clone();
-        let max_meters = plan.max_connections().max(MIN_QUOTA_METERS);
+        let max_clients = plan.max_connections().max(MIN_TRACKED_CLIENTS);
 
         Broker {
             quotas: Quotas::new(QuotaLimiter::new(
                 windows,
                 controller_windows,
-                max_meters,
+                max_clients,
                 rule,
             )),
             active_producers: Arc::new(ActiveProducers::new(plan.max_producers(), rule, refusals)),
@@ -139,7 +139,7 @@ impl Broker {
                 rule,
             ),
             producer_ids: ProducerIds::default(),
-            telemetry: Telemetry::new(rule),
+            telemetry: Telemetry::new(max_clients, rule),
             work: WorkPools::default(),
             config_locks: KeyedLocks::default(),
             memory: parts.memory,

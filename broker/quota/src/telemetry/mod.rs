@@ -20,10 +20,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// Maximum tracked client instances, as in Kafka. A principal at its allowance loses its least
-/// recently seen instance.
-const MAX_INSTANCES: usize = 16_384;
-
 /// The memory limit for the distinct lists of metric names that instances refer to.
 const MAX_METRIC_LIST_BYTES: usize = 8 << 20;
 
@@ -164,7 +160,7 @@ pub struct TelemetryState {
 }
 
 impl TelemetryState {
-    fn new(rule: AllowanceRule) -> TelemetryState {
+    fn new(max_instances: usize, rule: AllowanceRule) -> TelemetryState {
         TelemetryState {
             version: None,
             generation: 0,
@@ -173,7 +169,7 @@ impl TelemetryState {
             metric_lists: HashSet::new(),
             metric_list_bytes: 0,
             store: SeriesStore::new(rule),
-            instance_ledger: Ledger::new(MAX_INSTANCES, rule),
+            instance_ledger: Ledger::new(max_instances, rule),
             next_sweep: None,
         }
     }
@@ -417,8 +413,10 @@ pub struct TelemetrySnapshot {
 }
 
 impl Telemetry {
-    pub fn new(rule: AllowanceRule) -> Telemetry {
-        Telemetry(Mutex::new(TelemetryState::new(rule)))
+    /// Tracks up to `max_instances` clients. A principal at its allowance loses its least recently
+    /// seen instance.
+    pub fn new(max_instances: usize, rule: AllowanceRule) -> Telemetry {
+        Telemetry(Mutex::new(TelemetryState::new(max_instances, rule)))
     }
 
     /// Returns the label and the ledger of each table that clients share.

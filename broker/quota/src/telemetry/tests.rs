@@ -1,6 +1,8 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 
+const MAX_INSTANCES: usize = 16_384;
+
 const PUSH: PushInfo = PushInfo {
     subscription_id: 0,
     is_terminating: false,
@@ -10,7 +12,7 @@ const PUSH: PushInfo = PushInfo {
 };
 
 fn state(subscriptions: &[(&str, &[(&str, &str)])]) -> TelemetryState {
-    let mut state = TelemetryState::new(AllowanceRule::DEFAULT);
+    let mut state = TelemetryState::new(MAX_INSTANCES, AllowanceRule::DEFAULT);
     for (name, pairs) in subscriptions {
         let settings = ClientMetricsSettings::from_stored(pairs.iter().copied());
         let selectors = settings.selectors();
@@ -238,7 +240,7 @@ fn instances_share_their_list_of_metrics() {
 
 #[test]
 fn tenant_can_neither_evict_nor_use_the_instance_of_another_principal() {
-    let mut state = TelemetryState::new(AllowanceRule::new(1));
+    let mut state = TelemetryState::new(MAX_INSTANCES, AllowanceRule::new(1));
     let start = Instant::now();
     state.get_subscription(start, &client(0)).unwrap();
     let tenant = |id| TelemetryClient {
