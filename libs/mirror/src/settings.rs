@@ -4,10 +4,10 @@
 //! target's default retention would delete records that the source keeps.
 
 use futures_util::FutureExt as _;
-use millrace_client::admin::{AlterConfig, ConfigResource};
+use millrace_client::admin::{AlterConfig, ConfigEntry, ConfigResource, ResourceType};
 use millrace_client::{Client, Error};
-use millrace_wire::mirror::MIRROR_SETTING;
-use std::collections::BTreeMap;
+use millrace_wire::mirror::{MIRROR_SETTING, MOVED_SETTING};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The settings that follow the source. Replication and tiering belong to the target.
@@ -44,20 +44,48 @@ pub(crate) async fn read(
     let mut names = COPIED_SETTINGS.to_vec();
     names.extend([TIMESTAMP_DIFFERENCE, MIRROR_SETTING]);
     let described = client
-        .describe_topic_settings(&topics, &names)
+        .describe_settings(ResourceType::Topic, &topics, &names)
         .boxed()
         .await?;
     let converted = described
         .into_iter()
-        .map(|result| result.map(with_current_names));
+        .map(|result| result.map(values).map(with_current_names));
     Ok(topics.into_iter().zip(converted).collect())
+}
+
+/// Returns those of `groups` that have moved to this Millrace cluster.
+pub(crate) async fn moved_groups(
+    client: &Client,
+    groups: Vec<String>,
+) -> Result<BTreeSet<String>, Error> {
+    let described = client
+        .describe_settings(ResourceType::Group, &groups, &[MOVED_SETTING])
+        .boxed()
+        .await?;
+
+    let mut moved = BTreeSet::new();
+    for (group, entries) in groups.into_iter().zip(described) {
+        if is_true(&values(entries?), MOVED_SETTING) {
+            moved.insert(group);
+        }
+    }
+    Ok(moved)
+}
+
+pub(crate) fn values(entries: Vec<ConfigEntry>) -> Settings {
+    entries
+        .into_iter()
+        .filter_map(|entry| Some((entry.name, entry.value?)))
+        .collect()
+}
+
+pub(crate) fn is_true(settings: &Settings, name: &str) -> bool {
+    settings.get(name).is_some_and(|value| value == "true")
 }
 
 /// Returns whether the topic's new partitions reject producers.
 pub(crate) fn is_mirror(settings: &Settings) -> bool {
-    settings
-        .get(MIRROR_SETTING)
-        .is_some_and(|value| value == "true")
+    is_true(settings, MIRROR_SETTING)
 }
 
 /// Sets or deletes the [`MIRROR_SETTING`] of a topic.

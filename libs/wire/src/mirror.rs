@@ -7,6 +7,9 @@ use bytes::Bytes;
 /// The topic setting that keeps producers out of partitions that do not follow a source yet.
 pub const MIRROR_SETTING: &str = "millrace.mirror";
 
+/// The group setting which records that a group has left the source and runs on this cluster.
+pub const MOVED_SETTING: &str = "millrace.mirror.moved";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i8)]
 pub enum MirrorMode {

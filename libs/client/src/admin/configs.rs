@@ -8,6 +8,7 @@ use crate::Error;
 use crate::client::Client;
 use crate::connection::Connection;
 use crate::wire::messages::describe_configs_request::DescribeConfigsResource;
+use crate::wire::messages::describe_configs_response::DescribeConfigsResourceResult;
 use crate::wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
@@ -15,12 +16,11 @@ use crate::wire::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest, StrBytes,
 };
 use crate::wire::{ErrorCode, ignored_config};
-use std::collections::BTreeMap;
 
 const FIRST_VERSION_WITH_DOCUMENTATION: i16 = 3;
 
-/// Bounds the size of a response with the settings of many topics.
-const MAX_TOPICS_PER_REQUEST: usize = 200;
+/// Bounds the size of a response with the settings of many topics or groups.
+const MAX_RESOURCES_PER_REQUEST: usize = 200;
 
 /// The kind of resource that a configuration belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -252,76 +252,53 @@ impl Client {
             })
             .await??;
 
-        let entries = entries.into_iter().map(|config| ConfigEntry {
-            name: config.name.to_string(),
-            value: config.value.map(|value| value.to_string()),
-            source: ConfigSource::from_code(config.config_source),
-            is_sensitive: config.is_sensitive,
-            is_read_only: config.read_only,
-            ignored_reason: config
-                .documentation
-                .as_deref()
-                .and_then(ignored_config::reason)
-                .map(str::to_owned),
-            synonyms: config
-                .synonyms
-                .into_iter()
-                .map(|synonym| ConfigSynonym {
-                    name: synonym.name.to_string(),
-                    value: synonym.value.map(|value| value.to_string()),
-                    source: ConfigSource::from_code(synonym.source),
-                })
-                .collect(),
-        });
-        Ok(entries.collect())
+        Ok(entries.iter().map(config_entry).collect())
     }
 
-    /// Returns the effective values of the settings `names` for each topic, in input order.
-    pub async fn describe_topic_settings(
+    /// Describes the settings `keys` of many topics or groups, in the order of `names`.
+    pub async fn describe_settings(
         &self,
-        topics: &[String],
-        names: &[&str],
-    ) -> Result<Vec<Result<BTreeMap<String, String>, Error>>, Error> {
+        kind: ResourceType,
+        names: &[String],
+        keys: &[&str],
+    ) -> Result<Vec<Result<Vec<ConfigEntry>, Error>>, Error> {
         let keys = Vec::from_iter(
-            names
-                .iter()
-                .map(|&name| StrBytes::from_string(name.to_owned())),
+            keys.iter()
+                .map(|&key| StrBytes::from_string(key.to_owned())),
         );
         let mut results = Vec::new();
-        for chunk in topics.chunks(MAX_TOPICS_PER_REQUEST) {
-            let send = |topics| self.send_describe_topic_settings(topics, &keys);
+        for chunk in names.chunks(MAX_RESOURCES_PER_REQUEST) {
+            let send = |names| self.send_describe_settings(kind, names, &keys);
             results.extend(self.send_batch("describeConfigs", chunk, send).await?);
         }
         Ok(results)
     }
 
-    async fn send_describe_topic_settings(
+    async fn send_describe_settings(
         &self,
-        topics: Vec<String>,
+        kind: ResourceType,
+        names: Vec<String>,
         keys: &[StrBytes],
-    ) -> Result<Vec<Result<BTreeMap<String, String>, Error>>, Error> {
+    ) -> Result<Vec<Result<Vec<ConfigEntry>, Error>>, Error> {
         let mut request = DescribeConfigsRequest::default();
-        for topic in &topics {
+        for name in &names {
             let mut resource = DescribeConfigsResource::default();
-            resource.resource_type = ResourceType::Topic.code();
-            resource.resource_name = StrBytes::from_string(topic.clone());
+            resource.resource_type = kind.code();
+            resource.resource_name = StrBytes::from_string(name.clone());
             resource.configuration_keys = Some(keys.to_vec());
             request.resources.push(resource);
         }
         let response = self.any_broker().await?.send(&request).await?;
 
         let mut results = Vec::new();
-        for topic in &topics {
+        for name in &names {
             let result = response
                 .results
                 .iter()
-                .find(|result| result.resource_name.as_str() == topic.as_str())
-                .ok_or_else(|| missing_result(topic))?;
-            let values = result.configs.iter().filter_map(|config| {
-                Some((config.name.to_string(), config.value.as_ref()?.to_string()))
-            });
+                .find(|result| result.resource_name.as_str() == name.as_str())
+                .ok_or_else(|| missing_result(name))?;
             let checked = Error::check(result.error_code, result.error_message.as_deref());
-            results.push(checked.map(|()| values.collect()));
+            results.push(checked.map(|()| result.configs.iter().map(config_entry).collect()));
         }
         Ok(results)
     }
@@ -389,5 +366,26 @@ impl Client {
             }
         }
         self.broker(id).await
+    }
+}
+
+fn config_entry(config: &DescribeConfigsResourceResult) -> ConfigEntry {
+    let synonyms = config.synonyms.iter().map(|synonym| ConfigSynonym {
+        name: synonym.name.to_string(),
+        value: synonym.value.as_ref().map(ToString::to_string),
+        source: ConfigSource::from_code(synonym.source),
+    });
+    ConfigEntry {
+        name: config.name.to_string(),
+        value: config.value.as_ref().map(ToString::to_string),
+        source: ConfigSource::from_code(config.config_source),
+        is_sensitive: config.is_sensitive,
+        is_read_only: config.read_only,
+        ignored_reason: config
+            .documentation
+            .as_deref()
+            .and_then(ignored_config::reason)
+            .map(str::to_owned),
+        synonyms: synonyms.collect(),
     }
 }

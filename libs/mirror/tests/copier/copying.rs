@@ -3,7 +3,7 @@
 use crate::harness::*;
 use millrace_client::Client;
 use millrace_client::admin::{
-    AlterConfig, CommittedOffset, ConfigResource, NewPartitions, TopicRef,
+    AlterConfig, CommittedOffset, ConfigResource, NewPartitions, ResourceType, TopicRef,
 };
 use millrace_mirror::State;
 use millrace_server::test_util::BackgroundBroker;
@@ -32,9 +32,10 @@ fn batches_keep_their_offsets_and_bytes() {
 
 async fn retention(client: &Client) -> String {
     let described = client
-        .describe_topic_settings(&[TOPIC.to_owned()], &["retention.ms"])
+        .describe_settings(ResourceType::Topic, &[TOPIC.to_owned()], &["retention.ms"])
         .await;
-    described.unwrap().remove(0).unwrap()["retention.ms"].clone()
+    let mut entries = described.unwrap().remove(0).unwrap();
+    entries.remove(0).value.unwrap()
 }
 
 #[test]
