@@ -134,7 +134,7 @@ fn replica(
     state
 }
 
-/// Returns each voter's controller listener if that serves clients, and else its other listeners.
+/// Returns each voter's controller listener, or the client listeners of a broker that has none.
 fn nodes(image: &MetadataImage, topics: &[TopicData]) -> Vec<Node> {
     let brokers = topics
         .iter()
@@ -145,8 +145,8 @@ fn nodes(image: &MetadataImage, topics: &[TopicData]) -> Vec<Node> {
         let mut node = Node::default();
         node.node_id = BrokerId(broker.id);
         let endpoints = match &broker.peer {
-            Some(peer) if broker.endpoints.contains(peer) => std::slice::from_ref(peer),
-            _ => broker.endpoints.as_slice(),
+            Some(peer) => std::slice::from_ref(peer),
+            None => broker.endpoints.as_slice(),
         };
         let listeners = endpoints.iter().map(|endpoint| {
             let mut listener = Listener::default();

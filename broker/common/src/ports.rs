@@ -240,7 +240,7 @@ pub trait StateMachine {
 pub enum Ack {
     /// As soon as it is proposed (acks=0, where the client expects no response).
     Proposed,
-    /// When this replica has persisted it (acks=1).
+    /// When this replica has persisted it (acks=1), and applied it if there is no other voter.
     Persisted,
     /// When it is committed, applied, and at least `voters` voters have persisted it (acks=all,
     /// `min.insync.replicas`).

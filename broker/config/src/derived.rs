@@ -6,7 +6,9 @@ use super::listeners::{self, HostPort, Listener, ProtocolMap};
 use super::per_listener::{self, ListenerKey, ListenerReader, ListenerSettings};
 use super::quorum::{self, QuorumVoter};
 use super::value::Value;
-use super::{ConfigErrors, ConfigProblem, ConfigWarning, constraints, cordon, table, tls};
+use super::{
+    ConfigErrors, ConfigProblem, ConfigWarning, carried_over, constraints, cordon, table, tls,
+};
 use millrace_tls::TlsSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -59,6 +61,7 @@ impl DerivedConfig {
         derived.metrics_listener = reader.host_port("millrace.metrics.listener");
         derived.control_listener = reader.host_port("millrace.control.listener");
         constraints::check(&mut reader);
+        carried_over::check(&mut reader, &derived);
         derived
     }
 }
@@ -177,6 +180,13 @@ impl<'a> SettingsReader<'a> {
         };
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
+        }
+    }
+
+    /// Gives the warning about an ignored setting a more specific reason.
+    pub fn replace_warning(&mut self, name: &str, reason: &'static str) {
+        if let Some(warning) = self.warnings.iter_mut().find(|other| other.name == name) {
+            warning.reason = reason;
         }
     }
 

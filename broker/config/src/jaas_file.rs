@@ -2,25 +2,14 @@
 //! `sasl.jaas.config`, and `<listener>.KafkaServer` becomes that listener's value. Other sections
 //! configure clients.
 
-use crate::image::{read_text, variable, variable_problem};
+use crate::image::{read_text, variable_problem};
+use crate::java_options::VARIABLE;
 use crate::sources::ParsedSources;
 use crate::{ConfigOrigin, ConfigSources};
 use std::mem::take;
 use std::path::Path;
 
 const SETTING: &str = "sasl.jaas.config";
-const VARIABLE: &str = "KAFKA_OPTS";
-
-impl ConfigSources {
-    /// Returns the value of the option `-D<name>=` in `KAFKA_OPTS`.
-    pub fn java_property(&self, name: &str) -> Option<&str> {
-        let prefix = format!("-D{name}=");
-        variable(self, VARIABLE)?
-            .split_whitespace()
-            .rev()
-            .find_map(|option| option.strip_prefix(prefix.as_str()))
-    }
-}
 
 impl ParsedSources {
     /// Call this after adding the user's settings. `root` is the root of the file system, which

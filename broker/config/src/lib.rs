@@ -11,6 +11,7 @@
 //! provide is rejected.
 
 mod broker;
+mod carried_over;
 mod client_metrics;
 mod connection_limits;
 mod constraints;
@@ -21,6 +22,7 @@ mod dynamic;
 mod group;
 pub mod image;
 mod jaas_file;
+mod java_options;
 mod layers;
 mod listeners;
 pub mod name_limits;
@@ -40,6 +42,7 @@ mod topic;
 pub mod topic_name;
 
 pub use broker::{BrokerConfig, LoadedConfig};
+pub use carried_over::MAX_BATCH_BYTES;
 pub use client_metrics::{ClientMetricsError, ClientMetricsSettings, ClientSelector};
 pub use describe::{ConfigEntry, ConfigSource, SynonymEntry};
 pub use dynamic::{DynamicConfigError, DynamicLevel, DynamicSettings};

@@ -1,6 +1,7 @@
 //! Reads a broker's static settings from the command line, the environment and a file, in that
 //! order of precedence.
 
+use super::carried_over::ZOOKEEPER_PREFIX;
 use super::layers::{ConfigOrigin, StaticValue};
 use super::per_listener::{ListenerKey, SUPER_USERS};
 use super::properties::{self, Properties};
@@ -158,6 +159,7 @@ impl ParsedSources {
             }
         }
         self.collect_warnings();
+        self.report_java_options(sources);
     }
 
     fn add_environment(&mut self, variables: &[(String, String)]) {
@@ -190,6 +192,14 @@ impl ParsedSources {
         if let Some(row) = table::broker_setting(name) {
             return self.add_known(row, value, origin);
         }
+        if name.starts_with(ZOOKEEPER_PREFIX) {
+            return self.warnings.push(ConfigWarning {
+                origin,
+                name: "zookeeper.*",
+                reason: "ZooKeeper is not used",
+            });
+        }
+
         let message = if let Some((key, row)) = ListenerKey::parse(name) {
             if key.is_valid() {
                 if let Some(given) = self.parse_value(row, name, value, origin) {

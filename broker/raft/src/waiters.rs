@@ -76,7 +76,15 @@ impl<O, R> Waiters<O, R> {
     /// Completes the waiters whose entries are now replicated as far as they require.
     pub(super) fn complete(&mut self, node: &Node<impl GroupLog>) {
         let raft = &node.raft;
-        self.on_persisted(raft.raft_log.persisted);
+
+        // A sole voter commits an entry by persisting it. Its callers also wait until the entry is
+        // applied, which takes no further write, so that they can read what was acknowledged.
+        if !self.persisted.is_empty() && node.is_sole_voter() {
+            self.on_persisted(raft.raft_log.persisted.min(raft.raft_log.applied));
+        } else {
+            self.on_persisted(raft.raft_log.persisted);
+        }
+
         if !self.any_up_to(raft.raft_log.applied) {
             return;
         }

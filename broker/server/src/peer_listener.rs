@@ -1,4 +1,5 @@
-//! Binds the inter-broker listener, and rejects one that any host could use to join the cluster.
+//! Binds the inter-broker listener, and rejects one that any host could use to join the cluster, or
+//! that lacks the encryption that the settings ask for.
 
 use crate::identity::BrokerIdentity;
 use crate::server::ServerError;
@@ -126,14 +127,22 @@ pub fn needs_secret(config: &BrokerConfig) -> bool {
     config.restricts_access() && is_unauthenticated(config) && !config.peer_allow_unauthenticated
 }
 
-/// Rejects an exposed listener in a cluster of several brokers, unless the settings allow it.
-pub fn check_authentication(
+/// Rejects an unencrypted or exposed listener in a cluster of several brokers, unless the settings
+/// allow it.
+pub fn check_security(
     config: &BrokerConfig,
     address: Option<SocketAddr>,
     has_other_brokers: bool,
 ) -> Result<(), ServerError> {
+    if !has_other_brokers {
+        return Ok(());
+    }
+    if let Some(setting) = config.unmet_encryption_setting() {
+        return Err(ServerError::UnencryptedPeers { setting });
+    }
+
     match address.filter(|address| is_exposed(config, *address)) {
-        Some(address) if has_other_brokers && !config.peer_allow_unauthenticated => {
+        Some(address) if !config.peer_allow_unauthenticated => {
             Err(ServerError::UnauthenticatedPeers { address })
         }
         _ => Ok(()),

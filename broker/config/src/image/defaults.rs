@@ -19,6 +19,9 @@ const APACHE_LOG_DIRS: [&str; 3] = [
     "/tmp/kafka-logs",
 ];
 
+/// The paths at which compose files for Bitnami's image mount their data volume.
+const BITNAMI_VOLUMES: [&str; 3] = ["/bitnami", "/bitnami/kafka", "/bitnami/kafka/data"];
+
 /// The image sets these to 1, which would leave the internal topics of a cluster unreplicated.
 const SINGLE_BROKER_SETTINGS: [&str; 3] = [
     "offsets.topic.replication.factor",
@@ -133,7 +136,14 @@ impl ImageDefaults<'_> {
             mount_points.contains(path) || mount_points.contains(&path.trim_end_matches("/data"))
         };
         let volume = APACHE_LOG_DIRS.into_iter().find(is_on_volume);
+        let bitnami_volume = BITNAMI_VOLUMES
+            .into_iter()
+            .find(|path| mount_points.contains(path));
+
         let problem = match (&with_data[..], volume) {
+            (_, None) if let Some(volume) = bitnami_volume => {
+                format!("the volume at {volume} would stay empty, unless it is moved to {default}")
+            }
             ([], None) => return,
             (&[path], Some(volume)) if !APACHE_LOG_DIRS.contains(&path) => {
                 format!("the data is in {path}, so the volume for {volume} would stay empty")

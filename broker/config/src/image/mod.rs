@@ -15,8 +15,8 @@ mod variables;
 use crate::providers::Providers;
 use crate::sources::ParsedSources;
 use crate::{
-    BrokerConfig, ConfigErrors, ConfigOrigin, ConfigProblem, ConfigSources, ConfigWarning,
-    LoadedConfig, Properties, SettingsFile,
+    BrokerConfig, ConfigErrors, ConfigOrigin, ConfigProblem, ConfigSources, LoadedConfig,
+    Properties, SettingsFile,
 };
 use std::path::Path;
 
@@ -62,6 +62,8 @@ pub fn load(sources: &ConfigSources, root: &Path) -> Result<StartupConfig, Confi
         });
     };
 
+    variables::reject_bitnami(sources)?;
+
     let mut parsed = ParsedSources::default();
     parsed.add_file(file, &sources.environment);
     let mut assignments = mounted_assignments(root, &mut parsed.errors);
@@ -99,9 +101,6 @@ pub fn load(sources: &ConfigSources, root: &Path) -> Result<StartupConfig, Confi
         defaults::allow_unauthenticated_peers(&mut parsed);
         loaded = BrokerConfig::from_parsed(parsed)?;
     }
-    loaded
-        .warnings
-        .extend(unencrypted_replication_warning(&loaded.config));
     let default_id = is_for_apache.then_some(DEFAULT_CLUSTER_ID);
     let cluster_id = variable(sources, "CLUSTER_ID").or(default_id);
     Ok(StartupConfig {
@@ -173,22 +172,6 @@ fn mounted_assignments(root: &Path, errors: &mut ConfigErrors) -> Vec<Assignment
 /// joining as a broker that it does not have as a client.
 fn is_unsecured(config: &BrokerConfig) -> bool {
     !config.restricts_access() && config.peer_tls.is_none() && config.peer_secret_files.is_empty()
-}
-
-/// Kafka replicates through the inter-broker listener, and Millrace through the controller
-/// listener, which Apache's TLS examples leave unencrypted.
-fn unencrypted_replication_warning(config: &BrokerConfig) -> Option<ConfigWarning> {
-    let listener = config
-        .listeners
-        .iter()
-        .find(|listener| listener.name == config.inter_broker_listener)?;
-    let is_unencrypted = config.has_other_controllers() && config.peer_tls.is_none();
-    (listener.protocol.uses_tls() && is_unencrypted).then(|| ConfigWarning {
-        origin: ConfigOrigin::Environment("KAFKA_INTER_BROKER_LISTENER_NAME".to_owned()),
-        name: "inter.broker.listener.name",
-        reason: "replication uses the controller listener and is not encrypted; map that listener \
-                 to SSL",
-    })
 }
 
 pub(crate) fn variable_problem(variable: &str, message: String) -> ConfigProblem {

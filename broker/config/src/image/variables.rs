@@ -4,15 +4,18 @@
 //! therefore a warning, unless it may be a misspelled security setting.
 
 use super::{Assignment, read_text, variable_problem};
+use crate::carried_over::ZOOKEEPER_PREFIX;
 use crate::per_listener::ListenerKey;
 use crate::sources::{ParsedSources, is_service_link, unknown_setting_message};
 use crate::suggest::similar_names;
 use crate::{
-    ConfigErrors, ConfigOrigin, ConfigSources, ConfigWarning, Properties, providers, table,
+    ConfigErrors, ConfigOrigin, ConfigProblem, ConfigSources, ConfigWarning, Properties,
+    java_options, providers, table,
 };
 use std::path::Path;
 
 const PREFIX: &str = "KAFKA_";
+const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 const SECRETS_DIRECTORY: &str = "etc/kafka/secrets";
 
 /// An unknown name is an error if one of its words starts with one of these.
@@ -28,6 +31,27 @@ const SECURITY_WORDS: &[&str] = &[
     "super",
     "tls",
 ];
+
+/// Fails with a single error if the variables are those of Bitnami's image.
+pub(super) fn reject_bitnami(sources: &ConfigSources) -> Result<(), ConfigErrors> {
+    let is_bitnami = kafka_variables(&sources.environment)
+        .iter()
+        .any(|(variable, _)| variable.starts_with(BITNAMI_PREFIX));
+    if !is_bitnami {
+        return Ok(());
+    }
+
+    let message = "these are for Bitnami's image, and this image follows Apache's. Rename each \
+         KAFKA_CFG_NAME to KAFKA_NAME, and KAFKA_KRAFT_CLUSTER_ID to CLUSTER_ID. Replace the \
+         volume at /bitnami/kafka with an empty one at /var/lib/millrace, and remove any \
+         KAFKA_CFG_LOG_DIRS. Bitnami's variables for users and certificates, such as \
+         KAFKA_CLIENT_USERS, do not apply; see docs/operations/docker.md";
+    Err(ConfigErrors(vec![ConfigProblem {
+        origin: None,
+        setting: format!("environment variables {BITNAMI_PREFIX}*"),
+        message: message.to_owned(),
+    }]))
+}
 
 /// Returns the settings of the variables, and reports the other variables to `parsed`.
 pub(super) fn assignments(
@@ -91,7 +115,7 @@ pub(super) fn report_unused(sources: &ConfigSources) -> Result<Vec<ConfigWarning
     });
     let mut errors = ConfigErrors::default();
     for (variable, _) in &variables {
-        let name = setting_name(variable);
+        let name = setting_name(&variable.replacen(BITNAMI_PREFIX, PREFIX, 1));
         let is_essential = name.starts_with("log.dir") || concerns_security(&name);
         if is_essential && (is_known(&name) || secret_setting(variable).is_some()) {
             errors.push(variable_problem(variable, reason.to_owned()));
@@ -102,15 +126,16 @@ pub(super) fn report_unused(sources: &ConfigSources) -> Result<Vec<ConfigWarning
     }
     Ok(variables
         .iter()
-        .filter(|(variable, _)| variable != "KAFKA_OPTS")
         .map(|(variable, _)| warning(variable, reason))
         .collect())
 }
 
+/// Returns the `KAFKA_*` variables, except for `KAFKA_OPTS`, which applies outside the image too.
 fn kafka_variables(environment: &[(String, String)]) -> Vec<&(String, String)> {
     let mut variables: Vec<_> = environment
         .iter()
         .filter(|(name, value)| name.starts_with(PREFIX) && !is_service_link(name, value))
+        .filter(|(name, _)| name != java_options::VARIABLE)
         .collect();
     variables.sort();
     variables
@@ -145,6 +170,7 @@ fn is_known(name: &str) -> bool {
     table::broker_setting(name).is_some()
         || ListenerKey::parse(name).is_some()
         || name.starts_with(providers::PREFIX)
+        || name.starts_with(ZOOKEEPER_PREFIX)
 }
 
 fn concerns_security(name: &str) -> bool {
@@ -185,9 +211,6 @@ fn secret_value(setting: &str, file: &str, root: &Path) -> Result<String, String
 
 fn reason_to_ignore(variable: &str) -> Option<&'static str> {
     match variable {
-        "KAFKA_OPTS" => {
-            Some("there is no JVM; only the paths of the JAAS file and krb5.conf apply")
-        }
         "KAFKA_HEAP_OPTS" => Some("there is no JVM; millrace.memory.bytes limits the memory"),
         "KAFKA_SECURITY_PROTOCOL" => {
             Some("this is a client setting; brokers use listener.security.protocol.map")

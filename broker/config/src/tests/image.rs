@@ -143,7 +143,7 @@ fn security_variable_that_cannot_be_applied_is_an_error() {
         ("KAFKA_SSL_CLIENT_AUHT", "required"),
         ("KAFKA_AUTHORISER_CLASS_NAME", "x"),
         ("KAFKA_AUTHORIZER_CLASS_NAME", "com.example.Authorizer"),
-        ("KAFKA_CFG_SUPER_USERS", "User:admin"),
+        ("KAFKA_OPTS", "-Dcom.sun.net.ssl.checkRevocation=true"),
         ("KAFKA_SSL_KEY_CREDENTIALS", "missing"),
         ("KAFKA_OPTS", "-Djava.security.auth.login.config=/missing"),
     ] {
@@ -241,19 +241,43 @@ fn only_an_unsecured_node_admits_unauthenticated_peers() {
 }
 
 #[test]
-fn unencrypted_replication_is_reported() {
-    for (protocol, expected) in [("PLAINTEXT", true), ("SSL", false)] {
-        let startup = start(&format!(
-            "{CLUSTER} KAFKA_SSL_KEYSTORE_FILENAME=key KAFKA_SSL_TRUSTSTORE_FILENAME=trust \
-             KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SSL,CONTROLLER:{protocol}"
-        ));
-        let is_reported = startup
-            .loaded
-            .warnings
-            .iter()
-            .any(|warning| warning.reason.contains("not encrypted"));
-        assert_eq!(is_reported, expected);
+fn bitnami_variables_get_one_error_that_names_the_volume() {
+    for variables in [
+        "KAFKA_CFG_NODE_ID=0",
+        "KAFKA_CFG_NODE_ID=0 KAFKA_CFG_LISTENERS=A://:1 KAFKA_TLS_TYPE=PEM",
+    ] {
+        let error = load(&format!("{IMAGE} {variables}"), &[]).expect_err(variables);
+        assert_eq!(error.lines().count(), 1, "{error}");
+        assert!(error.contains("KAFKA_CFG_NAME to KAFKA_NAME"), "{error}");
+        assert!(error.contains("/bitnami/kafka"), "{error}");
     }
+}
+
+#[test]
+fn volume_at_bitnamis_path_is_not_left_empty() {
+    let mounts = ("proc/self/mounts", "/dev/sda /bitnami/kafka ext4 rw 0 0");
+    let error = load(IMAGE, &[mounts]).expect_err("an unused volume");
+    assert!(error.contains("/bitnami/kafka would stay empty"), "{error}");
+
+    let variable = "KAFKA_LOG_DIRS=/bitnami/kafka/new";
+    assert_eq!(value("log.dirs", variable, &[mounts]), "/bitnami/kafka/new");
+}
+
+#[test]
+fn zookeeper_cluster_is_told_which_variables_to_add() {
+    let single = "KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181 KAFKA_ZOOKEEPER_SSL_PROTOCOL=TLSv1.3";
+    assert_eq!(start(single).loaded.warnings.len(), 2);
+
+    let cluster = format!("{IMAGE} {single} KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3");
+    let error = load(&cluster, &[]).expect_err("a cluster without controllers");
+    assert!(error.contains("KAFKA_CONTROLLER_QUORUM_VOTERS="), "{error}");
+
+    let secret = "KAFKA_MILLRACE_PEER_SECRET_FILES=";
+    assert!(error.contains(secret), "{error}");
+    assert_eq!(
+        config(&format!("{secret}a"), &[]).peer_secret_files.len(),
+        1
+    );
 }
 
 #[test]
@@ -288,6 +312,7 @@ fn essential_variable_is_not_dropped_with_another_file() {
         "KAFKA_SSL_CLIENT_AUTH",
         "KAFKA_SSL_KEYSTORE_FILENAME",
         "KAFKA_LOG_DIRS",
+        "KAFKA_CFG_SUPER_USERS",
     ] {
         let error = load(&format!("IMAGE_SETTINGS_FILE=other {name}=x"), &[]).expect_err(name);
         assert!(error.contains(name), "{error}");

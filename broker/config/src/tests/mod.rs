@@ -1,5 +1,6 @@
 //! Configuration tests, by subject.
 
+mod carried_over;
 mod describe;
 mod dynamic;
 mod environment;

@@ -196,7 +196,7 @@ fn foreign_authorizer_and_untyped_super_user_are_rejected() {
             "super.users=User:a; b",
         ],
         expect![[r#"
-            --override: authorizer.class.name=com.example.Authorizer: expected one of , org.apache.kafka.metadata.authorizer.StandardAuthorizer; use a string
+            --override: authorizer.class.name=com.example.Authorizer: expected one of , org.apache.kafka.metadata.authorizer.StandardAuthorizer, kafka.security.authorizer.AclAuthorizer, kafka.security.auth.SimpleAclAuthorizer; use a string
             --override: super.users=User:a; b: "b" has no principal type; write User:b
         "#]],
     );

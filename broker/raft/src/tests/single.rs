@@ -44,7 +44,7 @@ fn sole_voter_leads_immediately_and_receives_its_empty_entry() {
 }
 
 #[test]
-fn nothing_is_acknowledged_before_it_is_persisted() {
+fn nothing_is_acknowledged_before_it_is_persisted_and_applied() {
     let (mut worker, disk) = broker(1);
     let all = append(&mut worker, RaftGroupId(1), "a", ALL);
     let leader = append(&mut worker, RaftGroupId(1), "b", Ack::Persisted);
@@ -59,10 +59,12 @@ fn nothing_is_acknowledged_before_it_is_persisted() {
     assert_eq!((all.get(), leader.get()), (None, None));
 
     worker.persisted(token, Ok::<(), String>(()));
-    assert_eq!(leader.get(), Some(Ok("b".to_owned())));
     assert_eq!(worker.machine(RaftGroupId(1)).unwrap().persisted, 5);
-    assert_eq!(all.get(), None, "committed, but not applied");
+    assert_eq!((all.get(), leader.get()), (None, None), "not applied");
+
+    // The acknowledgements need no further sync.
     while worker.run_ready() {}
+    assert_eq!(leader.get(), Some(Ok("b".to_owned())));
     assert_eq!(all.get(), Some(Ok("a".to_owned())));
     assert_eq!(
         worker.machine(RaftGroupId(1)).unwrap().commands(),

@@ -40,6 +40,12 @@ pub enum ServerError {
          without millrace.peer.allow.plaintext is also enough"
     )]
     UnauthenticatedPeers { address: SocketAddr },
+    #[error(
+        "{setting} asks for TLS between brokers, but Millrace replicates through the controller \
+         listener, which has none: map that listener to SSL in listener.security.protocol.map on \
+         every node, or set millrace.peer.allow.plaintext=true to replicate in clear text"
+    )]
+    UnencryptedPeers { setting: &'static str },
     #[error("on a cluster with TLS, SASL or ACLs, millrace.controller.admin.enabled needs {0}")]
     UnsafeControllerAdmin(&'static str),
     #[error(transparent)]

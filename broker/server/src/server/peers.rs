@@ -51,7 +51,7 @@ pub(super) async fn start_cluster(
             .all(|controller| controller.id == config.node_id);
 
     let address = listener.map(|listener| listener.address);
-    peer_listener::check_authentication(config, address, !is_standalone)?;
+    peer_listener::check_security(config, address, !is_standalone)?;
     let is_closed = is_standalone && peer_listener::needs_secret(config);
     let secrets = peer_secrets::load(config, &identity.cluster_id, is_standalone, is_closed)?;
 

@@ -133,7 +133,7 @@ impl Server {
 
         // The settings of a cluster's first broker need not name the brokers that joined it.
         let has_other_brokers = metadata.image().brokers.len() > 1;
-        peer_listener::check_authentication(&config, peer_address, has_other_brokers)?;
+        peer_listener::check_security(&config, peer_address, has_other_brokers)?;
         if let Some(recovery) = recovery {
             record_recovery(recovery, &metadata, &config).await?;
         }

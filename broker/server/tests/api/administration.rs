@@ -88,6 +88,22 @@ async fn metadata_quorum_of_single_broker_is_described() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn describe_quorum_names_a_controller_listener_that_serves_no_clients() {
+    let broker = Broker::start(&[
+        "listeners=PLAINTEXT://127.0.0.1:0,QUORUM://127.0.0.1:0",
+        "controller.listener.names=QUORUM",
+        "millrace.controller.admin.enabled=false",
+    ])
+    .await;
+
+    let request = describe_quorum_request(&[("__cluster_metadata", &[0])]);
+    let response = broker.connect().await.call(2, &request).await;
+    let listeners = &response.nodes[0].listeners;
+    let names = Vec::from_iter(listeners.iter().map(|listener| listener.name.as_str()));
+    assert_eq!(names, ["QUORUM"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn describe_quorum_accepts_only_the_metadata_partition() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;

@@ -48,6 +48,25 @@ async fn backpressure_delays_a_request_but_not_beyond_its_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn record_acknowledged_by_the_only_replica_is_in_the_end_offset() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 1, &[]).await;
+
+    for end_offset in 1..=200 {
+        let request = produce_request("t", 0, batch(&["a"]), 1);
+        client.call(9, &request).await;
+        assert_eq!(client.list_offset("t", 0, LATEST).await.offset, end_offset);
+    }
+}
+
+#[test]
+fn warning_about_message_size_uses_the_limit_of_a_raft_entry() {
+    let limit = millrace_raft::RaftSettings::default().max_uncommitted_bytes;
+    assert_eq!(millrace_config::MAX_BATCH_BYTES as u64, limit);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn records_round_trip_in_every_version_and_codec() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;

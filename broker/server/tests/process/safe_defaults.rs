@@ -5,6 +5,7 @@ use crate::support::ports::free_port;
 use crate::support::wait::wait_until;
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_server::server::{Server, ServerError};
+use millrace_tls::test_util::authority::{CertificateAuthority, CertificateFlaw};
 use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -86,6 +87,53 @@ async fn exposed_peer_port_needs_a_secret_or_explicit_consent() {
             server.log().contains("listening for brokers")
         });
     }
+}
+
+/// Makes broker `n` ask for TLS between brokers as on Kafka, with a plaintext controller listener.
+fn select_tls_listener(brokers: &mut Brokers, n: usize) {
+    let authority = CertificateAuthority::new("mill");
+    let keystore = authority.sign("127.0.0.1", CertificateFlaw::None);
+    let stores = authority.settings(brokers.dirs[n].path(), &keystore);
+    let overrides = brokers.overrides(n);
+    let listeners = overrides.iter().find(|line| line.starts_with("listeners="));
+
+    let settings = format!(
+        "{},SSL://127.0.0.1:0\ninter.broker.listener.name=SSL\n{stores}",
+        listeners.expect("the broker has listeners")
+    );
+    brokers.add_settings(n, &settings);
+}
+
+async fn start_node(brokers: &Brokers, n: usize) -> Result<Server, ServerError> {
+    let sources = ConfigSources {
+        overrides: brokers.overrides(n),
+        ..ConfigSources::default()
+    };
+    start(BrokerConfig::load(&sources).expect("valid settings").config).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clear_text_replication_needs_consent_if_kafka_would_encrypt() {
+    let mut brokers = Brokers::with_voters(2, 1);
+    select_tls_listener(&mut brokers, 0);
+    select_tls_listener(&mut brokers, 1);
+    let first = start_node(&brokers, 0).await.expect("one broker starts");
+
+    let rejected = start_node(&brokers, 1).await;
+    assert!(matches!(
+        rejected,
+        Err(ServerError::UnencryptedPeers { .. })
+    ));
+
+    brokers.add_settings(1, "millrace.peer.allow.plaintext=true\n");
+    let _second = tokio::task::block_in_place(|| brokers.start(1));
+
+    // Only the metadata tells the first broker that it is no longer alone.
+    first.stop().await;
+    let restarted = brokers.spawn(0);
+    wait_until("the first broker to refuse clear text", || {
+        restarted.log().contains("asks for TLS between brokers")
+    });
 }
 
 #[test]

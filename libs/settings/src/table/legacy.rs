@@ -14,7 +14,8 @@ const TOKEN_KEY: &str = "use delegation.token.secret.key instead";
 
 settings! {
     "zookeeper.connect", String, none, Any, High, Internal, Ignored(ZOOKEEPER),
-        "The addresses of the ZooKeeper servers.";
+        "The addresses of the ZooKeeper servers. It is rejected if the settings suggest several \
+         brokers, but name no controllers.";
     "zookeeper.connection.timeout.ms", Int, none, Any, High, Internal, Ignored(ZOOKEEPER),
         "How long a broker waited to connect to ZooKeeper.";
     "zookeeper.session.timeout.ms", Int, none, Any, High, Internal, Ignored(ZOOKEEPER),

@@ -18,7 +18,7 @@ settings! {
              running"),
         "How long a broker keeps running if it cannot report a failed log directory.";
     "message.max.bytes", Int, "1048588", AtLeast(0), High, ClusterWide, Supported,
-        "The size limit for a record batch, as stored.";
+        "The size limit for a record batch, as stored. A batch above 16 MiB is always rejected.";
     "compression.type", String, "producer", OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), High, ClusterWide, Supported,
         "How batches are compressed on disk: as the producer sent them, with a specific codec, or \
          not at all.";

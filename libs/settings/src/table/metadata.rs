@@ -40,7 +40,8 @@ settings! {
         "How often the controller logs its slowest events.";
     "metadata.log.dir", String, none, Any, High, ReadOnly, Ignored("the metadata is stored in the \
          first directory of log.dirs"),
-        "The directory that stores the metadata log.";
+        "The directory that stores the metadata log. On a dedicated controller, or without \
+         log.dirs, any value other than the first log directory is rejected.";
     "metadata.log.max.record.bytes.between.snapshots", Long, "20971520", AtLeast(1), High, ReadOnly, Ignored(METADATA),
         "How many bytes the metadata log may grow by before a snapshot is taken.";
     "metadata.log.max.snapshot.interval.ms", Long, "3600000", AtLeast(0), High, ReadOnly, Ignored(METADATA),

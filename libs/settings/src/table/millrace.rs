@@ -68,7 +68,8 @@ settings! {
          reloaded when they change.";
     "millrace.peer.allow.plaintext", Boolean, "false", Any, Medium, ReadOnly, Supported,
         "Whether brokers that use TLS also connect to and accept brokers that do not. Enable it \
-         while switching inter-broker TLS on or off.";
+         while switching inter-broker TLS on or off. It also accepts replication without TLS \
+         although inter.broker.listener.name names a listener with TLS.";
     "millrace.peer.allow.unauthenticated", Boolean, "false", Any, Medium, ReadOnly, Supported,
         "Whether a broker in a cluster of several may start with neither a shared secret nor TLS, \
          although its inter-broker listener is not on loopback. Any process that can reach the \

@@ -14,7 +14,8 @@ settings! {
     "listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", Any, Low, ReadOnly, Supported,
         "The security protocol of each listener name, as NAME:PROTOCOL.";
     "inter.broker.listener.name", String, none, Any, Medium, ReadOnly, Supported,
-        "The name of the listener that other brokers connect to.";
+        "The listener through which Kafka replicates. Millrace replicates through the controller \
+         listener, which must use TLS in a cluster if this listener does.";
     "security.inter.broker.protocol", String, "PLAINTEXT", OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Medium, ReadOnly, Supported,
         "Selects the inter-broker listener by its protocol, as an alternative to \
          inter.broker.listener.name.";

@@ -5,6 +5,13 @@ use super::settings;
 use crate::setting::Support::{Ignored, Rejected, Supported};
 use crate::setting::Validator::{Any, AtLeast, Between, OneOf, OneOfAnyCase};
 
+const AUTHORIZERS: &[&str] = &[
+    "",
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+];
+
 const CALLBACK_HANDLERS: &[&str] = &[
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
@@ -18,9 +25,9 @@ const JWT_VALIDATORS: &[&str] = &[
 ];
 
 settings! {
-    "authorizer.class.name", String, "", OneOf(&["", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"]), Low, ReadOnly, Supported,
-        "Enables ACLs if it names Kafka's StandardAuthorizer. Otherwise every client has full \
-         access.";
+    "authorizer.class.name", String, "", OneOf(AUTHORIZERS), Low, ReadOnly, Supported,
+        "Enables ACLs if it names Kafka's StandardAuthorizer or one of its predecessors. Otherwise \
+         every client has full access.";
     "super.users", String, none, Any, High, Internal, Supported,
         "The principals that ACLs do not apply to, separated by semicolons, as in \
          User:admin;User:CN=operator.";
@@ -79,7 +86,8 @@ settings! {
     "ssl.secure.random.implementation", String, none, Any, Low, PerBroker, Ignored(JAVA_TLS),
         "The Java random number generator for TLS.";
     "ssl.trustmanager.algorithm", String, "PKIX", Any, Medium, PerBroker, Ignored(JAVA_TLS),
-        "The algorithm that a Java broker uses to verify certificates.";
+        "The algorithm that a Java broker uses to verify certificates. One that is not built into \
+         Java is rejected.";
     "ssl.truststore.certificates", Password, none, Any, Medium, PerBroker, Supported,
         "The trusted CA certificates, in PEM format.";
     "ssl.truststore.location", String, none, Any, Medium, PerBroker, Supported,

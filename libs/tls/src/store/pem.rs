@@ -5,7 +5,7 @@ use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
-use super::KeyEntry;
+use super::{KeyEntry, pkcs12};
 use crate::error::LoadFailure;
 
 pub(super) const BEGIN: &str = "-----BEGIN ";
@@ -55,6 +55,10 @@ pub(super) fn key_entry(text: &str, password: Option<&str>) -> Result<KeyEntry, 
 
 fn decrypt(der: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, LoadFailure> {
     let password = password.ok_or(LoadFailure::NoKeyPassword)?;
+    if pkcs12::is_legacy_key(der) {
+        return Ok(pkcs12::decrypt_legacy_key(der, password)?.into());
+    }
+
     let info = EncryptedPrivateKeyInfoRef::try_from(der).map_err(LoadFailure::Decrypt)?;
     let key = info.decrypt(password).map_err(LoadFailure::Decrypt)?;
     Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())

@@ -6,16 +6,25 @@
 
 use p12_keystore::error::Error;
 use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
+use pkcs8::ObjectIdentifier;
 use pkcs8::der::{self, Any, Decode as _, Encode as _, Tag};
-use pkcs12::AuthenticatedSafe;
-use pkcs12::pfx::Pfx;
+use pkcs12::cms::content_info::ContentInfo;
+use pkcs12::pbe_params::EncryptedPrivateKeyInfo;
+use pkcs12::pfx::{Pfx, Version};
+use pkcs12::{AuthenticatedSafe, PKCS_12_PKCS8_KEY_BAG_OID, SafeBag};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::{KEYSTORE_PASSWORD, KeyEntry, TRUSTSTORE_PASSWORD};
+use super::{KEYSTORE_PASSWORD, KeyEntry, PemError, TRUSTSTORE_PASSWORD};
 use crate::error::LoadFailure;
 
 /// Maximum length of a certificate chain. It ends a cycle of cross-signed CAs.
 const MAX_CHAIN_LENGTH: usize = 10;
+
+/// The content type of an unencrypted safe (RFC 5652, section 4).
+const DATA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.7.1");
+
+/// The parent of PKCS#12's own encryption schemes (RFC 7292, appendix C).
+const LEGACY_SCHEMES: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.12.1");
 
 /// Returns whether `bytes` start with an ASN.1 sequence whose first element is the version, 3.
 pub(super) fn has_header(bytes: &[u8]) -> bool {
@@ -61,6 +70,52 @@ pub(super) fn trusted_certificates(
         .iter()
         .filter(|bag| trusts_all || is_entry(bag));
     Ok(trusted.map(certificate).collect())
+}
+
+/// Returns whether a PKCS#8 key is encrypted with a scheme of PKCS#12, such as PBE-SHA1-3DES.
+pub(super) fn is_legacy_key(encrypted_key: &[u8]) -> bool {
+    EncryptedPrivateKeyInfo::from_der(encrypted_key)
+        .is_ok_and(|key| key.encryption_algorithm.oid.parent() == Some(LEGACY_SCHEMES))
+}
+
+/// Decrypts such a key. `p12-keystore` offers these schemes only for the keys of a store.
+pub(super) fn decrypt_legacy_key(
+    encrypted_key: &[u8],
+    password: &str,
+) -> Result<PrivatePkcs8KeyDer<'static>, LoadFailure> {
+    let store = store_of(encrypted_key).map_err(|error| LoadFailure::Decrypt(error.into()))?;
+    let archive = Pkcs12Archive::from_pkcs12(&store, password).map_err(|error| match error {
+        Error::UnsupportedEncryptionScheme | Error::InvalidParameters => {
+            PemError::LegacyEncryption.into()
+        }
+        _ => LoadFailure::WrongKeyPassword,
+    })?;
+
+    let bag = archive.keys.first().ok_or(LoadFailure::NoKey)?;
+    Ok(bag.key.as_der().to_vec().into())
+}
+
+/// Returns a store without a MAC whose only entry is the key.
+fn store_of(encrypted_key: &[u8]) -> der::Result<Vec<u8>> {
+    let data = |bytes: Vec<u8>| {
+        Any::new(Tag::OctetString, bytes).map(|content| ContentInfo {
+            content_type: DATA,
+            content,
+        })
+    };
+    let bag = SafeBag {
+        bag_id: PKCS_12_PKCS8_KEY_BAG_OID,
+        bag_value: encrypted_key.to_vec(),
+        bag_attributes: None,
+    };
+
+    let safe = data(vec![bag].to_der()?)?;
+    let store = Pfx {
+        version: Version::V3,
+        auth_safe: data(vec![safe].to_der()?)?,
+        mac_data: None,
+    };
+    store.to_der()
 }
 
 /// Returns the store's readable entries, and whether all entries could be read with the given

@@ -111,6 +111,29 @@ fn wrong_or_missing_keystore_password_names_the_setting() {
 }
 
 #[test]
+fn pem_key_with_pkcs12_encryption_is_read_or_explained() {
+    let settings = |name, key_password| {
+        let mut settings = fixture_settings(name, "ca.pem");
+        settings.keystore.key_password = password(key_password);
+        settings
+    };
+    Certificates::load(settings("pbe-sha1-3des.pem", "key-secret")).expect("the key is valid");
+
+    assert_rejected(
+        settings("pbe-sha1-3des.pem", "wrong"),
+        expect![
+            "src/tests/fixtures/pbe-sha1-3des.pem: cannot decrypt the private key; set ssl.key.password to its password"
+        ],
+    );
+    assert_rejected(
+        settings("pbe-sha1-rc4.pem", "key-secret"),
+        expect![
+            "src/tests/fixtures/pbe-sha1-rc4.pem: the private key uses OpenSSL's legacy encryption; convert it with `openssl pkcs8 -topk8 -in <this file> -out <new file>`"
+        ],
+    );
+}
+
+#[test]
 fn keystore_without_a_usable_key_is_rejected() {
     assert_rejected(
         fixture_settings("dsa.jks", "ca.pem"),

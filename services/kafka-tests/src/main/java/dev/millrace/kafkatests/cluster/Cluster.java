@@ -77,7 +77,7 @@ public final class Cluster {
       List<Integer> ids = configured.isEmpty() ? List.of(FIRST_CONTROLLER_ID) : configured;
       voters =
           ids.stream()
-              .map(voter -> voter + "@" + Ports.HOST + ":" + port(voter, Node.PEER_LISTENER))
+              .map(voter -> voter + "@" + Ports.HOST + ":" + port(voter, Node.PEER_PORT))
               .collect(Collectors.joining(","));
     }
     return voters;

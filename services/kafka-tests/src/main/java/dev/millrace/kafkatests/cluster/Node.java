@@ -24,8 +24,8 @@ public final class Node {
     CONTROLLER
   }
 
-  /** The listener on which the nodes talk to each other. */
-  public static final String PEER_LISTENER = "PEER";
+  /** The key of the controller listener's port, whatever name a test gives that listener. */
+  public static final String PEER_PORT = "controller listener";
 
   private static final Path PROGRAMS = Path.of(System.getProperty("millrace.programs"));
   private static final Duration START_TIMEOUT = Duration.ofSeconds(60);
@@ -76,7 +76,7 @@ public final class Node {
 
   /** Returns the port at which a controller serves a test's clients. With ACLs, it is a relay's. */
   public int adminPort() {
-    return port(hasAuthorizer() ? PEER_LISTENER + " relay" : PEER_LISTENER);
+    return port(hasAuthorizer() ? PEER_PORT + " relay" : PEER_PORT);
   }
 
   public boolean hasAuthorizer() {
@@ -186,7 +186,7 @@ public final class Node {
       if (isBroker()) {
         return client.knowsController() && client.brokerIds().contains(id);
       }
-      new Socket(Ports.HOST, port(PEER_LISTENER)).close();
+      new Socket(Ports.HOST, port(PEER_PORT)).close();
       return true;
     } catch (IOException | UncheckedIOException notListening) {
       return false;

@@ -149,18 +149,19 @@ final class NodeSettings {
     Files.writeString(secret, cluster.id().repeat(2));
 
     // With ACLs, a controller serves only clients that log in, which those of the tests do not.
-    int port = node.port(Node.PEER_LISTENER);
+    int port = node.port(Node.PEER_PORT);
+    String name = node.config().getList("controller.listener.names").get(0);
     if (!node.isBroker() && node.hasAuthorizer()) {
-      listenWithLogin(Node.PEER_LISTENER, port, BrokerClient.USER);
+      listenWithLogin(name, port, BrokerClient.USER);
       routes.add(new LoginRelay.Route(node.adminPort(), port, BrokerClient.USER));
       String relay = Ports.HOST + ":" + node.adminPort();
-      values.put("advertised.listeners", Node.PEER_LISTENER + "://" + relay);
+      values.put("advertised.listeners", name + "://" + relay);
     } else {
-      listen(Node.PEER_LISTENER, port, SecurityProtocol.PLAINTEXT);
+      listen(name, port, SecurityProtocol.PLAINTEXT);
     }
 
     values.put("millrace.controller.admin.enabled", "true");
-    values.put("controller.listener.names", Node.PEER_LISTENER);
+    values.put("controller.listener.names", name);
     values.put("controller.quorum.voters", cluster.voters(node.config()));
     values.put("millrace.peer.secret.files", secret.toString());
   }

@@ -27,7 +27,7 @@ public final class ControllerMethods {
   public static void startup(@This ControllerServer server) throws Exception {
     Node node = nodeOf(server);
     node.cluster().startController(node, server.bootstrapMetadata());
-    server.socketServerFirstBoundPortFuture().complete(node.port(Node.PEER_LISTENER));
+    server.socketServerFirstBoundPortFuture().complete(node.port(Node.PEER_PORT));
   }
 
   public static void shutdown(@This ControllerServer server) {
