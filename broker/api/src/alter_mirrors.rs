@@ -1,8 +1,9 @@
 //! AlterMirrors (a Millrace extension): makes partitions mirrors, stops them or promotes them.
 
 use super::api_error::ApiError;
+use super::init_producer_id::skip_to_unique_ids;
 use super::mirrors::{Submission, authorized_leader, await_end};
-use super::{Reply, RequestContext, code, text};
+use super::{Reply, RequestContext, code, text, topics};
 use millrace_common::ids::Offset;
 use millrace_metadata::acls::ResourceType;
 use millrace_partition::mirror::{MirrorChange, MirrorCommand};
@@ -13,11 +14,14 @@ use millrace_wire::messages::alter_mirrors_request::AlterMirrorsPartition;
 use millrace_wire::messages::alter_mirrors_response::AlterMirrorsResult;
 use millrace_wire::messages::{AlterMirrorsRequest, AlterMirrorsResponse};
 use millrace_wire::mirror::MirrorAction;
+use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// The expected end offset of a forced promotion.
 const ANY_END: Offset = Offset(-1);
+
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -31,10 +35,11 @@ pub async fn handle(
 
     let mut response = AlterMirrorsResponse::default();
     for (partition, submission) in request.partitions.into_iter().zip(submissions) {
+        let outcome = await_change(ctx, &partition, submission, deadline).await;
         let result = AlterMirrorsResult::default()
             .with_topic(partition.topic)
             .with_partition(partition.partition);
-        let result = match await_end(submission, deadline).await {
+        let result = match outcome {
             Ok(end) => result.with_end_offset(end.0),
             Err(error) => result
                 .with_error_code(code(error.code))
@@ -53,6 +58,13 @@ async fn submit(
     let name: &str = &partition.topic;
     let handle = authorized_leader(ctx, name, partition.partition)?.handle;
     let change = parse(partition)?;
+    if matches!(
+        change,
+        MirrorChange::Follow { .. } | MirrorChange::Reverse { .. }
+    ) {
+        skip_to_unique_ids(&ctx.broker, deadline).await?;
+    }
+
     let slot = ctx
         .broker
         .reserve_raft_command(&ctx.memory_holder, deadline)
@@ -95,6 +107,38 @@ async fn submit(
         let _ = sender.send(result);
     });
     Ok(audited)
+}
+
+/// Returns the end of the log once the change is in effect. A new mirror and a promotion cause an
+/// election, before which the partition accepts no records.
+async fn await_change(
+    ctx: &RequestContext,
+    partition: &AlterMirrorsPartition,
+    submission: Submission,
+    deadline: Instant,
+) -> Result<Offset, ApiError> {
+    let end = await_end(submission, deadline).await?;
+
+    let index = partition.partition;
+    let hosting = ctx.broker.replicas.hosted();
+    let topic = topics::find(&hosting, &partition.topic, &Default::default(), false)?;
+    let mirror = topics::local_replica(topic, index, -1)?
+        .handle
+        .view()
+        .mirror();
+    let first_epoch = mirror.map_or(0, |mirror| mirror.state.first_epoch);
+
+    let leader_epoch = || match topics::leader_replica(topic, index, -1) {
+        Ok(leader) => Some(leader.epoch()),
+        Err(_) => topics::leader_elsewhere(&ctx.broker, topic, index).map(|(_, epoch)| epoch),
+    };
+    let election = async {
+        while leader_epoch().is_none_or(|epoch| epoch < first_epoch) {
+            sleep(ELECTION_POLL_INTERVAL).await;
+        }
+    };
+    timeout_at(deadline, election).await?;
+    Ok(end)
 }
 
 fn parse(partition: &AlterMirrorsPartition) -> Result<MirrorChange, ApiError> {

@@ -6,15 +6,20 @@ use super::api_error::ApiError;
 use super::broker::Broker;
 use super::work::Executor;
 use super::{Reply, RequestContext, code, transactions};
+use millrace_common::clock_ids::FIRST_UNIQUE_PRODUCER_ID;
 use millrace_config::name_limits;
 use millrace_metadata::acls::{Operation, ResourceType};
-use millrace_metadata::{MetadataCommand, MetadataOutput, PRODUCER_ID_BLOCK};
+use millrace_metadata::{
+    MetadataCommand, MetadataOutput, PRODUCER_ID_BLOCK, first_producer_id_after,
+};
+use millrace_process::clock;
 use millrace_transaction::ProducerEpoch;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout_at};
 
 /// Maximum wait for a new ID block. After that, the client gets a retriable error.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,9 +51,14 @@ impl ProducerIds {
 
     async fn next(&self, broker: &Broker) -> Result<i64, ApiError> {
         let mut block = self.0.lock().await;
-        if let Some(id) = block.next() {
+
+        // A block from before `skip_to_unique_ids` is abandoned.
+        let has_skipped = broker.metadata.image().next_producer_id >= FIRST_UNIQUE_PRODUCER_ID;
+        let is_usable = |id: &i64| !has_skipped || *id >= FIRST_UNIQUE_PRODUCER_ID;
+        if let Some(id) = block.next().filter(is_usable) {
             return Ok(id);
         }
+
         let first = match broker
             .metadata
             .submit(MetadataCommand::AllocateProducerIds)
@@ -62,6 +72,22 @@ impl ProducerIds {
         *block = first + 1..first + PRODUCER_ID_BLOCK;
         Ok(first)
     }
+}
+
+/// Makes the cluster continue with producer IDs that no other cluster assigns, unless it already
+/// does. The producers of a mirror's source can then keep their IDs when they come to this cluster.
+pub(super) async fn skip_to_unique_ids(broker: &Broker, deadline: Instant) -> Result<(), ApiError> {
+    let used = broker.metadata.image().next_producer_id;
+    if used >= FIRST_UNIQUE_PRODUCER_ID {
+        return Ok(());
+    }
+
+    let next = first_producer_id_after(FIRST_UNIQUE_PRODUCER_ID, clock::now_ms().unsigned_abs());
+    let skip = broker
+        .metadata
+        .submit(MetadataCommand::SkipProducerIds(next));
+    timeout_at(deadline, skip).await??;
+    Ok(())
 }
 
 pub async fn handle(

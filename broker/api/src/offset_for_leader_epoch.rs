@@ -51,9 +51,8 @@ fn epoch_end_offset(
         topics::leader_replica(topic, requested.partition, requested.current_leader_epoch)
     }) {
         Ok(leader) => {
-            if let Some((epoch, offset)) =
-                leader.handle.view().end_offset_for(requested.leader_epoch)
-            {
+            let view = leader.handle.view();
+            if let Some((epoch, offset)) = view.end_offset_for_consumer(requested.leader_epoch) {
                 (end.leader_epoch, end.end_offset) = (epoch, offset.0);
             }
         }

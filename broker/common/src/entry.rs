@@ -31,8 +31,9 @@ pub enum EntryKind {
     Mirrored(MirrorProgress),
     /// `data` holds the partition's new mirror state. Occupies no offsets.
     MirrorState,
-    /// Makes a mirror writable. `data` holds an abort marker for each open transaction.
-    Promote,
+    /// Makes a mirror writable from the leader epoch `first_epoch` on. `data` holds an abort marker
+    /// for each open transaction.
+    Promote { first_epoch: i32 },
 }
 
 /// The part of a mirror's state that changes together with its records.
@@ -87,7 +88,7 @@ impl EntryHeader {
     pub fn has_records(&self) -> bool {
         match self.kind {
             EntryKind::Batches | EntryKind::Mirrored(_) => true,
-            EntryKind::Promote => self.offset_count > 0,
+            EntryKind::Promote { .. } => self.offset_count > 0,
             EntryKind::LogStart
             | EntryKind::DeleteRecords
             | EntryKind::LocalStart
@@ -136,13 +137,16 @@ impl EntryHeader {
             EntryKind::Share => 6,
             EntryKind::Mirrored(_) => 7,
             EntryKind::MirrorState => 8,
-            EntryKind::Promote => 9,
+            EntryKind::Promote { .. } => 9,
             EntryKind::DeleteRecords => 10,
         });
         if let EntryKind::Mirrored(progress) = self.kind {
             varint::put(&mut out, varint::zigzag(progress.source_epoch.into()));
             varint::put(&mut out, varint::zigzag(progress.log_start.0));
             varint::put(&mut out, varint::zigzag(progress.caught_up_ms));
+        }
+        if let EntryKind::Promote { first_epoch } = self.kind {
+            out.put_i32(first_epoch);
         }
 
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
@@ -173,7 +177,9 @@ impl EntryHeader {
             6 => EntryKind::Share,
             7 => EntryKind::Mirrored(MirrorProgress::decode(&mut rest).ok_or(malformed)?),
             8 => EntryKind::MirrorState,
-            9 => EntryKind::Promote,
+            9 => EntryKind::Promote {
+                first_epoch: rest.try_get_i32().map_err(|_| malformed)?,
+            },
             10 => EntryKind::DeleteRecords,
             kind => return Err(HeaderError::Kind(*kind)),
         };
@@ -278,7 +284,7 @@ mod tests {
         #[test]
         fn header_round_trips(base: i64, offsets in 0..=i64::MAX, max_timestamp_ms: i64, append_time_ms: Option<i64>, source_epoch: i32, kind in 0..5usize) {
             let progress = MirrorProgress { source_epoch, log_start: Offset(!base), caught_up_ms: !max_timestamp_ms };
-            let kind = [EntryKind::Batches, EntryKind::LogStart, EntryKind::Mirrored(progress), EntryKind::MirrorState, EntryKind::Promote][kind];
+            let kind = [EntryKind::Batches, EntryKind::LogStart, EntryKind::Mirrored(progress), EntryKind::MirrorState, EntryKind::Promote { first_epoch: source_epoch }][kind];
             let header = EntryHeader { kind, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms };
             prop_assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
         }

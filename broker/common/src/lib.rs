@@ -5,6 +5,7 @@
 
 pub mod aborted;
 pub mod append_times;
+pub mod clock_ids;
 pub mod entry;
 pub mod ids;
 pub mod injected;

@@ -220,6 +220,11 @@ pub trait StateMachine {
     fn awaits_commits(&self) -> bool {
         true
     }
+    /// Returns the lowest term in which a replica may stay the leader, as of the applied entries. A
+    /// leader of an earlier term steps down and campaigns in this one.
+    fn min_leader_term(&self) -> Term {
+        0
+    }
     /// Applies a committed entry that this replica has persisted.
     fn apply(&mut self, entry: &Entry) -> Result<(), Self::Fault>;
     /// Called when entries up to `index` are persisted on this replica. They may still be

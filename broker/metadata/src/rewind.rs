@@ -6,12 +6,8 @@
 //! that one backup is restored. See `docs/design/disaster-recovery.md`.
 
 use super::{BrokerId, MetadataImage, PRODUCER_ID_BLOCK, Partition};
+use millrace_common::clock_ids::{clock_ms, clock_term};
 use millrace_common::ports::{PeerId, RaftGroupId};
-
-/// 2025-01-01 in Unix time. Log indexes count the milliseconds since then, and terms the seconds.
-const CLOCK_ORIGIN_MS: u64 = 1_735_689_600_000;
-/// Keeps a clock that is far in the future from using up the 31 bits of a leader epoch.
-const MAX_CLOCK_MS: u64 = 2_000_000_000_000;
 
 /// The number of group, peer and producer IDs that are reserved for each log index.
 pub(super) const IDS_PER_INDEX: u64 = PRODUCER_ID_BLOCK as u64;
@@ -108,13 +104,9 @@ impl MetadataImage {
     }
 }
 
-fn clock_ms(now_ms: u64) -> u64 {
-    now_ms.saturating_sub(CLOCK_ORIGIN_MS).min(MAX_CLOCK_MS)
-}
-
 /// Returns a term above those of a raft group that is known to have reached `term`.
 pub fn first_term_after(term: u64, now_ms: u64) -> u64 {
-    skip(term, clock_ms(now_ms) / 1_000, FALLBACK_SKIP)
+    skip(term, clock_term(now_ms), FALLBACK_SKIP)
 }
 
 /// Returns a producer ID above those of a cluster that is known to have reached `producer_id`.

@@ -117,7 +117,7 @@ impl EntryContent {
             EntryKind::MirrorState => MirrorState::decode(&mut Reader::new(&entry.data))
                 .map(|state| EntryContent::MirrorState(state.into()))
                 .map_err(invalid),
-            EntryKind::Batches | EntryKind::Mirrored(_) | EntryKind::Promote => {
+            EntryKind::Batches | EntryKind::Mirrored(_) | EntryKind::Promote { .. } => {
                 Ok(EntryContent::Batches {
                     header,
                     batches: read_batches(index, &header, &entry.data)?,
@@ -380,9 +380,9 @@ impl CommittedState {
             EntryKind::Mirrored(progress) => {
                 self.advance_log_start(progress.log_start.min(self.high_watermark), changes);
             }
-            // Both clusters assign the same producer IDs. A new producer's first batch could
-            // otherwise be dropped as a duplicate of a mirrored one.
-            EntryKind::Promote => self.producers.clear(),
+            // Both clusters may have assigned the same producer IDs. A local producer's first batch
+            // could otherwise be dropped as a duplicate of a mirrored one.
+            EntryKind::Promote { .. } => self.producers.clear(),
             _ => {}
         }
     }

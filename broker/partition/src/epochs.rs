@@ -19,6 +19,11 @@ pub fn leader_epoch_of(term: u64) -> Option<i32> {
     i32::try_from(epoch).ok()
 }
 
+/// The inverse of [`leader_epoch_of`].
+pub(crate) fn term_of(leader_epoch: i32) -> u64 {
+    FIRST_LEADER_TERM + u64::from(leader_epoch.unsigned_abs())
+}
+
 const VERSION: u8 = 1;
 const ENTRY_LEN: usize = 4 + 8;
 

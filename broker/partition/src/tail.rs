@@ -147,7 +147,7 @@ impl UncommittedTail {
         self.log_end = header.next_offset();
 
         MirrorState::apply(&mut self.mirror, header);
-        if header.kind == EntryKind::Promote {
+        if matches!(header.kind, EntryKind::Promote { .. }) {
             self.clear_producers(index);
         }
     }

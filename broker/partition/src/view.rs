@@ -447,7 +447,7 @@ impl PartitionView {
         *self.shared.positions.lock()
     }
 
-    /// Returns the end of `epoch` for OffsetForLeaderEpoch. See [`LeaderEpochs::end_offset_for`].
+    /// Returns the end of one of this log's epochs. See [`LeaderEpochs::end_offset_for`].
     pub fn end_offset_for(&self, epoch: i32) -> Option<(i32, Offset)> {
         let log_end = self.positions().log_end;
         self.shared
@@ -455,6 +455,17 @@ impl PartitionView {
             .lock()
             .epochs
             .end_offset_for(epoch, log_end)
+    }
+
+    /// Returns the end of `epoch` for OffsetForLeaderEpoch. The consumer of a current or former
+    /// mirror may have the epoch from the source.
+    pub fn end_offset_for_consumer(&self, epoch: i32) -> Option<(i32, Offset)> {
+        let log_end = self.positions().log_end;
+        let history = self.shared.history.lock();
+        match &history.mirror {
+            Some(mirror) => mirror.state.end_offset_for(epoch, &history.epochs, log_end),
+            None => history.epochs.end_offset_for(epoch, log_end),
+        }
     }
 
     /// Returns the epoch of the record at `offset`.

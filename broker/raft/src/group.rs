@@ -450,12 +450,29 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             self.node.step_down_if_removed();
         }
         self.check_state_change()?;
+        self.step_down_below_min_term()?;
         self.start_read_index()?;
         self.offer_snapshot()?;
         if let Some(message) = self.inbox.take_timeout_now() {
             self.message(message, transport)?;
         }
         self.campaign_if_sole_voter()
+    }
+
+    /// Makes a leader campaign again if its state machine requires a higher term. A replica may
+    /// skip terms at any time, because a message from a peer could have the same effect.
+    fn step_down_below_min_term(&mut self) -> Result<(), ReplicaFault> {
+        let min_term = self.machine.min_leader_term();
+        if !self.node.is_leader() || self.node.raft.term >= min_term {
+            return Ok(());
+        }
+
+        self.node
+            .raft
+            .become_follower(min_term - 1, raft::INVALID_ID);
+        self.check_state_change()?;
+        self.election.requested = Some(LeaderChange::Campaign);
+        Ok(())
     }
 
     /// Handles the completion of batch `token` and all earlier batches.

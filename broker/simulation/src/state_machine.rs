@@ -232,6 +232,10 @@ impl StateMachine for ObservedStateMachine {
         }
     }
 
+    fn min_leader_term(&self) -> u64 {
+        self.partition().map_or(0, Partition::min_leader_term)
+    }
+
     fn become_follower(&mut self, term: u64, leader: PeerId) {
         match &mut self.state {
             State::Partition(partition) => partition.become_follower(term, leader),

@@ -5,7 +5,6 @@ from contextlib import closing
 import pytest
 from harness.clients import create_topic, produce
 from harness.mirror import Copier
-from harness.wire_client import WireClient
 
 from . import records
 from .kafka_2_8 import OldKafka, ZooKeeper, ZooKeeperCluster
@@ -44,12 +43,5 @@ def test_records_and_groups_keep_their_offsets(source, start_cluster, tmp_path):
     consumed += records.read_in_group(target, "billing", ["trimmed"], 45)
     assert list(map(int, consumed)) == list(range(30, 100))
 
-    # The first producers of both clusters have the same ID, so this batch looks like a duplicate.
     produce(target, "greetings", [(None, b"new")])
-    assert producer_id(target, "greetings") == producer_id(source, "greetings")
     assert records.values(target, "greetings") == [b"old", b"new"]
-
-
-def producer_id(cluster, topic):
-    (producer,) = WireClient(cluster.bootstrap).producers((topic, 0))
-    return producer["ProducerId"]

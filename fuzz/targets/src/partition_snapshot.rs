@@ -49,6 +49,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         phase: MirrorPhase::Following,
         source_id: Default::default(),
         source_epoch: 3,
+        first_epoch: 4,
         first_offset: Offset(0),
         lost_offsets: 0,
         caught_up_ms: 0,

@@ -114,7 +114,9 @@ impl LookupState {
 
         // Uncommitted offsets are in range, and the fetch waits for them. A follower also accepts
         // offsets beyond its log end, because the leader may have them.
-        let is_beyond = replica.positions.is_serving_leader() && offset > replica.positions.log_end;
+        let is_beyond = replica.positions.is_serving_leader()
+            && offset > replica.positions.log_end
+            && !defers_fetch_beyond_end(&replica);
         if offset < replica.positions.log_start || is_beyond {
             return LookupState::Failed(ErrorCode::OffsetOutOfRange);
         }
@@ -293,6 +295,12 @@ impl PartitionLookup {
             _ => None,
         }
     }
+}
+
+/// Returns whether the replica is a mirror, whose consumers may have read further in its source.
+fn defers_fetch_beyond_end(replica: &LocalReplica) -> bool {
+    let mirror = replica.handle.view().mirror();
+    mirror.is_some_and(|mirror| mirror.state.defers_fetch_beyond_end(replica.epoch()))
 }
 
 /// Returns the epoch and offset at which the client's log diverges from this one, if it sent its

@@ -255,7 +255,7 @@ async fn read_partition(
                 RemoteRead::Failed(error) => set_error(&mut data, ApiError::from(error).code),
             }
         }
-        // This follower is behind the client's position. The leader may have the offset.
+        // This follower or mirror is behind the client. Its leader or source may have the offset.
         LookupState::Readable(replica) if offset > replica.positions.log_end => {
             set_error(&mut data, ErrorCode::OffsetNotAvailable);
         }

@@ -34,6 +34,12 @@ impl GroupStateMachine {
         }
         if request.epoch == JOIN_EPOCH {
             self.ensure_consumer_group(now, effects, group, request)?;
+        } else if let Some(found @ Group::Classic(_)) = self.groups.get(group)
+            && found.is_empty()
+        {
+            // Offsets that were copied from another cluster form an empty classic group. This error
+            // makes a member from there join again, whereas Kafka's GROUP_ID_NOT_FOUND is fatal.
+            return Err(ErrorCode::UnknownMemberId.into());
         }
         let id = self.consumer_group_id(group)?;
         let result = match self.group_with_context(now, effects, &id) {

@@ -705,3 +705,22 @@ fn member_that_leaves_a_large_group_loses_its_pattern_at_the_next_heartbeat() {
         "{left}{next}"
     );
 }
+
+#[test]
+fn member_from_another_cluster_must_rejoin_a_group_that_has_only_offsets() {
+    check(
+        "
+        topics t=1
+        commit g - -1 v=9 t/0=5
+        beat g a 7
+        ",
+        expect![[r#"
+            > topics t=1
+            > commit g - -1 v=9 t/0=5
+              ok
+              + offset of g t/0 is 5
+            > beat g a 7
+              UnknownMemberId: The group has no member with this ID; rejoin as a new member.
+        "#]],
+    );
+}

@@ -16,7 +16,7 @@ use millrace_wire::uuid::Uuid;
 use millrace_wire::{Batch, Compression};
 
 /// The copier chooses the offsets. This limit keeps sums of an offset and a count from overflowing.
-const MAX_OFFSET: Offset = Offset(1 << 61);
+pub(super) const MAX_OFFSET: Offset = Offset(1 << 61);
 
 /// The source partition, as the copier saw it when it fetched the batches.
 #[derive(Clone, Copy, Debug)]

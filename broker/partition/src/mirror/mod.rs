@@ -3,7 +3,8 @@
 //! docs/design/mirroring.md.
 //!
 //! `state.rs` has the replicated state, `change.rs` the rules for changing its phase, and
-//! `append.rs` the validation of the source's batches.
+//! `append.rs` the validation of the source's batches. `epochs.rs` keeps the leader epochs above
+//! the source's.
 //!
 //! **Invariants:** only the copier adds records to a mirror. Only an explicit reversal makes a
 //! mirror of a partition that has records or was promoted. A promotion leaves no open transaction
@@ -11,6 +12,7 @@
 
 mod append;
 mod change;
+mod epochs;
 mod state;
 
 pub use append::{MirrorAppend, SourceLog};

@@ -26,6 +26,8 @@ pub struct MirrorState {
     pub source_id: Uuid,
     /// The leader epoch that the last batch has in the source, or -1.
     pub source_epoch: i32,
+    /// The lowest leader epoch in which the partition may be led. Lower ones may be the source's.
+    pub first_epoch: i32,
     /// The source's log start when the mirror began. Earlier offsets do not count as lost.
     pub first_offset: Offset,
     /// The number of offsets that the source deleted before they were copied.
@@ -40,6 +42,7 @@ impl MirrorState {
             phase: MirrorPhase::Following,
             source_id,
             source_epoch: -1,
+            first_epoch: 0,
             first_offset,
             lost_offsets: 0,
             caught_up_ms: now_ms,
@@ -76,8 +79,9 @@ impl MirrorState {
 
     /// Updates a partition's mirror state for an entry with batches.
     pub(crate) fn apply(mirror: &mut Option<Box<MirrorState>>, header: &EntryHeader) {
-        if header.kind == EntryKind::Promote {
-            let promoted = MirrorState::promoted(mirror.as_deref(), header.base_offset);
+        if let EntryKind::Promote { first_epoch } = header.kind {
+            let mut promoted = MirrorState::promoted(mirror.as_deref(), header.base_offset);
+            promoted.first_epoch = first_epoch;
             *mirror = Some(Box::new(promoted));
         } else if let EntryKind::Mirrored(progress) = header.kind
             && let Some(state) = mirror
@@ -106,6 +110,7 @@ impl MirrorState {
 
         out.put_u128(self.source_id.as_u128());
         out.put_i32(self.source_epoch);
+        out.put_i32(self.first_epoch);
         out.put_i64(self.first_offset.0);
         out.put_i64(self.lost_offsets);
         out.put_i64(self.caught_up_ms);
@@ -128,6 +133,7 @@ impl MirrorState {
             phase,
             source_id: Uuid::from_u128(reader.u128("source topic id")?),
             source_epoch: reader.i32("source leader epoch")?,
+            first_epoch: reader.i32("first leader epoch")?,
             first_offset: Offset(reader.i64("first mirrored offset")?),
             lost_offsets: reader.i64("number of lost offsets")?,
             caught_up_ms: reader.i64("time of catching up")?,

@@ -51,7 +51,7 @@ impl Partition {
     ) -> Option<Result<Prepared, PartitionRejection>> {
         let is_marker = matches!(origin, AppendOrigin::TransactionMarkers { .. });
         let is_read_only = match &tail.mirror {
-            Some(state) => !state.is_promoted(),
+            Some(state) => !state.is_writable_in(tail.leader_epoch),
             // The setting alone must not keep a partition's own transactions from ending.
             None if is_marker => self.config.is_mirror && tail.log_end == Offset(0),
             None => self.config.is_mirror && origin == AppendOrigin::Client,
@@ -85,8 +85,17 @@ impl Partition {
             return Ok(entry_without_effect(tail, Output::Mirror(tail.log_end)));
         };
 
+        // A reversal keeps its epoch, because its clients move on to the promoted side.
+        let first_epoch = next.next_first_epoch(tail.leader_epoch, now_ms);
         match change {
-            MirrorChange::Promote { .. } => Ok(self.prepare_promotion(tail, now_ms)),
+            MirrorChange::Promote { .. } => Ok(self.prepare_promotion(tail, first_epoch, now_ms)),
+            MirrorChange::Follow { .. } if current.is_none() => Ok(state_entry(
+                tail,
+                MirrorState {
+                    first_epoch,
+                    ..next
+                },
+            )),
             MirrorChange::Reverse { .. } if !tail.in_transaction(&self.committed).is_empty() => {
                 Err(MirrorRejection::OpenTransaction)
             }
@@ -95,14 +104,15 @@ impl Partition {
     }
 
     /// Aborts the open transactions, because no coordinator in this cluster knows them.
-    fn prepare_promotion(&self, tail: &UncommittedTail, now_ms: i64) -> Prepared {
+    fn prepare_promotion(&self, tail: &UncommittedTail, first_epoch: i32, now_ms: i64) -> Prepared {
         let key = ControlType::Abort.encode_key();
         let value = EndMarker {
             coordinator_epoch: 0,
         }
         .encode();
 
-        let mut header = EntryHeader::without_records(EntryKind::Promote, tail.log_end);
+        let kind = EntryKind::Promote { first_epoch };
+        let mut header = EntryHeader::without_records(kind, tail.log_end);
         let mut markers = Vec::new();
         for producer_id in tail.in_transaction(&self.committed) {
             let mut marker = BatchBuilder::new(BatchSettings {

@@ -21,7 +21,7 @@ use super::cleaner::LastProducerBatch;
 use super::command::{AppendOrigin, Command, Output, PartitionRejection};
 use super::committed::{CommittedState, PartitionFault};
 use super::config::TopicConfig;
-use super::epochs::leader_epoch_of;
+use super::epochs::{leader_epoch_of, term_of};
 use super::producer::{Producer, ProducerRejection};
 use super::producers::active::{ACTIVE_PERIOD, PartitionProducers};
 use super::producers::idle::IdleProducers;
@@ -451,6 +451,11 @@ impl StateMachine for Partition {
 
     fn awaits_commits(&self) -> bool {
         self.view.has_had_reader()
+    }
+
+    fn min_leader_term(&self) -> u64 {
+        let mirror = self.committed.mirror.as_ref();
+        mirror.map_or(0, |state| term_of(state.first_epoch))
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<(), PartitionFault> {

@@ -11,6 +11,7 @@ use crate::producer::{Producer, ProducerBatch, RecentBatch};
 use crate::tail::{PendingEntry, UncommittedTail};
 use crate::verification::TransactionGuard;
 use bytes::Bytes;
+use millrace_common::clock_ids::FIRST_UNIQUE_PRODUCER_ID;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
 use millrace_common::ports::PreparedCommand;
@@ -141,7 +142,8 @@ impl Partition {
             };
             let original = tail
                 .producer(&self.committed, batch.producer_id)
-                .duplicate_of(batch)?;
+                .duplicate_of(batch)
+                .filter(|original| !self.is_from_other_producer(tail, batch, original))?;
             originals = Some(match originals {
                 None => (original, original),
                 Some((first, last)) if original.base_offset == last.last_offset() + 1 => {
@@ -167,6 +169,20 @@ impl Partition {
             }
             _ => PreparedCommand::Done(output),
         })
+    }
+
+    /// Returns whether `batch` only looks like a retry of `original`, because a mirror's source has
+    /// assigned the same producer ID as this cluster. The batch then fails the sequence check.
+    fn is_from_other_producer(
+        &self,
+        tail: &UncommittedTail,
+        batch: &ProducerBatch,
+        original: &RecentBatch,
+    ) -> bool {
+        tail.mirror.is_some()
+            && batch.producer_id < FIRST_UNIQUE_PRODUCER_ID
+            && self.config.message_timestamp_type == TimestampType::CreateTime
+            && batch.timestamp_ms != original.timestamp_ms
     }
 
     fn check_verified(

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::mirror::{MirrorAppend, MirrorChange, MirrorCommand, MirrorRejection, SourceLog};
+use millrace_common::clock_ids::FIRST_UNIQUE_PRODUCER_ID;
 use millrace_wire::Batch;
 use millrace_wire::uuid::Uuid;
 use std::ops::Range;
@@ -59,6 +60,22 @@ impl Replica {
     fn commit(&mut self, command: Command) {
         self.submit(command).unwrap();
         self.apply_all();
+
+        // Raft holds this election.
+        let min_term = self.partition.min_leader_term();
+        if self.term < min_term {
+            self.lead(min_term - BOOTSTRAP_TERM - 1);
+            self.apply_all();
+        }
+    }
+
+    fn epoch(&self) -> i32 {
+        self.partition.view().positions().leader_epoch()
+    }
+
+    fn end_of_epoch(&self, epoch: i32) -> Option<i64> {
+        let end = self.partition.view().end_offset_for_consumer(epoch);
+        end.map(|(_, offset)| offset.0)
     }
 
     #[track_caller]
@@ -112,8 +129,8 @@ fn offsets_that_the_source_deleted_first_count_as_lost() {
 }
 
 #[test]
-fn promotion_aborts_transactions_and_forgets_producers_before_it_is_committed() {
-    for changes_leader in [false, true] {
+fn promotion_aborts_transactions_and_forgets_producers() {
+    for is_committed in [false, true] {
         let mut replica = mirror_from(0);
         let batches = [(0, idempotent(1, 0, 0, 1)), (1, transactional(2, 3, 0, 1))];
         replica.commit(copy(0, 0..3, &batches));
@@ -121,9 +138,11 @@ fn promotion_aborts_transactions_and_forgets_producers_before_it_is_committed() 
             .submit(copy(2, 0..3, &[(2, transactional(3, 0, 0, 1))]))
             .unwrap();
         replica.submit(promote()).unwrap();
-        if changes_leader {
-            replica.lead(2);
+        if is_committed {
+            replica.apply_all();
         }
+        replica.assert_rejects(append(plain(1)), MirrorRejection::ReadOnly);
+        replica.lead(3);
 
         let first = replica.submit(append(idempotent(1, 0, 0, 1))).unwrap();
         assert_eq!(offsets(&first), (5, 5));
@@ -142,7 +161,7 @@ fn only_a_reversal_undoes_a_promotion() {
     let mut replica = mirror_from(0);
     replica.commit(promote());
     replica.partition = restored(&replica.snapshot());
-    replica.lead(2);
+    replica.lead(4);
 
     let promoted = MirrorRejection::Promoted(Offset(0));
     replica.assert_rejects(follow(0), promoted.clone());
@@ -206,4 +225,72 @@ fn markers_of_all_open_transactions_fit_in_one_entry() {
     replica.commit(begin(0));
     replica.commit(begin(1));
     replica.assert_rejects(begin(2), MirrorRejection::TooManyTransactions { limit: 2 });
+}
+
+fn in_source_epoch(leader_epoch: i32, records: usize) -> Bytes {
+    let settings = BatchSettings {
+        leader_epoch,
+        ..BatchSettings::default()
+    };
+    batch_of(records, settings)
+}
+
+#[test]
+fn every_epoch_of_the_source_ends_at_the_promotion() {
+    let mut replica = mirror_from(0);
+    replica.commit(copy(0, 0..20, &[(0, in_source_epoch(7, 5))]));
+    replica.lead(3);
+    replica.commit(copy(5, 0..20, &[(5, in_source_epoch(9, 5))]));
+    assert!(replica.end_of_epoch(9) >= Some(20));
+
+    replica.commit(promote());
+    assert_eq!(replica.epoch(), 10);
+    replica.commit(append(plain(15)));
+
+    replica.partition = restored(&replica.snapshot());
+    replica.lead(11);
+    replica.commit(append(plain(1)));
+    let ends = [-1, 0, 2, 3, 9, 10, 11, 12].map(|epoch| replica.end_of_epoch(epoch).unwrap_or(-1));
+    assert_eq!(ends, [-1, 10, 10, 10, 10, 25, 26, -1]);
+}
+
+#[test]
+fn reversal_keeps_the_leader_epoch() {
+    let mut replica = Replica::leader();
+    replica.commit(reverse(0));
+    assert_eq!(replica.epoch(), 1);
+}
+
+#[test]
+fn source_cannot_use_up_the_leader_epochs() {
+    let mut replica = mirror_from(0);
+    replica.commit(copy(0, 0..1, &[(0, in_source_epoch(i32::MAX, 1))]));
+    replica.commit(promote());
+    assert!(i32::MAX - replica.epoch() > 100_000_000);
+}
+
+#[test]
+fn other_producer_with_the_same_id_is_not_taken_for_a_retry() {
+    let first_batch = |producer_id, timestamp_ms| {
+        let mut builder = BatchBuilder::new(BatchSettings {
+            producer_id,
+            producer_epoch: 0,
+            base_sequence: 0,
+            ..BatchSettings::default()
+        });
+        builder.push(timestamp_ms, None, None);
+        append(builder.build().unwrap())
+    };
+    let is_taken_for_retry = |replica: &mut Replica, producer_id| {
+        replica.commit(first_batch(producer_id, NOW_MS));
+        replica.submit(first_batch(producer_id, NOW_MS - 1)).is_ok()
+    };
+
+    let mut promoted = mirror_from(0);
+    promoted.commit(promote());
+    assert!(!is_taken_for_retry(&mut promoted, 1));
+
+    // A client may give a retried record a new timestamp.
+    assert!(is_taken_for_retry(&mut promoted, FIRST_UNIQUE_PRODUCER_ID));
+    assert!(is_taken_for_retry(&mut Replica::leader(), 1));
 }

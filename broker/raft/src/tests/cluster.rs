@@ -227,6 +227,22 @@ fn commands_are_rejected_during_leadership_transfer() {
 }
 
 #[test]
+fn leader_is_reelected_at_once_in_the_term_that_its_state_machine_requires() {
+    for voters in [&[1][..], &[1, 2, 3]] {
+        let mut cluster = Cluster::new(voters, &[]);
+        cluster.elect(1);
+
+        for term in [1000, 1001] {
+            let command = format!("term {term}");
+            let response = cluster.append(1, &command, 1);
+            cluster.settle();
+            assert_eq!(response.get(), Some(Ok(command)));
+            assert_eq!(cluster.ledger(1).leader_term, Some(term));
+        }
+    }
+}
+
+#[test]
 fn partitioned_leader_steps_down_and_fails_its_waiters() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);

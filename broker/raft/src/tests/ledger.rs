@@ -144,6 +144,13 @@ impl StateMachine for Ledger {
         !self.has_no_reader
     }
 
+    /// The command `term N` requires the term N until the next command.
+    fn min_leader_term(&self) -> u64 {
+        let last = self.applied.last();
+        let term = last.and_then(|(_, command)| command.strip_prefix("term "));
+        term.map_or(0, |term| term.parse().unwrap())
+    }
+
     fn become_follower(&mut self, _term: u64, leader: PeerId) {
         self.leader_term = None;
         self.leader = leader;

@@ -1,7 +1,9 @@
 //! DescribeMirrors, AlterMirrors and MirrorAppend.
 
 use super::harness::{Broker, Client, TIMESTAMP_MS, batch, batch_with, error, text};
+use super::producers;
 use bytes::Bytes;
+use millrace_common::clock_ids::FIRST_UNIQUE_PRODUCER_ID;
 use millrace_wire::messages::alter_mirrors_request::AlterMirrorsPartition;
 use millrace_wire::messages::describe_mirrors_request::DescribeMirrorsPartition;
 use millrace_wire::messages::describe_mirrors_response::DescribeMirrorsResult;
@@ -105,4 +107,39 @@ async fn invalid_batches_append_nothing() {
         assert_eq!(append(&mut client, 0, &batches).await, expected);
     }
     assert_eq!(describe(&mut client).await.end_offset, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_that_is_ahead_of_the_mirror_waits_until_the_promotion() {
+    let (_broker, mut client) = start_mirror().await;
+    let following_epoch = client.topic_metadata("t").await.partitions[0].leader_epoch;
+    assert!(following_epoch > 1_000_000);
+
+    let appended = append(&mut client, 0, &[batch_at(0, "a")]).await;
+    assert_eq!(appended, ErrorCode::None);
+    let fetched = client.fetch("t", 0, 5).await;
+    assert_eq!(error(fetched.error_code), ErrorCode::OffsetNotAvailable);
+
+    let promoted = alter(&mut client, MirrorAction::Promote, -1).await;
+    assert_eq!(promoted, ErrorCode::None);
+    assert!(client.topic_metadata("t").await.partitions[0].leader_epoch > following_epoch);
+    let fetched = client.fetch("t", 0, 5).await;
+    assert_eq!(error(fetched.error_code), ErrorCode::OffsetOutOfRange);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn producer_ids_skip_once_when_the_cluster_gets_a_mirror() {
+    for action in [MirrorAction::Follow, MirrorAction::Reverse] {
+        let broker = Broker::start(&[]).await;
+        let mut client = broker.connect().await;
+        client.create_topic("t", 1, &[]).await;
+        assert_eq!(producers::init(&mut client, 4).await, 0);
+
+        assert_eq!(alter(&mut client, action, 0).await, ErrorCode::None);
+        let first = producers::init(&mut client, 4).await;
+        assert!(first >= FIRST_UNIQUE_PRODUCER_ID);
+
+        assert_eq!(alter(&mut client, action, 0).await, ErrorCode::None);
+        assert_eq!(producers::init(&mut client, 4).await, first + 1);
+    }
 }

@@ -10,7 +10,7 @@ use millrace_wire::messages::{
 use millrace_wire::{BatchSettings, ErrorCode};
 use std::collections::BTreeSet;
 
-async fn init(client: &mut Client, version: i16) -> i64 {
+pub async fn init(client: &mut Client, version: i16) -> i64 {
     let request = InitProducerIdRequest::default()
         .with_transactional_id(None)
         .with_producer_id(ProducerId(-1))

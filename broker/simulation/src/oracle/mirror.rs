@@ -24,7 +24,7 @@ impl GroupModel {
             EntryKind::Batches if self.is_mirror() => {
                 violation(format!("group {group}: a producer wrote to a mirror"))
             }
-            EntryKind::Mirrored(_) | EntryKind::MirrorState | EntryKind::Promote
+            EntryKind::Mirrored(_) | EntryKind::MirrorState | EntryKind::Promote { .. }
                 if !self.is_mirror() =>
             {
                 violation(format!("group {group}: {kind:?} after the promotion"))

@@ -90,7 +90,7 @@ impl GroupModel {
             EntryKind::Batches
             | EntryKind::Restore
             | EntryKind::Mirrored(_)
-            | EntryKind::Promote => unreachable!("{header:?} moves the log end"),
+            | EntryKind::Promote { .. } => unreachable!("{header:?} moves the log end"),
         }
         self.local_start = self.local_start.max(self.log_start);
         Ok(())
@@ -208,7 +208,7 @@ impl Oracle {
             EntryKind::Mirrored(progress) => {
                 model.commit_mirrored(group, entry, progress.log_start.0)
             }
-            EntryKind::Promote => model.commit_promotion(group, entry),
+            EntryKind::Promote { .. } => model.commit_promotion(group, entry),
             _ => model.move_offsets(&header, entry),
         }
     }

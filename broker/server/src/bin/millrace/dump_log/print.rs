@@ -207,7 +207,7 @@ impl<'a, W: Write> Printer<'a, W> {
                     progress.source_epoch, progress.log_start
                 ),
                 EntryKind::MirrorState => "mirrorState".to_owned(),
-                EntryKind::Promote => format!("promotedAt {}", header.base_offset),
+                EntryKind::Promote { .. } => format!("promotedAt {}", header.base_offset),
                 EntryKind::Share => match ShareCommand::decode(&entry.data) {
                     Ok(command) => describe_share_command(&command),
                     Err(error) => {
