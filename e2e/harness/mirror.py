@@ -22,7 +22,8 @@ class Copier(Server):
         source_file = write_properties(directory / "source.properties", java_properties(source))
         target_file = write_properties(directory / "target.properties", java_properties(target))
         self._source = ["--source-command-config", source_file]
-        self._common = ["--command-config", target_file, "--topics", topics]
+        self._target = ["--command-config", target_file]
+        self._common = [*self._target, "--topics", topics]
         self.command = self._command("run", *self._source, *options)
 
     def probe(self):
@@ -46,6 +47,11 @@ class Copier(Server):
     def promote(self, *options):
         run(self._command("promote", *self._source, "--yes", *options))
 
+    def move_group(self, *arguments):
+        """Returns the result of `mirror move-group`, which selects the topics by itself."""
+        command = [Millrace().program("millracectl"), "mirror", "move-group", *arguments]
+        return run([*command, *self._source, *self._target], check=False)
+
     def verify(self):
         """Fails unless the target has all records of the source. Returns the compared topics."""
         rows = json.loads(run(self._command("verify", *self._source, "-o", "json")).stdout)
@@ -55,6 +61,23 @@ class Copier(Server):
 
     def _command(self, name, *options):
         return [Millrace().program("millracectl"), "mirror", name, *self._common, *options]
+
+
+class BackCopier(Copier):
+    """A `mirror copy-back` process. The clusters are named as for the copier that it reverses."""
+
+    def __init__(self, directory, source, target, topics=".*", options=()):
+        super().__init__(directory, source, target, topics)
+        self.command = self._command("copy-back", *self._source, *options)
+
+    def catch_up(self, *options):
+        """Runs a second process with `--until-caught-up`, and returns its result."""
+        return run([*self.command, "--until-caught-up", *options], check=False)
+
+    def check(self):
+        """Returns the findings of `mirror check`."""
+        result = run(self._command("check", *self._source, "-o", "json"), check=False)
+        return json.loads(result.stdout)
 
 
 def mirror_maker_settings(source, target, topics):

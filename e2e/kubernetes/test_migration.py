@@ -39,6 +39,7 @@ MIGRATION_ACLS = [
     ("TOPIC", "*", "READ"),
     ("TOPIC", "*", "DESCRIBE_CONFIGS"),
     ("GROUP", "*", "DESCRIBE"),
+    ("GROUP", "*", "DESCRIBE_CONFIGS"),
     ("BROKER", "kafka-cluster", "DESCRIBE"),
     ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS"),
 ]

@@ -1,12 +1,15 @@
-//! AlterMirrors (a Millrace extension): makes partitions mirrors, stops them or promotes them.
+//! AlterMirrors (a Millrace extension): makes partitions mirrors, and stops, empties or promotes
+//! them.
 
 use super::api_error::ApiError;
 use super::init_producer_id::skip_to_unique_ids;
-use super::mirrors::{Submission, authorized_leader, await_end};
+use super::mirrors::{authorized_leader, await_end};
+use super::topics::LocalReplica;
 use super::{Reply, RequestContext, code, text, topics};
 use millrace_common::ids::Offset;
-use millrace_metadata::acls::ResourceType;
-use millrace_partition::mirror::{MirrorChange, MirrorCommand};
+use millrace_metadata::MetadataCommand;
+use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_partition::mirror::{MirrorChange, MirrorCommand, MirrorState};
 use millrace_process::clock;
 use millrace_security::AuditedChange;
 use millrace_wire::ErrorCode;
@@ -22,6 +25,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 const ANY_END: Offset = Offset(-1);
 
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A change that was accepted. Both variants give the end of the log.
+enum Submitted {
+    Pending(oneshot::Receiver<Result<Offset, ApiError>>),
+    Done(Offset),
+}
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -54,28 +63,37 @@ async fn submit(
     ctx: &RequestContext,
     partition: &AlterMirrorsPartition,
     deadline: Instant,
-) -> Submission {
+) -> Result<Submitted, ApiError> {
     let name: &str = &partition.topic;
-    let handle = authorized_leader(ctx, name, partition.partition)?.handle;
+    let leader = authorized_leader(ctx, name, partition.partition)?;
+    let handle = &leader.handle;
     let change = parse(partition)?;
-    if matches!(
-        change,
-        MirrorChange::Follow { .. } | MirrorChange::Reverse { .. }
-    ) {
-        skip_to_unique_ids(&ctx.broker, deadline).await?;
+    match change {
+        MirrorChange::Follow { .. } | MirrorChange::Reverse { .. } => {
+            skip_to_unique_ids(&ctx.broker, deadline).await?;
+        }
+        MirrorChange::Discard { .. } => {
+            ctx.authorize(Operation::Delete, ResourceType::Topic, name)?;
+            let topic = &leader.topic.topic;
+            topic.check_discardable(&topic.partitions[partition.partition as usize])?;
+        }
+        _ => {}
     }
-
-    let slot = ctx
-        .broker
-        .reserve_raft_command(&ctx.memory_holder, deadline)
-        .await?;
 
     // A tenant can repeat a change that has no effect, so its audit line is rate-limited.
     let now_ms = clock::now_ms();
     let current = handle.view().mirror().map(|status| status.state);
     let log_end = handle.positions().log_end;
     let description = describe(&change, partition.partition);
-    let started = match change.next_state(current.as_ref(), &handle.config(), log_end, now_ms) {
+    let next = change.next_state(current.as_ref(), &handle.config(), log_end, now_ms);
+    if let Ok(Some(next)) = &next {
+        record_promotion(ctx, name, &change, next, deadline).await?;
+    }
+    let slot = ctx
+        .broker
+        .reserve_raft_command(&ctx.memory_holder, deadline)
+        .await?;
+    let started = match next {
         Ok(Some(_)) => Some(ctx.start_change(ResourceType::Topic, name, &description)),
         Ok(None) => {
             let repeated = AuditedChange::new(ResourceType::Topic, name, description);
@@ -106,7 +124,58 @@ async fn submit(
         }
         let _ = sender.send(result);
     });
-    Ok(audited)
+
+    if partition.action == MirrorAction::Discard as i8 {
+        let end = await_end(Ok(audited), deadline).await?;
+        replace_with_empty(ctx, &leader, partition.partition, deadline).await?;
+        return Ok(Submitted::Done(end));
+    }
+    Ok(Submitted::Pending(audited))
+}
+
+/// Asks the controller to replace the replicas of a partition whose log `leader` has frozen.
+async fn replace_with_empty(
+    ctx: &RequestContext,
+    leader: &LocalReplica,
+    index: i32,
+    deadline: Instant,
+) -> Result<(), ApiError> {
+    let command = MetadataCommand::DiscardPartition {
+        id: leader.topic.topic.id,
+        partition: index.cast_unsigned(),
+        leader: leader.handle.peer(),
+        term: leader.positions.term,
+    };
+    ctx.change_metadata(command, deadline).await.map(drop)
+}
+
+/// Updates the cluster's memory of the topic's promotion. That comes before the change itself, so
+/// that a topic is never writable while a copier could mirror it again after its deletion.
+async fn record_promotion(
+    ctx: &RequestContext,
+    topic: &str,
+    change: &MirrorChange,
+    next: &MirrorState,
+    deadline: Instant,
+) -> Result<(), ApiError> {
+    // Only a copier can fill a mirror, so a tenant's own promotions cannot displace the others.
+    let is_trusted = next.source_end.is_some() || ctx.may_on_cluster(Operation::Create);
+    let source_id = match change {
+        MirrorChange::Promote { .. } if !is_trusted => return Ok(()),
+        MirrorChange::Promote { .. } => Some(next.source_id),
+        MirrorChange::Follow { .. }
+        | MirrorChange::Reverse { .. }
+        | MirrorChange::Discard { .. } => None,
+        MirrorChange::Stop { .. } | MirrorChange::Verified { .. } => return Ok(()),
+    };
+
+    let image = ctx.broker.metadata.image();
+    if image.promotions.is_changed_by(topic, source_id) {
+        let topic = topic.to_owned();
+        let command = MetadataCommand::SetPromotion { topic, source_id };
+        ctx.change_metadata(command, deadline).await?;
+    }
+    Ok(())
 }
 
 /// Returns the end of the log once the change is in effect. A new mirror and a promotion cause an
@@ -114,10 +183,13 @@ async fn submit(
 async fn await_change(
     ctx: &RequestContext,
     partition: &AlterMirrorsPartition,
-    submission: Submission,
+    submission: Result<Submitted, ApiError>,
     deadline: Instant,
 ) -> Result<Offset, ApiError> {
-    let end = await_end(submission, deadline).await?;
+    let end = match submission? {
+        Submitted::Done(end) => return Ok(end),
+        Submitted::Pending(committed) => await_end(Ok(committed), deadline).await?,
+    };
 
     let index = partition.partition;
     let hosting = ctx.broker.replicas.hosted();
@@ -143,25 +215,32 @@ async fn await_change(
 
 fn parse(partition: &AlterMirrorsPartition) -> Result<MirrorChange, ApiError> {
     let Some(action) = MirrorAction::from_code(partition.action) else {
-        let reason = format!("Action {} is unknown; expected 0 to 3.", partition.action);
+        let reason = format!("Action {} is unknown; expected 0 to 5.", partition.action);
         return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     };
 
     let source_id = partition.source_topic_id;
+    let source_start = Offset(partition.source_log_start_offset);
     let expected_end = Offset(partition.expected_end_offset);
     Ok(match action {
         MirrorAction::Follow => MirrorChange::Follow {
             source_id,
-            source_start: Offset(partition.source_log_start_offset),
+            source_start,
         },
         MirrorAction::Reverse => MirrorChange::Reverse {
             source_id,
+            source_start,
             expected_end,
         },
         MirrorAction::Stop => MirrorChange::Stop {
             source_id,
             reason: partition.stop_reason.to_string(),
         },
+        MirrorAction::Verified => MirrorChange::Verified {
+            source_id,
+            end: expected_end,
+        },
+        MirrorAction::Discard => MirrorChange::Discard { expected_end },
         MirrorAction::Promote => MirrorChange::Promote {
             expected_end: Some(expected_end).filter(|end| *end != ANY_END),
         },
@@ -173,6 +252,8 @@ fn describe(change: &MirrorChange, index: i32) -> String {
         MirrorChange::Follow { .. } => "start",
         MirrorChange::Reverse { .. } => "reverse",
         MirrorChange::Stop { .. } => "stop",
+        MirrorChange::Verified { .. } => "verify",
+        MirrorChange::Discard { .. } => "discard",
         MirrorChange::Promote { expected_end: None } => "forcibly promote",
         MirrorChange::Promote { .. } => "promote",
     };

@@ -218,6 +218,7 @@ fn mirror_code(rejection: &MirrorRejection) -> ErrorCode {
         | MirrorRejection::NotEmpty
         | MirrorRejection::Promoted(_)
         | MirrorRejection::Stopped
+        | MirrorRejection::Discarded
         | MirrorRejection::OtherSource { .. } => ErrorCode::PolicyViolation,
         MirrorRejection::UnexpectedEnd { .. } => ErrorCode::OffsetOutOfRange,
         MirrorRejection::OpenTransaction => ErrorCode::ConcurrentTransactions,
@@ -248,7 +249,8 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         metadata::MetadataRejection::HoldsReplicas { .. }
         | metadata::MetadataRejection::Fenced(_)
         | metadata::MetadataRejection::NeedsBrokerRole { .. } => ErrorCode::InvalidRequest,
-        metadata::MetadataRejection::LimitExceeded(_) => ErrorCode::PolicyViolation,
+        metadata::MetadataRejection::LimitExceeded(_)
+        | metadata::MetadataRejection::CannotDiscard(_) => ErrorCode::PolicyViolation,
         metadata::MetadataRejection::Feature(_) => ErrorCode::InvalidUpdateVersion,
         metadata::MetadataRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,
         metadata::MetadataRejection::ControllerTooOld

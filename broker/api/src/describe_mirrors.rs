@@ -1,11 +1,13 @@
 //! DescribeMirrors (a Millrace extension): returns the mirror state of partitions that this broker
-//! leads, and the copier's latest report about their sources.
+//! leads, and the copier's latest report about their sources. It also reports the earlier promotion
+//! of a topic name, which any broker knows, even if the topic no longer exists.
 
 use super::topics::{self, LocalReplica};
 use super::{Reply, RequestContext, code, text};
 use millrace_metadata::acls::Operation;
 use millrace_partition::mirror::MirrorPhase;
 use millrace_process::clock;
+use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_mirrors_response::DescribeMirrorsResult;
 use millrace_wire::messages::{DescribeMirrorsRequest, DescribeMirrorsResponse};
 use millrace_wire::mirror::MirrorMode;
@@ -15,6 +17,7 @@ pub async fn handle(
     request: DescribeMirrorsRequest,
 ) -> Reply<DescribeMirrorsResponse> {
     let hosting = ctx.broker.replicas.hosted();
+    let image = ctx.broker.metadata.image();
     let now_ms = clock::now_ms();
 
     let mut response = DescribeMirrorsResponse::default();
@@ -26,6 +29,12 @@ pub async fn handle(
             Ok(leader) => describe(&leader, now_ms),
             Err(error) => DescribeMirrorsResult::default().with_error_code(code(error)),
         };
+        if result.error_code != code(ErrorCode::TopicAuthorizationFailed)
+            && let Some(source_id) = image.promotions.source_of(&partition.topic)
+        {
+            result.was_promoted = true;
+            result.promoted_from_topic_id = source_id;
+        }
         result.topic = partition.topic;
         result.partition = partition.partition;
         response.partitions.push(result);
@@ -50,11 +59,14 @@ fn describe(leader: &LocalReplica, now_ms: i64) -> DescribeMirrorsResult {
     result.source_topic_id = status.state.source_id;
     result.source_leader_epoch = status.state.source_epoch;
     result.lost_offsets = status.state.lost_offsets;
-    if !status.state.is_promoted() {
+    if status.state.is_promoted() {
+        result.promoted_age_ms = (now_ms - status.state.caught_up_ms).max(0);
+    } else {
         result.caught_up_age_ms = (now_ms - status.caught_up_ms()).max(0);
     }
+    result.unverified_end_offset = status.state.unverified_end.map_or(-1, |end| end.0);
+    result.source_end_offset = status.source_end().map_or(-1, |end| end.0);
     if let Some(report) = status.report {
-        result.source_end_offset = report.source_end.0;
         result.source_end_age_ms = (now_ms - report.received_ms).max(0);
     }
 

@@ -84,8 +84,9 @@ async fn submit(ctx: &RequestContext, partition: &MirrorAppendPartition) -> Subm
         end: Offset(partition.source_end_offset),
     };
     let expected_end = Offset(partition.expected_end_offset);
-    let append = MirrorAppend::new(source, expected_end, batches, clock::now_ms())
+    let mut append = MirrorAppend::new(source, expected_end, batches, clock::now_ms())
         .map_err(RaftError::<PartitionRejection>::Rejected)?;
+    append.needs_verification = partition.needs_verification;
 
     let (sender, receiver) = oneshot::channel();
     let counters = leader.topic.counters.clone();

@@ -247,7 +247,8 @@ apis! {
         [request(Alter, Cluster)];
     DescribeMirrors: DescribeMirrorsRequest => describe_mirrors, [handler(Describe, Topic)];
     AlterMirrors: AlterMirrorsRequest => alter_mirrors after hosted_topics_barrier,
-        [handler(Alter, Topic), handler(Write, Topic)];
+        [handler(Alter, Topic), handler(Write, Topic), handler(Delete, Topic),
+         handler(Create, Cluster)];
     MirrorAppend: MirrorAppendRequest => mirror_append,
         [handler(Alter, Topic), handler(Write, Topic), handler(Delete, Topic),
          handler(Create, Cluster)];

@@ -33,7 +33,7 @@ pub enum EntryKind {
     MirrorState,
     /// Makes a mirror writable from the leader epoch `first_epoch` on. `data` holds an abort marker
     /// for each open transaction.
-    Promote { first_epoch: i32 },
+    Promote { first_epoch: i32, time_ms: i64 },
 }
 
 /// The part of a mirror's state that changes together with its records.
@@ -45,6 +45,10 @@ pub struct MirrorProgress {
     pub log_start: Offset,
     /// The leader's clock when the mirror last had all of the source's records.
     pub caught_up_ms: i64,
+    /// The source's high watermark when the copier fetched the batches.
+    pub source_end: Offset,
+    /// Whether the gaps in the entry may have held tombstones or markers for earlier records.
+    pub needs_verification: bool,
 }
 
 impl MirrorProgress {
@@ -54,6 +58,8 @@ impl MirrorProgress {
             source_epoch: i32::try_from(number()?).ok()?,
             log_start: Offset(number()?),
             caught_up_ms: number()?,
+            source_end: Offset(number()?),
+            needs_verification: number()? != 0,
         })
     }
 }
@@ -71,7 +77,7 @@ pub struct EntryHeader {
 }
 
 /// The maximum encoded size: one kind byte and seven varints.
-const MAX_LEN: usize = 1 + 7 * varint::MAX_LEN;
+const MAX_LEN: usize = 1 + 9 * varint::MAX_LEN;
 
 impl EntryHeader {
     pub fn without_records(kind: EntryKind, base_offset: Offset) -> EntryHeader {
@@ -144,9 +150,16 @@ impl EntryHeader {
             varint::put(&mut out, varint::zigzag(progress.source_epoch.into()));
             varint::put(&mut out, varint::zigzag(progress.log_start.0));
             varint::put(&mut out, varint::zigzag(progress.caught_up_ms));
+            varint::put(&mut out, varint::zigzag(progress.source_end.0));
+            varint::put(&mut out, varint::zigzag(progress.needs_verification.into()));
         }
-        if let EntryKind::Promote { first_epoch } = self.kind {
+        if let EntryKind::Promote {
+            first_epoch,
+            time_ms,
+        } = self.kind
+        {
             out.put_i32(first_epoch);
+            out.put_i64(time_ms);
         }
 
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
@@ -179,6 +192,7 @@ impl EntryHeader {
             8 => EntryKind::MirrorState,
             9 => EntryKind::Promote {
                 first_epoch: rest.try_get_i32().map_err(|_| malformed)?,
+                time_ms: rest.try_get_i64().map_err(|_| malformed)?,
             },
             10 => EntryKind::DeleteRecords,
             kind => return Err(HeaderError::Kind(*kind)),
@@ -283,8 +297,8 @@ mod tests {
     proptest! {
         #[test]
         fn header_round_trips(base: i64, offsets in 0..=i64::MAX, max_timestamp_ms: i64, append_time_ms: Option<i64>, source_epoch: i32, kind in 0..5usize) {
-            let progress = MirrorProgress { source_epoch, log_start: Offset(!base), caught_up_ms: !max_timestamp_ms };
-            let kind = [EntryKind::Batches, EntryKind::LogStart, EntryKind::Mirrored(progress), EntryKind::MirrorState, EntryKind::Promote { first_epoch: source_epoch }][kind];
+            let progress = MirrorProgress { source_epoch, log_start: Offset(!base), caught_up_ms: !max_timestamp_ms, source_end: Offset(!offsets), needs_verification: base > 0 };
+            let kind = [EntryKind::Batches, EntryKind::LogStart, EntryKind::Mirrored(progress), EntryKind::MirrorState, EntryKind::Promote { first_epoch: source_epoch, time_ms: base }][kind];
             let header = EntryHeader { kind, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms };
             prop_assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
         }

@@ -9,7 +9,7 @@ use super::quotas::{EntityQuotas, QuotasChanged};
 use super::remote::{self, RemoteChanged, RemoteStorageState, RemoteTopic};
 use super::scram::ScramChanged;
 use super::tokens::{DelegationToken, TokensChanged};
-use super::{BrokerId, Requester, Rewind, UncleanElection};
+use super::{BrokerId, PromotionRecord, Requester, Rewind, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
     )]
     pub kind: Option<ChangeKind>,
     #[prost(message, optional, tag = "100")]
@@ -74,6 +74,8 @@ pub enum ChangeKind {
     RemoteChanged(RemoteChanged),
     #[prost(message, tag = "29")]
     TokensChanged(TokensChanged),
+    #[prost(message, tag = "30")]
+    PromotionChanged(PromotionRecord),
 }
 
 impl ChangeKind {
@@ -123,6 +125,7 @@ impl ChangeKind {
             | ChangeKind::TokensChanged(_)
             | ChangeKind::BrokerStatesChanged(_)
             | ChangeKind::TopicPinChanged(_)
+            | ChangeKind::PromotionChanged(_)
             | ChangeKind::RemoteChanged(_) => MillraceVersion::Base.level(),
         }
     }
@@ -395,6 +398,8 @@ pub struct MetadataSnapshot {
     pub owners: BTreeMap<String, OwnerRecord>,
     #[prost(message, repeated, tag = "26")]
     pub tokens: Vec<DelegationToken>,
+    #[prost(message, repeated, tag = "27")]
+    pub promotions: Vec<PromotionRecord>,
     /// Metadata replicas that a cluster recovery declared permanently lost. They may never rejoin.
     #[prost(uint64, repeated, tag = "40")]
     pub fenced_replicas: Vec<u64>,

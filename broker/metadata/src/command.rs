@@ -91,6 +91,12 @@ pub enum MetadataCommand {
         id: Uuid,
         is_pinned: bool,
     },
+    /// Records that a topic was promoted from the source's topic with this ID. `None` forgets the
+    /// promotion, because the topic follows a source again.
+    SetPromotion {
+        topic: String,
+        source_id: Option<Uuid>,
+    },
     /// Completes a reassignment once the partition's raft group consists of the target `peers`.
     EndReassignment {
         id: Uuid,
@@ -107,6 +113,14 @@ pub enum MetadataCommand {
         partition: u32,
         surveyed: Box<Partition>,
         survivor: BrokerId,
+        term: u64,
+    },
+    /// Replaces all replicas of a mirror's partition with empty ones, whose terms exceed `term`.
+    /// Rejected unless `leader`, the peer that has frozen the log, is still one of them.
+    DiscardPartition {
+        id: Uuid,
+        partition: u32,
+        leader: PeerId,
         term: u64,
     },
     /// Makes a stray replica the only voter of its partition, and replaces all other replicas.
@@ -212,6 +226,8 @@ pub enum MetadataRejection {
     NoReassignment,
     #[error("the partition's replicas changed during the election: try again")]
     PartitionChanged,
+    #[error("the partition cannot be copied again, because {0}")]
+    CannotDiscard(String),
     /// Replicas created after a reassignment wait to be filled by the existing ones, so a majority
     /// must exist first.
     #[error("the partition has not been created on a majority of its brokers yet: {0:?}")]

@@ -4,17 +4,24 @@
 //! The election gives *every* replica a new raft peer ID, including the survivor. The old and the
 //! new raft group therefore have no member in common, and neither accepts the other's messages. See
 //! `docs/design/unclean-election.md`.
+//!
+//! A mirror's partition is emptied, so that it can be copied again, by an election that no replica
+//! wins.
 
-use super::image::Partition;
+use super::image::{Partition, Topic};
 use super::{BrokerId, MetadataRejection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
+
+/// How far an emptied partition's term skips, past any election since its log was frozen. A mirror's
+/// terms count seconds, so a larger skip would keep it ahead of the other cluster's for longer.
+const SKIPPED_TERMS: u64 = 1_000;
 
 /// A partition's latest unclean election.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
 pub struct UncleanElection {
     /// The survivor's new peer ID. All replicas from before the election have lower IDs, and all
-    /// later ones have higher IDs.
+    /// later ones have higher IDs. No replica has this ID if the partition was emptied.
     #[prost(uint64, tag = "1")]
     pub peer: PeerId,
     /// A term above all terms of the old group, and below those of the new group's leaders.
@@ -31,6 +38,45 @@ impl Partition {
     pub fn election_won_by(&self, peer: PeerId) -> Option<UncleanElection> {
         self.unclean_election
             .filter(|election| election.peer == peer)
+    }
+
+    /// Returns the term in which the initial replicas start. It is 0 unless the partition was
+    /// emptied, because any other election leaves no initial replica.
+    pub fn first_term(&self) -> u64 {
+        let election = self.unclean_election.filter(|_| self.is_original);
+        election.map_or(0, |election| election.term)
+    }
+}
+
+impl Topic {
+    /// Checks that `partition` can be replaced with an empty one.
+    pub fn check_discardable(&self, partition: &Partition) -> Result<(), MetadataRejection> {
+        let obstacle = if self.remote.is_some() {
+            "its topic uses tiered storage; delete the topic instead"
+        } else if partition.is_reassigning() || partition.created.len() < partition.replicas.len() {
+            "one of its replicas is being moved or replaced; try again afterward"
+        } else {
+            return Ok(());
+        };
+        Err(MetadataRejection::CannotDiscard(obstacle.to_owned()))
+    }
+}
+
+/// Returns the partition as a new raft group on the same brokers, after one that reached `term`.
+pub(super) fn without_survivor(current: &Partition, term: u64) -> Partition {
+    let election = UncleanElection {
+        peer: current.last_peer + 1,
+        term: term + SKIPPED_TERMS,
+        previous_peer: 0,
+    };
+    let last_peer = election.peer + current.replicas.len() as PeerId;
+    Partition {
+        peers: (election.peer + 1..=last_peer).collect(),
+        last_peer,
+        is_original: true,
+        created: Vec::new(),
+        unclean_election: Some(election),
+        ..current.clone()
     }
 }
 

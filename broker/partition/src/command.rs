@@ -47,6 +47,8 @@ impl Command {
                 MirrorChange::Follow { .. }
                 | MirrorChange::Reverse { .. }
                 | MirrorChange::Stop { .. }
+                | MirrorChange::Verified { .. }
+                | MirrorChange::Discard { .. }
                 | MirrorChange::Promote { .. } => MillraceVersion::Base.level(),
             },
             Command::SetLogStart(_)

@@ -63,8 +63,12 @@ impl Engine {
         }
         let host = self.dormant.read().get(&group).cloned();
         let start = host.and_then(|host| host.log_dir.groups.start_state(group).ok());
-        // A replica in term 0 has never heard from either group.
-        start.is_some_and(|start| (1..election.term).contains(&start.log.hard_state().term))
+        start.is_some_and(|start| {
+            // The replicas of an emptied partition are created in term 1, with the new voters.
+            let is_new = all_members(&start.log.conf_state()).any(|peer| peer > election.peer);
+            // A replica in term 0 has never heard from either group.
+            !is_new && (1..election.term).contains(&start.log.hard_state().term)
+        })
     }
 
     /// Restarts a running replica under the peer ID that an unclean election gave it. Fails while

@@ -91,6 +91,8 @@ impl ChangeList<'_> {
                 },
             ),
             SetTopicPin { id, is_pinned } => self.topic(id, format!("set pinned={is_pinned}")),
+            // The change of each partition's mirror has its own line.
+            SetPromotion { .. } | DiscardPartition { .. } => {}
             ChangeConfigs { resource, changes } => self.configs(resource, requested(changes)),
             ChangeQuotas(alterations) => {
                 for alteration in alterations {
@@ -149,6 +151,7 @@ impl ChangeList<'_> {
             TopicPinChanged(pin) => {
                 self.topic(&uuid(&pin.id), format!("set pinned={}", pin.is_pinned))
             }
+            PromotionChanged(_) => {}
             ConfigsChanged(configs) => {
                 if let Ok(resource) = ConfigResource::from_record(configs.resource.as_ref()) {
                     self.configs(&resource, recorded(&configs.set, &configs.removed));

@@ -117,6 +117,7 @@ impl World {
             let change = if self.plan.has_bug(InjectedBug::UndonePromotion) {
                 MirrorChange::Reverse {
                     source_id: SOURCE_ID,
+                    source_start: source.log.start,
                     expected_end: positions.log_end,
                 }
             } else {

@@ -123,7 +123,10 @@ fn run() -> anyhow::Result<()> {
     let Cli { command, session } =
         Cli::try_parse().unwrap_or_else(|error| spellings::exit_with_tip(&error));
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if matches!(command, Command::Mirror(mirror::Command::Run(_))) {
+    if matches!(
+        command,
+        Command::Mirror(mirror::Command::Run(_) | mirror::Command::CopyBack(_))
+    ) {
         // The copier is a service. It must not seem alive after one of its tasks has panicked.
         Logging::new("info").install()?;
         PanicPolicy::Abort.install();

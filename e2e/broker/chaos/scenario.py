@@ -11,7 +11,7 @@ from harness import logs, wait_until
 from harness.client_pool import STOP_TIMEOUT_S, ClientPool
 from harness.clients import create_topic
 from harness.faults import BUCKET_UNAVAILABLE
-from harness.installed import java_classes
+from harness.installed import ensure_installed, java_classes
 from harness.metrics import metric
 from harness.network import CLIENTS, Namespaces
 from harness.s3 import S3Server, install_seaweedfs
@@ -91,6 +91,7 @@ class Scenario:
         print(self)
         # Nothing can be downloaded inside the namespace.
         java_command = partial(java, classes=java_classes(JAVA_SOURCES.glob("*.java")))
+        ensure_installed("mkfs")
         settings = (INDEXED_SETTINGS if self.is_indexed else {}) | self.settings
         options = {"nodes": self.nodes, "settings": settings, **cluster_options}
         if self.is_tiered:

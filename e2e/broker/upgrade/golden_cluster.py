@@ -61,7 +61,7 @@ SETTINGS = NO_EXPIRY | {
 # These fields describe the process, the time or the release, and not the stored state.
 UNSTORED_FIELDS = {
     *("Brokers", "CorrelationId", "ErrorMessage", "LeaderEpoch", "Nodes", "ThrottleTimeMs"),
-    *("CaughtUpAgeMs", "SourceEndAgeMs", "SourceEndOffset"),
+    *("CaughtUpAgeMs", "PromotedAgeMs", "SourceEndAgeMs", "SourceEndOffset"),
     *("ApiKeys", "SupportedFeatures", "FinalizedFeaturesEpoch"),
 }
 

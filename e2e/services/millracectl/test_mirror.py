@@ -5,7 +5,7 @@ import urllib.request
 from contextlib import contextmanager
 
 import pytest
-from confluent_kafka.admin import AdminClient, ConfigResource
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 from harness import wait_until
 from harness.clients import TIMEOUT_S, consume, continuous_writes, create_topic
 from harness.topic_data import commit, committed, messages, open_consumer, write
@@ -89,14 +89,14 @@ def test_only_a_forced_promotion_accepts_lag(ctl, cluster, topic, both, target_o
         pass
     write(cluster, topic, [b"late"])
 
-    assert "lags behind" in ctl.error_of(f"mirror promote {both} --wait 200ms --yes")
+    assert f"lag:{topic}" in ctl.error_of(f"mirror promote {both} --wait 200ms --yes")
     row(ctl.confirm(f"mirror promote {target_only} --force"), promoted_at=3)
     row(ctl.json(f"mirror verify {both}", code=1), records=3, not_copied=1)
 
 
 def test_running_producer_prevents_the_promotion(ctl, cluster, topic, both, target_only):
     with copier(ctl, both, target_only), continuous_writes(cluster, topic, 1):
-        assert "lags behind" in ctl.error_of(f"mirror promote {both} --wait 3s --yes")
+        assert f"lag:{topic}" in ctl.error_of(f"mirror promote {both} --wait 3s --yes")
     row(ctl.json(f"mirror status {target_only}"), state="Mirroring")
 
 
@@ -107,9 +107,65 @@ def test_promotion_waits_for_a_consumers_commit(ctl, cluster, target, topic, bot
         consume(member, 3)
         assert "still has members" in ctl.error_of(f"mirror promote {both} --wait 1s --yes")
 
+        # A group that has caught up would still wait there for records that never come.
         member.commit(asynchronous=False)
-        ctl.confirm(f"mirror promote {both}")
+        assert f"group-active:{topic}" in ctl.error_of(f"mirror promote {both} --wait 1s --yes")
+        ctl.confirm(f"mirror promote {both} --accept group-active:{topic}")
+        row(ctl.json(f"mirror verify --quick {both}", code=1), name=f"group-active:{topic}")
     assert committed(target, topic, topic) == 3
+
+
+def test_group_that_reads_another_topic_moves_first(ctl, cluster, target, topic):
+    other = f"{topic}-other"
+    create_topic(cluster, other)
+    write(cluster, other, [b"value"])
+    for name in (topic, other):
+        commit(cluster, topic, name, 1)
+
+    clusters = f"--source-context admin -b {target.bootstrap}"
+    promote = f"mirror promote {clusters} --topics {topic} --wait 1s --yes"
+    with copier(ctl, f"{clusters} --topics {topic}.*", f"-b {target.bootstrap} --topics {other}"):
+        assert f"group-split:{topic}" in ctl.error_of(promote)
+        row(ctl.json(f"mirror move-group {topic} {clusters}"), group=topic, runs_on="target")
+        ctl.run(promote)
+    assert committed(target, topic, other) == 1
+
+
+def test_forced_promotion_reports_the_known_lag(ctl, cluster, target, topic, both, target_only):
+    with copier(ctl, both, target_only):
+        pass
+    for _ in range(5):
+        write(cluster, topic, [bytes(900_000)])
+
+    def known_lag():
+        return row(ctl.json(f"mirror status {target_only} --partitions"))["lag"]
+
+    with subprocess.Popen(ctl.command(f"mirror run {both} --max-bytes-per-second 1000")) as slow:
+        try:
+            wait_until("the target knows the lag", known_lag)
+        finally:
+            slow.kill()
+    target.nodes[1].kill()
+    target.nodes[1].start()
+
+    promoted = row(ctl.confirm(f"mirror promote {target_only} --force"))
+    assert promoted["lag"] == promoted["lost_offsets"] == 8 - promoted["promoted_at"] > 0
+
+
+def test_mirror_gets_the_replicas_of_its_source(ctl, start_cluster, name):
+    source = start_cluster(nodes=3)
+    large = start_cluster(nodes=3, settings={"default.replication.factor": 1})
+    small = start_cluster()
+    admin = AdminClient(source.client_config())
+    admin.create_topics([NewTopic(name, 1, 3)])[name].result(TIMEOUT_S)
+
+    for target in (large, small):
+        target_only = f"-b {target.bootstrap} --topics {name}"
+        both = f"--source-bootstrap-server {source.bootstrap} {target_only}"
+        with copier(ctl, both, target_only):
+            result = ctl.attempt(f"mirror promote {both} --yes")
+        assert (f"replication-factor:{name}" in result.stderr) == (target is small), result.stderr
+        assert (result.returncode == 0) == (target is large)
 
 
 def test_adopted_topic_gets_the_given_settings(ctl, target, topic, both, target_only):
@@ -169,3 +225,28 @@ def test_source_and_topics_must_be_named(ctl):
     assert "same cluster" in ctl.error_of("mirror verify --source-context admin")
     # The registry's suite tests the import itself.
     assert "--source-schema-registry-url" in ctl.run("mirror schemas", code=2).stderr
+
+
+def test_new_records_are_copied_back(ctl, cluster, target, topic, both, target_only):
+    with copier(ctl, both, target_only):
+        ctl.confirm(f"mirror promote {both}")
+    write(target, topic, [b"new"])
+
+    ctl.run(f"mirror copy-back {both} --until-caught-up")
+    last = messages(cluster, topic)[-1]
+    assert (last.offset(), last.value()) == (3, b"new")
+
+
+@pytest.mark.expect_warnings("deleted the data of a replica that was replaced")
+def test_diverged_partition_is_listed_and_then_emptied(ctl, cluster, topic, both, target_only):
+    with copier(ctl, both, target_only):
+        pass
+    write(cluster, topic, [b"late"])
+    ctl.confirm(f"mirror promote {target_only} --force")
+
+    backward = f"{target_only.replace('-b ', '--source-bootstrap-server ')} --context admin"
+    row(ctl.json(f"mirror recopy {backward} --dry-run"), discard_from=0, discard_until=4)
+    assert len(messages(cluster, topic)) == 4
+
+    ctl.confirm(f"mirror recopy {backward}")
+    row(ctl.json(f"mirror status --context admin --topics {topic} --partitions"), end_offset=0)

@@ -12,6 +12,7 @@ from harness.systems import Millrace
 
 MIRRORING = REPOSITORY / "docs" / "guides" / "mirroring.md"
 MIGRATION = REPOSITORY / "docs" / "guides" / "migrate-from-kafka.md"
+BACK_TO_KAFKA = REPOSITORY / "docs" / "guides" / "back-to-kafka.md"
 TWO_REGIONS = REPOSITORY / "docs" / "guides" / "two-regions.md"
 
 

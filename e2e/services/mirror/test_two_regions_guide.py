@@ -43,7 +43,7 @@ class Shop:
         self.consumed += 90
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.expect_warnings(*BROKER_DOWN, "deleted the data of a replica that was replaced")
 def test_guide_switches_fails_over_and_fails_back(start_cluster, administrator):
     east = start_cluster(Region, nodes=3)
     west = start_cluster(nodes=3)

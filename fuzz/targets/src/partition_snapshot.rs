@@ -53,6 +53,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         first_offset: Offset(0),
         lost_offsets: 0,
         caught_up_ms: 0,
+        source_end: Some(Offset(9)),
+        unverified_end: None,
     };
 
     vec![

@@ -1,11 +1,13 @@
 //! Fetching record batches as they are stored, without decoding them.
 //!
-//! The fetch is `read_uncommitted`, so it includes aborted records and transaction markers. It
-//! names the cached leader epoch, so that a former leader rejects it.
+//! The batches include aborted records and transaction markers. A fetch names the cached leader
+//! epoch, so that a former leader rejects it. [`Client::fetch_committed`] decodes them as well.
 
 use crate::admin::millis;
 use crate::client::{TopicSelection, request_metadata, topic_name};
 use crate::connection::Connection;
+use crate::consumer::records::decode_partition;
+use crate::consumer::{ConsumerConfig, ConsumerRecord, Isolation};
 use crate::wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use crate::wire::messages::fetch_response::PartitionData;
 use crate::wire::messages::{FetchRequest, Uuid};
@@ -48,6 +50,16 @@ pub struct FetchedBatches {
     pub diverges_at: Option<i64>,
 }
 
+/// One partition's committed records, with the batches that they were decoded from.
+#[derive(Clone, Debug)]
+pub struct CommittedRecords {
+    pub batches: FetchedBatches,
+    pub records: Vec<ConsumerRecord>,
+    /// Below this offset, `records` has every committed record from the requested offset on.
+    pub next_offset: i64,
+    pub last_stable_offset: i64,
+}
+
 impl Client {
     /// Sends one Fetch request to `leader`, and returns a result for each position. The partitions
     /// must be in the cached metadata. The broker fills the response in the order of `positions`.
@@ -57,6 +69,74 @@ impl Client {
         positions: &[FetchPosition],
         limits: FetchLimits,
     ) -> Result<BTreeMap<TopicPartition, Result<FetchedBatches, Error>>, Error> {
+        let results = self
+            .fetch_partitions(leader, positions, limits, Isolation::ReadUncommitted)
+            .await?;
+        let batches = results.into_iter().map(|(tp, result)| {
+            let fetched = result.map(|(topic_id, data)| fetched_batches(topic_id, &data));
+            (tp, fetched)
+        });
+        Ok(batches.collect())
+    }
+
+    /// Like [`Client::fetch_batches`], but with `read_committed`. Decodes the partitions in the
+    /// order of `positions`, until their records take about `max_decoded_bytes`.
+    pub async fn fetch_committed(
+        &self,
+        leader: i32,
+        positions: &[FetchPosition],
+        limits: FetchLimits,
+        max_decoded_bytes: usize,
+    ) -> Result<BTreeMap<TopicPartition, Result<CommittedRecords, Error>>, Error> {
+        let config = ConsumerConfig {
+            isolation: Isolation::ReadCommitted,
+            max_decoded_bytes,
+            ..ConsumerConfig::default()
+        };
+        let mut fetched = self
+            .fetch_partitions(leader, positions, limits, config.isolation)
+            .await?;
+
+        let mut decoded_bytes = 0;
+        let mut results = BTreeMap::new();
+        for position in positions {
+            let Some((tp, result)) = fetched.remove_entry(&position.partition) else {
+                continue;
+            };
+            let result = result.and_then(|(topic_id, data)| {
+                let batches = fetched_batches(topic_id, &data);
+                let last_stable_offset = data.last_stable_offset;
+                let decoded =
+                    decode_partition(&tp, position.offset, data, &config, &mut decoded_bytes);
+
+                // An error after some batches recurs at the start of the next fetch.
+                match decoded.error {
+                    Some(error) if decoded.next_offset == position.offset => Err(error),
+                    _ => {
+                        let mut records = decoded.records;
+                        records.retain(|record| record.offset < decoded.next_offset);
+                        Ok(CommittedRecords {
+                            batches,
+                            records,
+                            next_offset: decoded.next_offset,
+                            last_stable_offset,
+                        })
+                    }
+                }
+            });
+            results.insert(tp, result);
+        }
+        Ok(results)
+    }
+
+    /// Returns each partition's response, with the ID of the topic that was read.
+    async fn fetch_partitions(
+        &self,
+        leader: i32,
+        positions: &[FetchPosition],
+        limits: FetchLimits,
+        isolation: Isolation,
+    ) -> Result<BTreeMap<TopicPartition, Result<(Uuid, PartitionData), Error>>, Error> {
         let metadata = self.metadata();
         let partitions = Vec::from_iter(positions.iter().map(|position| &position.partition));
         let names = BTreeSet::from_iter(partitions.iter().map(|tp| &*tp.topic));
@@ -69,7 +149,8 @@ impl Client {
 
         let connection = self.leader(leader, &partitions).await?;
         let version = connection.negotiated_version::<FetchRequest>(max_version)?;
-        let request = fetch_request(&metadata, leader, positions, limits, version);
+        let mut request = fetch_request(&metadata, leader, positions, limits, version);
+        request.isolation_level = isolation.code();
         let response = connection
             .send_version(version, &request)
             .await
@@ -95,7 +176,8 @@ impl Client {
             };
             for data in fetched.partitions {
                 let tp = TopicPartition::new(topic.name.as_str(), data.partition_index);
-                results.insert(tp, fetched_batches(topic, data));
+                let checked = Error::check(data.error_code, None).and(topic.check());
+                results.insert(tp, checked.map(|()| (topic.id, data)));
             }
         }
 
@@ -162,14 +244,12 @@ fn fetch_request(
     request
 }
 
-fn fetched_batches(topic: &Topic, data: PartitionData) -> Result<FetchedBatches, Error> {
-    Error::check(data.error_code, None)?;
-    topic.check()?;
-    Ok(FetchedBatches {
-        bytes: data.records.unwrap_or_default(),
-        topic_id: topic.id,
+fn fetched_batches(topic_id: Uuid, data: &PartitionData) -> FetchedBatches {
+    FetchedBatches {
+        bytes: data.records.clone().unwrap_or_default(),
+        topic_id,
         log_start_offset: data.log_start_offset,
         high_watermark: data.high_watermark,
         diverges_at: Some(data.diverging_epoch.end_offset).filter(|&offset| offset >= 0),
-    })
+    }
 }

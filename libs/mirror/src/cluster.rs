@@ -4,7 +4,7 @@
 
 use crate::Error;
 use futures_util::FutureExt as _;
-use millrace_client::admin::{DescribedMirror, OffsetSpec};
+use millrace_client::admin::{DescribedMirror, MirrorChange, OffsetSpec};
 use millrace_client::consumer::Isolation;
 use millrace_client::{
     Client, Error as ClientError, Metadata, Topic, TopicPartition, TopicSelection,
@@ -53,6 +53,27 @@ pub(crate) async fn describe(client: &Client, topics: &[&Topic]) -> BTreeMap<Str
     described
 }
 
+pub(crate) async fn alter_one(
+    target: &Client,
+    partition: &TopicPartition,
+    change: MirrorChange,
+) -> Result<(), Error> {
+    let changes = [(partition.clone(), change)];
+    let results = target.alter_mirrors(&changes).boxed().await;
+    let outcome: Result<(), ClientError> =
+        results.and_then(|results| results.into_values().collect());
+    outcome.map_err(Error::Target)
+}
+
+/// Returns the fewest replicas of any partition, because one that is being moved has more.
+pub(crate) fn replication_factor(topic: &Topic) -> usize {
+    let factors = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len());
+    factors.min().unwrap_or(0)
+}
+
 /// Looks up the same kind of offset in each of the source's partitions, on their cached leaders.
 pub(crate) async fn source_offsets(
     source: &Client,
@@ -70,4 +91,19 @@ pub(crate) async fn source_offsets(
         .into_iter()
         .map(|(tp, result)| (tp, result.map(|found| found.offset).map_err(Error::Source)));
     Ok(offsets.collect())
+}
+
+/// Looks up offsets with retries, and fails unless every partition responds.
+pub(crate) async fn list_offsets(
+    client: &Client,
+    queries: Vec<(TopicPartition, OffsetSpec)>,
+    isolation: Isolation,
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    let mut offsets = BTreeMap::new();
+    if !queries.is_empty() {
+        for (tp, result) in client.list_offsets(&queries, isolation).boxed().await? {
+            offsets.insert(tp, result?.offset);
+        }
+    }
+    Ok(offsets)
 }

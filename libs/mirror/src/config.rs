@@ -3,7 +3,7 @@
 use crate::Error;
 use millrace_client::Topic;
 use regex::Regex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::str::FromStr;
 use std::time::Duration;
@@ -17,7 +17,8 @@ pub struct CopierConfig {
     pub acl_principals: Option<Selection>,
     pub max_bytes_per_second: Option<NonZeroU64>,
     pub shard: Shard,
-    /// The replication factor of new topics. `None` selects the target's default.
+    /// The replication factor of new topics. `None` selects the source's, or the target's default
+    /// if that is higher, as far as the target has brokers.
     pub replication_factor: Option<i16>,
     /// Further settings of new mirrors. Settings with these names are not copied from the source.
     pub topic_settings: BTreeMap<String, String>,
@@ -40,17 +41,33 @@ impl CopierConfig {
     }
 }
 
-/// A regular expression that must match a whole name.
+/// A regular expression that must match a whole name, or a list of names.
 #[derive(Clone, Debug)]
-pub struct Pattern(Option<Regex>);
+pub struct Pattern(Matcher);
+
+#[derive(Clone, Debug)]
+enum Matcher {
+    Any,
+    Regex(Regex),
+    Names(BTreeSet<String>),
+}
 
 impl Pattern {
     pub fn any() -> Pattern {
-        Pattern(None)
+        Pattern(Matcher::Any)
+    }
+
+    /// Returns a pattern that matches exactly these names.
+    pub fn of_names(names: &[String]) -> Pattern {
+        Pattern(Matcher::Names(names.iter().cloned().collect()))
     }
 
     pub fn matches(&self, name: &str) -> bool {
-        self.0.as_ref().is_none_or(|regex| regex.is_match(name))
+        match &self.0 {
+            Matcher::Any => true,
+            Matcher::Regex(regex) => regex.is_match(name),
+            Matcher::Names(names) => names.contains(name),
+        }
     }
 }
 
@@ -60,7 +77,9 @@ impl FromStr for Pattern {
     fn from_str(text: &str) -> Result<Pattern, regex::Error> {
         // The text is checked alone, because `a)|(b` would escape from the anchors.
         Regex::new(text)?;
-        Ok(Pattern(Some(Regex::new(&format!("^(?:{text})$"))?)))
+        Ok(Pattern(Matcher::Regex(Regex::new(&format!(
+            "^(?:{text})$"
+        ))?)))
     }
 }
 

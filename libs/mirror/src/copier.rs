@@ -1,11 +1,11 @@
-//! The copier, which runs three loops: for topics, for records, and for groups and ACLs.
+//! The copier, which runs four loops: for topics, for records, for groups and ACLs, and for audits.
 //!
-//! The topic loop publishes a [`Plan`], which the other two follow. Each loop has its own
+//! The topic loop publishes a [`Plan`], which the other ones follow. Each loop has its own
 //! connections, because a broker answers the requests of a connection in order, and a fetch waits.
 
-use crate::groups::{CopiedOffsets, GroupCopier};
+use crate::groups::{CopiedOffsets, GroupCopier, Pass};
 use crate::topics::{Plan, TopicCopier};
-use crate::{CopierConfig, Error, Monitor, acls, cluster, records};
+use crate::{CopierConfig, Error, Monitor, acls, audit, cluster, records};
 use millrace_client::{Client, ClientConfig};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -59,6 +59,12 @@ impl Copier {
         let (publisher, plan) = watch::channel(Arc::new(Plan::new()));
         let topics = Box::pin(self.copy_topics(&publisher));
         let groups = Box::pin(self.copy_groups_and_acls(plan.clone()));
+        let audits = Box::pin(audit::run(
+            Client::new(self.source.clone()),
+            Client::new(self.target.clone()),
+            &self.monitor,
+            plan.clone(),
+        ));
         let records = Box::pin(records::copy(
             &self.source,
             &self.target,
@@ -69,6 +75,7 @@ impl Copier {
         tokio::select! {
             never = topics => match never {},
             never = groups => match never {},
+            never = audits => match never {},
             never = records => match never {},
         }
     }
@@ -133,15 +140,13 @@ impl Copier {
                 topics: &topics,
                 groups: &self.config.groups,
                 shard: self.config.shard,
-                final_ends: None,
+                pass: Pass::Periodic,
+                copied_back: &BTreeSet::new(),
             };
             match copier.copy(&mut copied).await {
                 Ok(failures) => {
                     for (group, error) in failures {
-                        // A group that has moved to the target may be behind for a while.
-                        if !matches!(error, Error::Lag(_)) {
-                            self.monitor.report(format!("group {group}"), &error);
-                        }
+                        self.monitor.report(format!("group {group}"), &error);
                     }
                 }
                 Err(error) => self.monitor.report("groups", &error),

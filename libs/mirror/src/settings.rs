@@ -6,7 +6,7 @@
 use futures_util::FutureExt as _;
 use millrace_client::admin::{AlterConfig, ConfigEntry, ConfigResource, ResourceType};
 use millrace_client::{Client, Error};
-use millrace_wire::mirror::{MIRROR_SETTING, MOVED_SETTING};
+use millrace_wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING, MOVED_SETTING};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ pub const COPIED_SETTINGS: &[&str] = &[
     "cleanup.policy",
     "compression.type",
     "delete.retention.ms",
+    "errors.deadletterqueue.group.enable",
     "max.compaction.lag.ms",
     "max.message.bytes",
     TIMESTAMP_AFTER,
@@ -36,13 +37,13 @@ const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 /// The values of one topic's settings, by name.
 pub(crate) type Settings = BTreeMap<String, String>;
 
-/// Returns the [`COPIED_SETTINGS`] and the [`MIRROR_SETTING`] of each topic.
+/// Returns the [`COPIED_SETTINGS`] of each topic, and those that make it a mirror.
 pub(crate) async fn read(
     client: &Client,
     topics: Vec<String>,
 ) -> Result<BTreeMap<String, Result<Settings, Error>>, Error> {
     let mut names = COPIED_SETTINGS.to_vec();
-    names.extend([TIMESTAMP_DIFFERENCE, MIRROR_SETTING]);
+    names.extend([TIMESTAMP_DIFFERENCE, MIRROR_SETTING, LOCAL_SETTINGS]);
     let described = client
         .describe_settings(ResourceType::Topic, &topics, &names)
         .boxed()
@@ -58,18 +59,28 @@ pub(crate) async fn moved_groups(
     client: &Client,
     groups: Vec<String>,
 ) -> Result<BTreeSet<String>, Error> {
-    let described = client
-        .describe_settings(ResourceType::Group, &groups, &[MOVED_SETTING])
-        .boxed()
-        .await?;
-
     let mut moved = BTreeSet::new();
-    for (group, entries) in groups.into_iter().zip(described) {
-        if is_true(&values(entries?), MOVED_SETTING) {
+    for (group, is_moved) in read_moved(client, groups).await? {
+        if is_moved? {
             moved.insert(group);
         }
     }
     Ok(moved)
+}
+
+/// Like [`moved_groups`], but with a result for each group.
+pub(crate) async fn read_moved(
+    client: &Client,
+    groups: Vec<String>,
+) -> Result<BTreeMap<String, Result<bool, Error>>, Error> {
+    let described = client
+        .describe_settings(ResourceType::Group, &groups, &[MOVED_SETTING])
+        .boxed()
+        .await?;
+    let flags = described
+        .into_iter()
+        .map(|result| result.map(|entries| is_true(&values(entries), MOVED_SETTING)));
+    Ok(groups.into_iter().zip(flags).collect())
 }
 
 pub(crate) fn values(entries: Vec<ConfigEntry>) -> Settings {
@@ -79,7 +90,7 @@ pub(crate) fn values(entries: Vec<ConfigEntry>) -> Settings {
         .collect()
 }
 
-pub(crate) fn is_true(settings: &Settings, name: &str) -> bool {
+fn is_true(settings: &Settings, name: &str) -> bool {
     settings.get(name).is_some_and(|value| value == "true")
 }
 
@@ -90,16 +101,152 @@ pub(crate) fn is_mirror(settings: &Settings) -> bool {
 
 /// Sets or deletes the [`MIRROR_SETTING`] of a topic.
 pub(crate) async fn set_mirror(client: &Client, topic: &str, is_mirror: bool) -> Result<(), Error> {
-    let name = MIRROR_SETTING.to_owned();
-    let change = if is_mirror {
-        AlterConfig::Set(name, "true".to_owned())
+    set_flag(
+        client,
+        ConfigResource::topic(topic),
+        MIRROR_SETTING,
+        is_mirror,
+    )
+    .await
+}
+
+/// Sets or deletes the [`MOVED_SETTING`] of a group.
+pub(crate) async fn set_moved(client: &Client, group: &str, is_moved: bool) -> Result<(), Error> {
+    set_flag(
+        client,
+        ConfigResource::group(group),
+        MOVED_SETTING,
+        is_moved,
+    )
+    .await
+}
+
+async fn set_flag(
+    client: &Client,
+    resource: ConfigResource,
+    name: &str,
+    is_set: bool,
+) -> Result<(), Error> {
+    let change = if is_set {
+        AlterConfig::Set(name.to_owned(), "true".to_owned())
     } else {
-        AlterConfig::Delete(name)
+        AlterConfig::Delete(name.to_owned())
     };
     client
-        .alter_configs(&ConfigResource::topic(topic), &[change], false)
+        .alter_configs(&resource, &[change], false)
         .boxed()
         .await
+}
+
+/// Returns the names of the settings that a mirror does not take from its source.
+pub(crate) fn local_names(settings: &Settings) -> BTreeSet<&str> {
+    settings
+        .get(LOCAL_SETTINGS)
+        .map_or_else(BTreeSet::new, |list| items(list))
+}
+
+/// Adds `names` to the [`LOCAL_SETTINGS`] of a topic that has the settings `current`.
+pub(crate) async fn keep_local(
+    client: &Client,
+    topic: &str,
+    current: &Settings,
+    names: Vec<&str>,
+) -> Result<(), Error> {
+    let mut local = local_names(current);
+    if names.iter().all(|name| local.contains(name)) {
+        return Ok(());
+    }
+    local.extend(names);
+
+    let change = AlterConfig::Set(LOCAL_SETTINGS.to_owned(), Vec::from_iter(local).join(","));
+    let resource = ConfigResource::topic(topic);
+    client
+        .alter_configs(&resource, &[change], false)
+        .boxed()
+        .await
+}
+
+/// Returns the [`COPIED_SETTINGS`] that both topics have, with different values.
+pub(crate) fn differing_names(first: &Settings, second: &Settings) -> Vec<&'static str> {
+    let mut names = COPIED_SETTINGS.to_vec();
+    names.retain(|name| match (first.get(*name), second.get(*name)) {
+        (Some(first), Some(second)) => !have_same_meaning(first, second),
+        _ => false,
+    });
+    names
+}
+
+/// Returns the settings that a former primary keeps when it starts to follow `other`: those that
+/// `other` had of its own as the standby, and any with which `other` deletes more.
+pub(crate) fn names_to_keep(primary: &Settings, other: &Settings) -> Vec<&'static str> {
+    let local = local_names(other);
+    let shorter = shorter_retention(other, primary);
+    let mut names = differing_names(primary, other);
+    names.retain(|name| local.contains(name) || shorter.contains(name));
+    names
+}
+
+/// Each cluster formats numbers and orders the items of a list in its own way.
+fn have_same_meaning(first: &str, second: &str) -> bool {
+    let fraction = |value: &str| {
+        value
+            .parse::<f64>()
+            .ok()
+            .filter(|_| value.contains(['.', 'E']))
+    };
+    match (fraction(first), fraction(second)) {
+        (Some(first), Some(second)) => first == second,
+        _ => items(first) == items(second),
+    }
+}
+
+fn items(list: &str) -> BTreeSet<&str> {
+    list.split(',')
+        .map(str::trim)
+        .filter(|item| !item.is_empty())
+        .collect()
+}
+
+/// Returns the settings because of which `topic` deletes records that `other` keeps.
+pub(crate) fn shorter_retention(topic: &Settings, other: &Settings) -> Vec<&'static str> {
+    let is_shorter = |limit: fn(&Settings) -> Option<i64>| {
+        limit(topic).unwrap_or(i64::MAX) < limit(other).unwrap_or(i64::MAX)
+    };
+    let has_extra_policy = ["compact", "delete"]
+        .iter()
+        .any(|policy| has_policy(topic, policy) && !has_policy(other, policy));
+
+    let mut names = Vec::new();
+    for (name, deletes_more) in [
+        ("cleanup.policy", has_extra_policy),
+        ("retention.bytes", is_shorter(retention_bytes)),
+        ("retention.ms", is_shorter(retention_ms)),
+    ] {
+        if deletes_more {
+            names.push(name);
+        }
+    }
+    names
+}
+
+/// Returns the age at which a topic deletes records, if it does.
+pub(crate) fn retention_ms(settings: &Settings) -> Option<i64> {
+    retention_limit(settings, "retention.ms")
+}
+
+/// Returns the size at which a partition deletes records, if it does.
+pub(crate) fn retention_bytes(settings: &Settings) -> Option<i64> {
+    retention_limit(settings, "retention.bytes")
+}
+
+fn retention_limit(settings: &Settings, name: &str) -> Option<i64> {
+    let limit = settings.get(name)?.parse().ok()?;
+    (limit >= 0 && has_policy(settings, "delete")).then_some(limit)
+}
+
+fn has_policy(settings: &Settings, policy: &str) -> bool {
+    let policies = settings.get("cleanup.policy");
+    policies.is_some_and(|policies| policies.contains(policy))
 }
 
 fn with_current_names(mut settings: Settings) -> Settings {
@@ -114,9 +261,7 @@ fn with_current_names(mut settings: Settings) -> Settings {
 }
 
 pub(crate) fn is_compacted(settings: &Settings) -> bool {
-    settings
-        .get("cleanup.policy")
-        .is_some_and(|policy| policy.contains("compact"))
+    has_policy(settings, "compact")
 }
 
 /// Returns how long a topic keeps tombstones and transaction markers, if it is compacted.

@@ -56,7 +56,8 @@ pub struct PartitionStatus {
     pub source_end_offset: Option<i64>,
     /// The time since a copier reported `source_end_offset`.
     pub source_age: Option<Duration>,
-    /// The number of offsets that the source deleted before they were copied.
+    /// The number of offsets that the source deleted before they were copied, or that a forced
+    /// promotion is known to have left behind.
     pub lost_offsets: u64,
     /// The first offset that does not come from the source.
     pub promoted_at: Option<i64>,
@@ -74,6 +75,8 @@ impl PartitionStatus {
         let age = mirror.source_end_age.or(mirror.caught_up_age);
         let reason = if state == State::Mirroring && age > Some(STALE_SOURCE_AGE) {
             Some("no copier has recently read this partition from the source".to_owned())
+        } else if state == State::Mirroring && mirror.unverified_end_offset.is_some() {
+            Some("it may lack tombstones, and has not been compared with the source yet".to_owned())
         } else {
             mirror.stop_reason.clone()
         };
@@ -103,12 +106,14 @@ impl PartitionStatus {
         }
     }
 
-    /// Returns the number of offsets that remain to be copied, if it is known.
+    /// Returns the number of offsets that have not been copied, if it is known. For a promoted
+    /// partition, that is the last known lag at its promotion.
     pub fn lag(&self) -> Option<u64> {
-        if self.state == State::Promoted {
+        if self.state == State::Promoted && self.promoted_at.is_none() {
             return Some(0);
         }
-        Some(u64::try_from(self.source_end_offset? - self.end_offset?).unwrap_or(0))
+        let copied_end = self.promoted_at.or(self.end_offset)?;
+        Some(u64::try_from(self.source_end_offset? - copied_end).unwrap_or(0))
     }
 }
 

@@ -7,6 +7,9 @@ use bytes::Bytes;
 /// The topic setting that keeps producers out of partitions that do not follow a source yet.
 pub const MIRROR_SETTING: &str = "millrace.mirror";
 
+/// The topic setting that lists the settings which a mirror does not take from its source.
+pub const LOCAL_SETTINGS: &str = "millrace.mirror.local.settings";
+
 /// The group setting which records that a group has left the source and runs on this cluster.
 pub const MOVED_SETTING: &str = "millrace.mirror.moved";
 
@@ -43,12 +46,16 @@ pub enum MirrorAction {
     Stop = 2,
     /// Makes a mirror writable.
     Promote = 3,
+    /// Records that the mirror lacks no tombstone or marker below the expected offset.
+    Verified = 4,
+    /// Replaces a partition that ends at the expected offset with an empty, pending one.
+    Discard = 5,
 }
 
 impl MirrorAction {
     pub fn from_code(code: i8) -> Option<MirrorAction> {
-        use MirrorAction::{Follow, Promote, Reverse, Stop};
-        [Follow, Reverse, Stop, Promote]
+        use MirrorAction::{Discard, Follow, Promote, Reverse, Stop, Verified};
+        [Follow, Reverse, Stop, Promote, Verified, Discard]
             .into_iter()
             .find(|action| *action as i8 == code)
     }

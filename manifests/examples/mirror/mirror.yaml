@@ -30,4 +30,4 @@ spec:
       - resource: { type: cluster }
         operations: [Create]
       - resource: { type: group, name: "*" }
-        operations: [Read]
+        operations: [Read, AlterConfigs]

@@ -126,6 +126,11 @@ pub struct Promotion {
     /// missing for good. Defaults to false.
     #[serde(default)]
     pub force: bool,
+    /// Differences between the clusters that do not prevent the promotion, such as
+    /// `replication-factor:orders`. A failed attempt lists their names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 200), inner(length(min = 1, max = 1100)))]
+    pub accept: Option<Vec<String>>,
     /// Change this number to try again after a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt: Option<i32>,
@@ -178,7 +183,8 @@ pub struct MirrorTopicStatus {
     /// The number of offsets that have yet to be copied. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// The number of offsets that the source deleted before they were copied.
+    /// The number of offsets that the source deleted before they were copied, or that a forced
+    /// promotion is known to have left behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_offsets: Option<i64>,
     /// Why a partition is stopped or unavailable.

@@ -20,6 +20,7 @@ mod settings;
 mod tests;
 
 pub use plan::{REGISTRY_PORT, pod_labels, workload_of};
+pub use settings::schemas_topic;
 
 use crate::cluster;
 use crate::workload::WorkloadContext;

@@ -64,7 +64,7 @@ pub fn registry_user(plan: &GatewayPlan<'_>) -> Option<Manifest> {
         "listener": plan.registry.as_ref()?.spec.name,
     });
     if plan.cluster.spec.authorization.is_some() {
-        let topic = settings::schemas_topic(plan);
+        let topic = settings::schemas_topic(plan.spec);
         let transactional_id = format!("{REGISTRY_USER}-{topic}");
         spec["authorization"] = json!({ "acls": [
             {

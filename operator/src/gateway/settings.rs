@@ -2,6 +2,7 @@
 
 use super::plan::{AddressedListener, GatewayPlan, METRICS_PORT, REGISTRY_PORT, REST_PORT};
 use super::secret;
+use crate::api::gateway::Gateway;
 use crate::api::listener::AuthenticationType;
 use crate::objects::names;
 use std::collections::BTreeMap;
@@ -32,8 +33,8 @@ pub fn build(plan: &GatewayPlan<'_>) -> Settings {
 }
 
 /// Returns the topic in which the registry stores the schemas.
-pub fn schemas_topic(plan: &GatewayPlan<'_>) -> String {
-    let configured = plan.spec.config.get("kafkastore.topic");
+pub fn schemas_topic(spec: &Gateway) -> String {
+    let configured = spec.config.get("kafkastore.topic");
     configured.map_or(DEFAULT_TOPIC.to_owned(), ToString::to_string)
 }
 

@@ -3,10 +3,12 @@
 //! - `objects.rs` builds the pods that run `millracectl mirror`, and `deploy.rs` applies them.
 //! - `target.rs` reads the topics' state from the target cluster, so it needs no running copier.
 //! - `progress.rs` turns that state into the status, without I/O.
+//! - `awaited.rs` tells other controllers which topics a mirror is about to copy.
 //!
 //! **Invariant:** the operator never connects to the source, and only reads from the target. Pods
 //! make every change, including a promotion, so the ACLs of the mirror's KafkaUser apply.
 
+pub mod awaited;
 mod deploy;
 mod objects;
 mod progress;

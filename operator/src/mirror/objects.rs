@@ -70,6 +70,9 @@ impl MirrorObjects<'_> {
 
         // A forced promotion must also start if the source's Secret is gone.
         let mut arguments = vec!["--yes".to_owned()];
+        for name in promotion.accept.iter().flatten() {
+            arguments.push(format!("--accept={name}"));
+        }
         let mut source_secret = self.spec.source.secret_name.as_deref();
         if promotion.force {
             arguments.push("--force".to_owned());

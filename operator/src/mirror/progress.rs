@@ -100,7 +100,7 @@ pub fn ready_message(progress: &MirrorProgress) -> String {
         .find(|topic| topic.lost_offsets.is_some())
     {
         Some(MirrorTopicStatus { name, .. }) => {
-            format!("{summary}, but the source deleted records of {name} before they were copied")
+            format!("{summary}, but {name} lacks records of the source")
         }
         None => summary.to_owned(),
     }

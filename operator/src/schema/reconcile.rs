@@ -12,6 +12,8 @@ use crate::controller::{Failure, Reconciler};
 use crate::dependent::ledger::{Owners, OwnershipLedger};
 use crate::dependent::name_index::NameIndex;
 use crate::dependent::{self, Dependent as _, Outcome, owner};
+use crate::gateway;
+use crate::mirror::awaited;
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
 use crate::scheduler::Action;
@@ -20,6 +22,7 @@ use crate::validation_cache::ValidationCache;
 use crate::workload::{self, WorkloadContext, WorkloadResource};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
+use millrace_client::Client;
 use std::sync::Arc;
 
 /// The longest text that the registry stores for one version.
@@ -138,6 +141,10 @@ impl SchemaReconciler {
             return Err(Outcome::rejected("SubjectLost", message).into());
         }
 
+        if is_new {
+            self.wait_for_mirror(cluster).await?;
+        }
+
         // A new level applies to a new schema in the same edit. A first version needs no level,
         // and must leave no settings behind if it is rejected.
         if !is_new {
@@ -158,6 +165,34 @@ impl SchemaReconciler {
         status.schema_id = Some(registered.id);
         status.version = Some(registered.version);
         status.latest_version = subject.latest_version().await?;
+        Ok(())
+    }
+
+    /// Keeps a standby's registry empty until its topic has become a mirror. Otherwise the topic
+    /// could not be mirrored, and the copied records would be decoded with the wrong schemas.
+    async fn wait_for_mirror(&self, cluster: &KafkaCluster) -> Result<(), Interruption> {
+        let Some(topic) = cluster.spec.gateway.as_ref().map(gateway::schemas_topic) else {
+            return Ok(());
+        };
+        let Some(mirror) = awaited::find_mirror_of(&self.context, cluster, &topic).await? else {
+            return Ok(());
+        };
+
+        let message = format!(
+            "KafkaMirror {mirror} has yet to copy the registry's topic {topic}; if the source has \
+             no such topic, or another kind of registry, add it to spec.excludeTopics"
+        );
+        let endpoint = dependent::endpoint(cluster)?;
+        let operation = async move |client: Client| awaited::is_untouched(&client, &topic).await;
+        let is_untouched = self
+            .context
+            .runtime
+            .clients
+            .call(&endpoint, operation)
+            .await;
+        if is_untouched.map_err(Error::Kafka)? {
+            return Err(Outcome::waiting("WaitingForMirror", message).into());
+        }
         Ok(())
     }
 

@@ -5,7 +5,7 @@ use crate::clients::BrokerRacks;
 use crate::dependent::Outcome;
 use crate::kafka_settings::{self, Properties};
 use millrace_client::admin::{AlterConfig, NewTopic, placement};
-use millrace_client::wire::mirror::MIRROR_SETTING;
+use millrace_client::wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING};
 use millrace_mirror::COPIED_SETTINGS;
 use millrace_settings::table;
 use std::collections::BTreeSet;
@@ -186,6 +186,7 @@ fn update(
         desired.contains_key(name) || !THROTTLE_SETTINGS.contains(&name.as_str()) || value == "*"
     });
 
+    current.remove(LOCAL_SETTINGS);
     if state.is_mirror() {
         current.remove(MIRROR_SETTING);
         for name in COPIED_SETTINGS {

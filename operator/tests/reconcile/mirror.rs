@@ -99,9 +99,11 @@ async fn each_copier_has_a_shard_and_restarts_with_new_credentials() {
 async fn each_promotion_is_attempted_once() {
     let mut harness = with_cluster().await;
     harness.create_dependent(MIRROR, spec());
-    harness.patch_spec(MIRROR, json!({ "promote": { "topics": ["a.b", "c"] } }));
+    let promote = json!({ "topics": ["a.b", "c"], "accept": ["lag:c"] });
+    harness.patch_spec(MIRROR, json!({ "promote": promote }));
     harness.wait_for_reason(MIRROR, "Promoting").await;
     let job = harness.list("jobs").remove(0);
+    assert!(pod_template(&harness, &job).contains("--accept=lag:c"));
     assert!(pod_template(&harness, &job).contains(r"--topics=a\\.b|c"));
     assert!(!pod_template(&harness, &job).contains("--force"));
 

@@ -68,6 +68,19 @@ async fn incompatible_change_is_reported_until_the_level_allows_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn empty_registry_waits_for_the_mirror_of_its_topic() {
+    const MIRROR: &str = "kafkamirrors/east";
+    let harness = with_registry(Harness::with_broker(), json!({})).await;
+    let spec = json!({ "source": { "bootstrapServers": "east:9092" }, "topics": ".*" });
+    harness.create_dependent(MIRROR, spec);
+    create(&harness, SCHEMA, "WaitingForMirror").await;
+    assert!(harness.registry.lock().subjects.is_empty());
+
+    harness.patch_spec(MIRROR, json!({ "excludeTopics": "_schemas" }));
+    harness.wait_for_reason(SCHEMA, "Ready").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn restart_and_deletion_write_nothing_to_the_registry() {
     let mut harness = with_schema(TENANT_SCHEMA).await;
     let level = json!({ "compatibility": "FULL" });

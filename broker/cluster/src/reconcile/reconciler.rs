@@ -507,6 +507,7 @@ impl Reconciler {
                     && self.action(partition).may_run(is_marked)
                 {
                     specs.push((group, spec(members)));
+                    let min_term = min_term.max(partition.first_term());
                     terms.extend((min_term > 0).then_some((group, min_term)));
                 }
             }

@@ -13,7 +13,7 @@ use crate::change::{ChangeKind, MetadataChange, ProducerIdsAllocated};
 use crate::features::MILLRACE_VERSION;
 use crate::{
     MetadataCommand, MetadataImage, MetadataLimits, MetadataOutput, MetadataRejection, Topic,
-    adoption, broker_state, limits, quotas, remote,
+    adoption, broker_state, limits, promotions, quotas, remote,
 };
 use std::sync::Arc;
 use uuid::Uuid;
@@ -102,6 +102,9 @@ fn change_for(
             placement,
         } => topics::add_partitions(image, id, total, placement)?,
         SetTopicPin { id, is_pinned } => topics::set_pin(image, id, is_pinned)?,
+        SetPromotion { topic, source_id } => {
+            promotions::decide(image, topic, source_id).map(ChangeKind::PromotionChanged)
+        }
 
         MarkCreated { broker, topics } => Some(ChangeKind::ReplicasCreated(replicas::on_broker(
             broker, topics,
@@ -134,6 +137,12 @@ fn change_for(
             survivor,
             term,
         } => replicas::elect_unclean(image, id, partition, &surveyed, survivor, term)?,
+        DiscardPartition {
+            id,
+            partition,
+            leader,
+            term,
+        } => replicas::discard(image, id, partition, leader, term)?,
         AdoptStray(request) => adoption::decide(image, &request)?,
 
         ChangeConfigs { resource, changes } => cluster::change_configs(image, &resource, changes)?,

@@ -90,6 +90,24 @@ pub(super) fn elect_unclean(
     Ok(record.map(ChangeKind::UncleanLeaderElected))
 }
 
+pub(super) fn discard(
+    image: &MetadataImage,
+    id: Uuid,
+    partition: u32,
+    leader: PeerId,
+    term: u64,
+) -> Result<Option<ChangeKind>, MetadataRejection> {
+    let current = partition_of(image, &id, partition)?;
+    if !current.peers.contains(&leader) {
+        return Err(MetadataRejection::PartitionChanged);
+    }
+    topic_of(image, &id)?.check_discardable(current)?;
+
+    let next = unclean_election::without_survivor(current, term);
+    let record = assignment_record(id, partition, &next);
+    Ok(Some(ChangeKind::UncleanLeaderElected(record)))
+}
+
 pub(super) fn on_broker(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {
     let topics = topics
         .into_iter()

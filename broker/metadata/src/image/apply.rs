@@ -86,6 +86,7 @@ impl MetadataImage {
                     topic.is_pinned = record.is_pinned
                 });
             }
+            ChangeKind::PromotionChanged(record) => self.promotions.apply(record)?,
             ChangeKind::ConfigsChanged(record) => self.change_configs(index, record)?,
             ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
             ChangeKind::ReplicasCreated(record) => self.mark_created(index, record)?,

@@ -21,7 +21,8 @@ use crate::change::{BrokerStateRecord, ObservedProgress};
 use crate::remote::RemoteStorageState;
 use crate::tokens::DelegationTokens;
 use crate::{
-    BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
+    BrokerId, ImageUsage, MetadataFault, Owners, Promotions, Quotas, Rewind, ScramCredentials,
+    Topics, features,
 };
 use millrace_common::ports::{PeerId, RaftGroupId};
 use rpds::RedBlackTreeMapSync;
@@ -74,6 +75,7 @@ pub struct MetadataImage {
     pub acls: Acls,
     pub scram: ScramCredentials,
     pub tokens: DelegationTokens,
+    pub promotions: Promotions,
     /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
     pub usage: ImageUsage,
     pub owners: Owners,
@@ -105,6 +107,7 @@ impl Default for MetadataImage {
             acls: Acls::default(),
             scram: ScramCredentials::default(),
             tokens: DelegationTokens::default(),
+            promotions: Promotions::default(),
             usage: ImageUsage::default(),
             owners: Owners::default(),
             fenced_replicas: BTreeSet::new(),

@@ -33,6 +33,7 @@ impl MetadataImage {
             acls: self.acls.records(),
             scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
             tokens: self.tokens.iter().cloned().collect(),
+            promotions: self.promotions.records(),
             owners: self.owners.records(),
             features: self
                 .features
@@ -94,6 +95,9 @@ impl MetadataImage {
             upserted: snapshot.tokens.clone(),
             removed: Vec::new(),
         });
+        for record in &snapshot.promotions {
+            image.promotions.apply(record)?;
+        }
         image.fenced_replicas.extend(&snapshot.fenced_replicas);
         image
             .excluded_from_voting

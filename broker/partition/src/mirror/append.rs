@@ -40,6 +40,8 @@ pub struct MirrorAppend {
     pub(crate) max_timestamp_ms: i64,
     pub(crate) lacks_timestamp: bool,
     pub(crate) now_ms: i64,
+    /// See [`millrace_common::entry::MirrorProgress::needs_verification`].
+    pub needs_verification: bool,
 }
 
 impl MirrorAppend {
@@ -77,6 +79,7 @@ impl MirrorAppend {
             max_timestamp_ms: -1,
             lacks_timestamp: false,
             now_ms,
+            needs_verification: false,
         };
         let mut position = 0;
         for batch in split(batches) {

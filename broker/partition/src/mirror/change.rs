@@ -8,6 +8,9 @@ use millrace_wire::uuid::Uuid;
 /// Longer stop reasons are cut, because every checkpoint includes the reason.
 const MAX_REASON_BYTES: usize = 256;
 
+/// The stop reason of a partition whose log is about to be replaced.
+const DISCARDED: &str = "its records are being discarded; repeat `millracectl mirror recopy`";
+
 /// A [`millrace_wire::mirror::MirrorAction`] with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MirrorChange {
@@ -17,15 +20,25 @@ pub enum MirrorChange {
     },
     Reverse {
         source_id: Uuid,
+        source_start: Offset,
         expected_end: Offset,
     },
     Stop {
         source_id: Uuid,
         reason: String,
     },
+    /// A copier has compared the offsets below `end` with the source, and found none missing.
+    Verified {
+        source_id: Uuid,
+        end: Offset,
+    },
     /// A promotion without an expected end is forced.
     Promote {
         expected_end: Option<Offset>,
+    },
+    /// Freezes the log for good, so that the metadata can replace it with an empty one.
+    Discard {
+        expected_end: Offset,
     },
 }
 
@@ -38,6 +51,14 @@ impl MirrorChange {
         log_end: Offset,
         now_ms: i64,
     ) -> Result<Option<MirrorState>, MirrorRejection> {
+        let discarded = || MirrorPhase::Stopped {
+            reason: DISCARDED.to_owned(),
+        };
+        let is_discarded = current.is_some_and(|state| state.phase == discarded());
+        if is_discarded && !matches!(self, MirrorChange::Discard { .. }) {
+            return Err(MirrorRejection::Discarded);
+        }
+
         let next = match *self {
             MirrorChange::Follow {
                 source_id,
@@ -54,13 +75,14 @@ impl MirrorChange {
 
             MirrorChange::Reverse {
                 source_id,
+                source_start,
                 expected_end,
             } => {
                 if let Some(state) = current.filter(|state| !state.is_promoted()) {
                     return state.check_follows(source_id).map(|()| None);
                 }
                 check_end(expected_end, log_end)?;
-                MirrorState::following(source_id, log_end, now_ms)
+                MirrorState::following(source_id, source_start.min(log_end), now_ms)
             }
 
             MirrorChange::Stop {
@@ -80,6 +102,21 @@ impl MirrorChange {
                 }
             }
 
+            MirrorChange::Verified { source_id, end } => {
+                let state = current.ok_or(MirrorRejection::NotMirror)?;
+                state.check_follows(source_id)?;
+                if state
+                    .unverified_end
+                    .is_none_or(|unverified| unverified > end)
+                {
+                    return Ok(None);
+                }
+                MirrorState {
+                    unverified_end: None,
+                    ..state.clone()
+                }
+            }
+
             MirrorChange::Promote { expected_end } => {
                 if current.is_some_and(MirrorState::is_promoted) {
                     return Ok(None);
@@ -89,6 +126,18 @@ impl MirrorChange {
                 }
                 check_end(expected_end.unwrap_or(log_end), log_end)?;
                 MirrorState::promoted(current, log_end)
+            }
+
+            MirrorChange::Discard { expected_end } => {
+                // The setting keeps producers out of the empty partition.
+                if !config.is_mirror {
+                    return Err(MirrorRejection::NotMirror);
+                }
+                check_end(expected_end, log_end)?;
+                MirrorState {
+                    phase: discarded(),
+                    ..MirrorState::following(Uuid::nil(), log_end, now_ms)
+                }
             }
         };
         Ok(Some(next))

@@ -49,6 +49,12 @@ pub struct SourceReport {
 }
 
 impl MirrorStatus {
+    /// Returns the source's last known high watermark.
+    pub fn source_end(&self) -> Option<Offset> {
+        let reported = self.report.map(|report| report.source_end);
+        reported.or(self.state.source_end)
+    }
+
     /// Returns when the mirror last had all of the source's records, or else began to follow.
     pub fn caught_up_ms(&self) -> i64 {
         self.report
@@ -66,8 +72,12 @@ pub enum MirrorRejection {
     NotEmpty,
     #[error("the mirror was promoted at offset {0}")]
     Promoted(Offset),
-    #[error("the mirror has stopped; promote the topic, or delete it and mirror it again")]
+    #[error(
+        "the mirror has stopped; promote it, or copy it again with `millracectl mirror recopy`"
+    )]
     Stopped,
+    #[error("the partition's records are being discarded; repeat `millracectl mirror recopy`")]
+    Discarded,
     #[error("the partition mirrors another topic, whose ID is {}", uuid::to_text(*.topic_id))]
     OtherSource { topic_id: Uuid },
     #[error("the log ends at offset {found}, but the request expects {expected}")]

@@ -28,12 +28,20 @@ pub struct MirrorState {
     pub source_epoch: i32,
     /// The lowest leader epoch in which the partition may be led. Lower ones may be the source's.
     pub first_epoch: i32,
-    /// The source's log start when the mirror began. Earlier offsets do not count as lost.
+    /// The source's log start when the mirror began. Earlier offsets do not count as lost, and
+    /// their deletion is not copied.
     pub first_offset: Offset,
-    /// The number of offsets that the source deleted before they were copied.
+    /// The number of offsets that the source deleted before they were copied, or that a forced
+    /// promotion is known to have left behind.
     pub lost_offsets: i64,
-    /// A leader's clock when the mirror had all of the source's records, or began to follow.
+    /// A leader's clock when the mirror had all of the source's records, began to follow, or was
+    /// promoted.
     pub caught_up_ms: i64,
+    /// The source's last known high watermark, or `None` before a copier has reported one.
+    pub source_end: Option<Offset>,
+    /// The mirror may lack tombstones or markers below this offset, until a copier has compared it
+    /// with the source.
+    pub unverified_end: Option<Offset>,
 }
 
 impl MirrorState {
@@ -46,16 +54,20 @@ impl MirrorState {
             first_offset,
             lost_offsets: 0,
             caught_up_ms: now_ms,
+            source_end: None,
+            unverified_end: None,
         }
     }
 
     /// Returns the state after a promotion. A pending partition has no state before it.
     pub(super) fn promoted(current: Option<&MirrorState>, at: Offset) -> MirrorState {
         let without_source = || MirrorState::following(Uuid::nil(), at, -1);
-        MirrorState {
-            phase: MirrorPhase::Promoted { at },
-            ..current.cloned().unwrap_or_else(without_source)
+        let mut state = current.cloned().unwrap_or_else(without_source);
+        state.phase = MirrorPhase::Promoted { at };
+        if let Some(source_end) = state.source_end {
+            state.lost_offsets += (source_end - at.max(state.first_offset)).max(0);
         }
+        state
     }
 
     pub(super) fn is_stopped(&self) -> bool {
@@ -79,9 +91,14 @@ impl MirrorState {
 
     /// Updates a partition's mirror state for an entry with batches.
     pub(crate) fn apply(mirror: &mut Option<Box<MirrorState>>, header: &EntryHeader) {
-        if let EntryKind::Promote { first_epoch } = header.kind {
+        if let EntryKind::Promote {
+            first_epoch,
+            time_ms,
+        } = header.kind
+        {
             let mut promoted = MirrorState::promoted(mirror.as_deref(), header.base_offset);
             promoted.first_epoch = first_epoch;
+            promoted.caught_up_ms = time_ms;
             *mirror = Some(Box::new(promoted));
         } else if let EntryKind::Mirrored(progress) = header.kind
             && let Some(state) = mirror
@@ -90,6 +107,10 @@ impl MirrorState {
             state.lost_offsets += (progress.log_start - needed_from).max(0);
             state.source_epoch = progress.source_epoch;
             state.caught_up_ms = progress.caught_up_ms;
+            state.source_end = Some(progress.source_end);
+            if progress.needs_verification {
+                state.unverified_end = Some(header.next_offset());
+            }
         }
     }
 
@@ -114,6 +135,9 @@ impl MirrorState {
         out.put_i64(self.first_offset.0);
         out.put_i64(self.lost_offsets);
         out.put_i64(self.caught_up_ms);
+        for offset in [self.source_end, self.unverified_end] {
+            out.put_i64(offset.map_or(-1, |offset| offset.0));
+        }
         out.freeze()
     }
 
@@ -129,6 +153,7 @@ impl MirrorState {
             other => return Err(reader.invalid("mirror phase", other.into(), "must be 0, 1 or 2")),
         };
 
+        let optional = |offset: i64| (offset >= 0).then_some(Offset(offset));
         Ok(MirrorState {
             phase,
             source_id: Uuid::from_u128(reader.u128("source topic id")?),
@@ -137,6 +162,8 @@ impl MirrorState {
             first_offset: Offset(reader.i64("first mirrored offset")?),
             lost_offsets: reader.i64("number of lost offsets")?,
             caught_up_ms: reader.i64("time of catching up")?,
+            source_end: optional(reader.i64("end offset of the source")?),
+            unverified_end: optional(reader.i64("end of the unverified offsets")?),
         })
     }
 }

@@ -23,7 +23,7 @@ const MARKER_BYTES: usize = 78;
 const MAX_OPEN_TRANSACTIONS: usize = 10_000;
 
 /// An idle mirror replicates the time at which it was caught up this many times within
-/// `delete.retention.ms`. The copier stops a compacted mirror that is behind for that long.
+/// `delete.retention.ms`, so that a new leader knows roughly how long the mirror has been behind.
 const IDLE_WRITES_PER_DELETE_RETENTION: i64 = 10;
 
 type Prepared = (PreparedCommand<Output>, Option<PendingEntry>);
@@ -111,7 +111,10 @@ impl Partition {
         }
         .encode();
 
-        let kind = EntryKind::Promote { first_epoch };
+        let kind = EntryKind::Promote {
+            first_epoch,
+            time_ms: now_ms,
+        };
         let mut header = EntryHeader::without_records(kind, tail.log_end);
         let mut markers = Vec::new();
         for producer_id in tail.in_transaction(&self.committed) {
@@ -141,10 +144,19 @@ impl Partition {
         state.check_follows(append.source.topic_id)?;
         check_end(append.expected_end, tail.log_end)?;
 
+        // After a reversal, the mirror may have records that the source had deleted before.
+        let source_start = append.source.start;
+        let log_start = if source_start > state.first_offset.min(tail.log_end) {
+            source_start.min(append.end)
+        } else {
+            tail.log_start
+        };
         let progress = MirrorProgress {
             source_epoch: append.source_epoch,
-            log_start: append.source.start.min(append.end),
+            log_start,
             caught_up_ms: self.record_report(state, &append),
+            source_end: append.source.end,
+            needs_verification: append.needs_verification,
         };
         if append.batches.is_empty() {
             return Ok(self.prepare_idle_report(tail, state, progress));
@@ -198,14 +210,17 @@ impl Partition {
         let output = Output::Mirror(tail.log_end);
         let interval_ms = self.config.delete_retention_ms / IDLE_WRITES_PER_DELETE_RETENTION;
         let caught_up_ms = progress.caught_up_ms;
+        let source_end = Some(progress.source_end);
 
         if progress.log_start > tail.log_start {
             log_start_entry(progress.log_start, output)
-        } else if caught_up_ms - state.caught_up_ms > interval_ms {
+        } else if caught_up_ms - state.caught_up_ms > interval_ms || source_end != state.source_end
+        {
             state_entry(
                 tail,
                 MirrorState {
                     caught_up_ms,
+                    source_end,
                     ..state.clone()
                 },
             )

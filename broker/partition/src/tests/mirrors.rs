@@ -24,8 +24,13 @@ fn follow(source_start: i64) -> Command {
 }
 
 fn reverse(expected_end: i64) -> Command {
+    reverse_from(0, expected_end)
+}
+
+fn reverse_from(source_start: i64, expected_end: i64) -> Command {
     change(MirrorChange::Reverse {
         source_id: SOURCE_ID,
+        source_start: Offset(source_start),
         expected_end: Offset(expected_end),
     })
 }
@@ -126,6 +131,51 @@ fn offsets_that_the_source_deleted_first_count_as_lost() {
     replica.commit(copy(21, 30..30, &[]));
     assert_eq!(replica.positions(), (30, 30, 30, 30));
     assert_eq!(replica.lost_offsets(), 17);
+}
+
+#[test]
+fn reversed_partition_follows_only_later_deletions() {
+    let mut replica = Replica::leader();
+    replica.commit(append(plain(10)));
+    replica.commit(reverse_from(8, 10));
+    replica.commit(copy(10, 8..10, &[]));
+    replica.commit(copy(10, 8..11, &[(10, plain(1))]));
+    assert_eq!(replica.positions(), (0, 11, 11, 11));
+
+    replica.commit(copy(11, 9..11, &[]));
+    assert_eq!(replica.positions(), (9, 11, 11, 11));
+}
+
+#[test]
+fn forced_promotion_counts_the_known_lag_as_lost_after_a_restart() {
+    let mut replica = mirror_from(0);
+    replica.commit(copy(0, 0..2000, &[(0, plain(10))]));
+    replica.partition = restored(&replica.snapshot());
+    replica.lead(2);
+
+    replica.commit(promote());
+    assert_eq!(replica.lost_offsets(), 1990);
+}
+
+#[test]
+fn verification_must_cover_every_doubtful_append() {
+    let mut replica = mirror_from(0);
+    let mut doubtful = copy(0, 0..7, &[(5, plain(2))]);
+    if let Command::Mirror(MirrorCommand::Append(append)) = &mut doubtful {
+        append.needs_verification = true;
+    }
+    replica.commit(doubtful);
+    replica.partition = restored(&replica.snapshot());
+    replica.lead(2);
+
+    for (end, unverified_end) in [(6, Some(Offset(7))), (7, None)] {
+        replica.commit(change(MirrorChange::Verified {
+            source_id: SOURCE_ID,
+            end: Offset(end),
+        }));
+        let state = replica.partition.view().mirror().unwrap().state;
+        assert_eq!(state.unverified_end, unverified_end);
+    }
 }
 
 #[test]

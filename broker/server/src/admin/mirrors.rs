@@ -35,7 +35,7 @@ pub fn mirrors(families: &mut Vec<MetricFamily>, broker: &Broker) {
     for status in statuses {
         match status.state.phase {
             MirrorPhase::Following => {
-                let source_end = status.report.map_or(status.end, |report| report.source_end);
+                let source_end = status.source_end().unwrap_or(status.end);
                 following += 1;
                 lag = lag.saturating_add((source_end - status.end).max(0));
                 behind_ms = behind_ms.max(now_ms - status.caught_up_ms());

@@ -90,6 +90,17 @@ spec:
                   If set, even to `{}`, the operator makes one attempt to promote the topics, which makes them
                   writable and ends their copying for good. Stop the source's clients first.
                 properties:
+                  accept:
+                    description: |-
+                      Differences between the clusters that do not prevent the promotion, such as
+                      `replication-factor:orders`. A failed attempt lists their names.
+                    items:
+                      maxLength: 1100
+                      minLength: 1
+                      type: string
+                    maxItems: 200
+                    minItems: 1
+                    type: array
                   attempt:
                     description: Change this number to try again after a failure.
                     format: int32
@@ -257,13 +268,13 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: is not a known setting for topics; see docs/reference/settings.md for the full list
-                  messageExpression: '''%s: is not a known setting for topics; see docs/reference/settings.md for the full list''.format([self.filter(n, !(n in [''cleanup.policy'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''delete.retention.ms'',''errors.deadletterqueue.group.enable'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.replication.throttled.replicas'',''index.interval.bytes'',''internal.segment.bytes'',''leader.replication.throttled.replicas'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.delete.retention.ms'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleanup.policy'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.decompressed.message.bytes'',''max.message.bytes'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''millrace.mirror'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''preallocate'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.log.copy.disable'',''remote.log.delete.on.disable'',''remote.storage.enable'',''retention.bytes'',''retention.ms'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''unclean.leader.election.enable'']))])'
+                  messageExpression: '''%s: is not a known setting for topics; see docs/reference/settings.md for the full list''.format([self.filter(n, !(n in [''cleanup.policy'',''compression.gzip.level'',''compression.lz4.level'',''compression.type'',''compression.zstd.level'',''delete.retention.ms'',''errors.deadletterqueue.group.enable'',''file.delete.delay.ms'',''flush.messages'',''flush.ms'',''follower.replication.throttled.replicas'',''index.interval.bytes'',''internal.segment.bytes'',''leader.replication.throttled.replicas'',''local.retention.bytes'',''local.retention.ms'',''log.cleaner.delete.retention.ms'',''log.cleaner.max.compaction.lag.ms'',''log.cleaner.min.cleanable.ratio'',''log.cleaner.min.compaction.lag.ms'',''log.cleanup.policy'',''log.flush.interval.messages'',''log.flush.interval.ms'',''log.flush.scheduler.interval.ms'',''log.index.interval.bytes'',''log.index.size.max.bytes'',''log.local.retention.bytes'',''log.local.retention.ms'',''log.message.timestamp.after.max.ms'',''log.message.timestamp.before.max.ms'',''log.message.timestamp.type'',''log.preallocate'',''log.remote.copy.lag.bytes'',''log.remote.copy.lag.ms'',''log.retention.bytes'',''log.retention.hours'',''log.retention.minutes'',''log.retention.ms'',''log.roll.hours'',''log.roll.jitter.hours'',''log.roll.jitter.ms'',''log.roll.ms'',''log.segment.bytes'',''log.segment.delete.delay.ms'',''max.compaction.lag.ms'',''max.decompressed.message.bytes'',''max.message.bytes'',''message.max.bytes'',''message.timestamp.after.max.ms'',''message.timestamp.before.max.ms'',''message.timestamp.type'',''millrace.mirror'',''millrace.mirror.local.settings'',''min.cleanable.dirty.ratio'',''min.compaction.lag.ms'',''min.insync.replicas'',''preallocate'',''remote.copy.lag.bytes'',''remote.copy.lag.ms'',''remote.log.copy.disable'',''remote.log.delete.on.disable'',''remote.storage.enable'',''retention.bytes'',''retention.ms'',''segment.bytes'',''segment.index.bytes'',''segment.jitter.ms'',''segment.ms'',''unclean.leader.election.enable'']))])'
                   reason: FieldValueForbidden
-                  rule: self.all(n, n in ['cleanup.policy','compression.gzip.level','compression.lz4.level','compression.type','compression.zstd.level','delete.retention.ms','errors.deadletterqueue.group.enable','file.delete.delay.ms','flush.messages','flush.ms','follower.replication.throttled.replicas','index.interval.bytes','internal.segment.bytes','leader.replication.throttled.replicas','local.retention.bytes','local.retention.ms','log.cleaner.delete.retention.ms','log.cleaner.max.compaction.lag.ms','log.cleaner.min.cleanable.ratio','log.cleaner.min.compaction.lag.ms','log.cleanup.policy','log.flush.interval.messages','log.flush.interval.ms','log.flush.scheduler.interval.ms','log.index.interval.bytes','log.index.size.max.bytes','log.local.retention.bytes','log.local.retention.ms','log.message.timestamp.after.max.ms','log.message.timestamp.before.max.ms','log.message.timestamp.type','log.preallocate','log.remote.copy.lag.bytes','log.remote.copy.lag.ms','log.retention.bytes','log.retention.hours','log.retention.minutes','log.retention.ms','log.roll.hours','log.roll.jitter.hours','log.roll.jitter.ms','log.roll.ms','log.segment.bytes','log.segment.delete.delay.ms','max.compaction.lag.ms','max.decompressed.message.bytes','max.message.bytes','message.max.bytes','message.timestamp.after.max.ms','message.timestamp.before.max.ms','message.timestamp.type','millrace.mirror','min.cleanable.dirty.ratio','min.compaction.lag.ms','min.insync.replicas','preallocate','remote.copy.lag.bytes','remote.copy.lag.ms','remote.log.copy.disable','remote.log.delete.on.disable','remote.storage.enable','retention.bytes','retention.ms','segment.bytes','segment.index.bytes','segment.jitter.ms','segment.ms','unclean.leader.election.enable'])
+                  rule: self.all(n, n in ['cleanup.policy','compression.gzip.level','compression.lz4.level','compression.type','compression.zstd.level','delete.retention.ms','errors.deadletterqueue.group.enable','file.delete.delay.ms','flush.messages','flush.ms','follower.replication.throttled.replicas','index.interval.bytes','internal.segment.bytes','leader.replication.throttled.replicas','local.retention.bytes','local.retention.ms','log.cleaner.delete.retention.ms','log.cleaner.max.compaction.lag.ms','log.cleaner.min.cleanable.ratio','log.cleaner.min.compaction.lag.ms','log.cleanup.policy','log.flush.interval.messages','log.flush.interval.ms','log.flush.scheduler.interval.ms','log.index.interval.bytes','log.index.size.max.bytes','log.local.retention.bytes','log.local.retention.ms','log.message.timestamp.after.max.ms','log.message.timestamp.before.max.ms','log.message.timestamp.type','log.preallocate','log.remote.copy.lag.bytes','log.remote.copy.lag.ms','log.retention.bytes','log.retention.hours','log.retention.minutes','log.retention.ms','log.roll.hours','log.roll.jitter.hours','log.roll.jitter.ms','log.roll.ms','log.segment.bytes','log.segment.delete.delay.ms','max.compaction.lag.ms','max.decompressed.message.bytes','max.message.bytes','message.max.bytes','message.timestamp.after.max.ms','message.timestamp.before.max.ms','message.timestamp.type','millrace.mirror','millrace.mirror.local.settings','min.cleanable.dirty.ratio','min.compaction.lag.ms','min.insync.replicas','preallocate','remote.copy.lag.bytes','remote.copy.lag.ms','remote.log.copy.disable','remote.log.delete.on.disable','remote.storage.enable','retention.bytes','retention.ms','segment.bytes','segment.index.bytes','segment.jitter.ms','segment.ms','unclean.leader.election.enable'])
                 - message: belongs to the copier; use a KafkaMirror
-                  messageExpression: '''%s: belongs to the copier; use a KafkaMirror''.format([[''millrace.mirror''].filter(n, n in self)])'
+                  messageExpression: '''%s: belongs to the copier; use a KafkaMirror''.format([[''millrace.mirror'',''millrace.mirror.local.settings''].filter(n, n in self)])'
                   reason: FieldValueForbidden
-                  rule: '![''millrace.mirror''].exists(n, n in self)'
+                  rule: '![''millrace.mirror'',''millrace.mirror.local.settings''].exists(n, n in self)'
                 - message: is a broker-level setting; use delete.retention.ms for a topic
                   messageExpression: '''%s: is a broker-level setting; use delete.retention.ms for a topic''.format([[''log.cleaner.delete.retention.ms''].filter(n, n in self)])'
                   reason: FieldValueForbidden
@@ -542,6 +553,17 @@ spec:
                   request:
                     description: The value of `spec.promote` that was attempted.
                     properties:
+                      accept:
+                        description: |-
+                          Differences between the clusters that do not prevent the promotion, such as
+                          `replication-factor:orders`. A failed attempt lists their names.
+                        items:
+                          maxLength: 1100
+                          minLength: 1
+                          type: string
+                        maxItems: 200
+                        minItems: 1
+                        type: array
                       attempt:
                         description: Change this number to try again after a failure.
                         format: int32
@@ -580,7 +602,9 @@ spec:
                       format: int64
                       type: integer
                     lostOffsets:
-                      description: The number of offsets that the source deleted before they were copied.
+                      description: |-
+                        The number of offsets that the source deleted before they were copied, or that a forced
+                        promotion is known to have left behind.
                       format: int64
                       type: integer
                     name:

@@ -6,7 +6,7 @@
 use super::groups::{group_id, missing_group_result};
 use crate::client::{Client, topic_name};
 use crate::connection::Connection;
-use crate::coordinator::{CoordinatorConnection, CoordinatorType};
+use crate::coordinator::CoordinatorConnection;
 use crate::wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -92,9 +92,11 @@ impl Client {
         group: &str,
         partitions: Option<&[TopicPartition]>,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-        let coordinator =
-            CoordinatorConnection::new(self.clone(), CoordinatorType::Group, group.to_owned());
-        fetch_stable_offsets(&coordinator, partitions, self.config().api_timeout).await
+        let fetch = |connection, _| async move {
+            fetch_offsets(&connection, group, partitions, true).await
+        };
+        self.with_coordinator("listConsumerGroupOffsets", group, fetch)
+            .await
     }
 
     /// Sets the offsets of a group that has no members. Returns one result per partition.

@@ -17,6 +17,7 @@ use crate::wire::mirror::{MirrorAction, MirrorMode};
 use crate::{Client, Error, TopicPartition};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The mirror state of one partition, as its leader reports it.
@@ -28,23 +29,34 @@ pub struct DescribedMirror {
     pub source_topic_id: Uuid,
     /// The leader epoch that the last copied batch has on the source.
     pub source_leader_epoch: Option<i32>,
-    /// The source's high watermark, as a copier last reported it to this leader.
+    /// The source's high watermark, as a copier last reported it.
     pub source_end_offset: Option<i64>,
+    /// `None` if no copier has reached the current leader.
     pub source_end_age: Option<Duration>,
     /// The time since the mirror last had all records of the source, or began to follow it.
     pub caught_up_age: Option<Duration>,
-    /// The number of offsets that the source deleted before they were copied.
+    /// The number of offsets that the source deleted before they were copied, or that a forced
+    /// promotion is known to have left behind.
     pub lost_offsets: u64,
     pub promoted_at: Option<i64>,
+    /// The time since the promotion, by the cluster's own clock.
+    pub promoted_age: Option<Duration>,
     pub stop_reason: Option<String>,
+    /// The mirror may lack tombstones or transaction markers below this offset.
+    pub unverified_end_offset: Option<i64>,
 }
 
 impl DescribedMirror {
-    /// Returns whether the source is known to be another topic than `id`. A Kafka cluster with an
-    /// `inter.broker.protocol.version` below 2.8 reports the nil ID for all topics.
+    /// Returns whether the source is known to be another topic than `id`.
     pub fn has_other_source_than(&self, id: Uuid) -> bool {
-        !self.source_topic_id.is_nil() && !id.is_nil() && self.source_topic_id != id
+        are_different_topics(self.source_topic_id, id)
     }
+}
+
+/// Returns whether two topic IDs are known to differ. A Kafka cluster with an
+/// `inter.broker.protocol.version` below 2.8 reports the nil ID for all topics.
+pub fn are_different_topics(first: Uuid, second: Uuid) -> bool {
+    !first.is_nil() && !second.is_nil() && first != second
 }
 
 /// A [`MirrorAction`] with its arguments. A change fails unless the log ends at its `end_offset`.
@@ -56,14 +68,22 @@ pub enum MirrorChange {
     },
     Reverse {
         source_topic_id: Uuid,
+        source_start_offset: i64,
         end_offset: i64,
     },
     Stop {
         source_topic_id: Uuid,
         reason: String,
     },
+    Verified {
+        source_topic_id: Uuid,
+        up_to_offset: i64,
+    },
     Promote {
         end_offset: Option<i64>,
+    },
+    Discard {
+        end_offset: i64,
     },
 }
 
@@ -76,6 +96,8 @@ pub struct MirrorAppend {
     pub expected_end_offset: i64,
     pub source_start_offset: i64,
     pub source_end_offset: i64,
+    /// Whether the gaps between the batches may have held tombstones or transaction markers.
+    pub needs_verification: bool,
     pub batches: Bytes,
 }
 
@@ -103,18 +125,27 @@ impl Client {
         leader: i32,
         partitions: Vec<TopicPartition>,
     ) -> Result<ResultsByPartition<DescribedMirror>, Error> {
-        let mut request = DescribeMirrorsRequest::default();
-        for tp in &partitions {
-            let mut requested = DescribeMirrorsPartition::default();
-            requested.topic = StrBytes::from_string(tp.topic.to_string());
-            requested.partition = tp.partition;
-            request.partitions.push(requested);
-        }
-
+        let request = describe_request(&partitions);
         let connection = self.leader(leader, &Vec::from_iter(&partitions)).await?;
         let response = connection.send_version(0, &request).await?;
         let results = response.partitions.iter().map(described_mirror);
         Ok(partitions.into_iter().zip(results).collect())
+    }
+
+    /// Returns the ID of the source's topic for each of `topics` that was promoted, even if it has
+    /// been deleted since. The ID is nil if the mirror never learned it.
+    pub async fn promoted_sources(&self, topics: &[&str]) -> Result<BTreeMap<String, Uuid>, Error> {
+        let partitions = Vec::from_iter(topics.iter().map(|&name| TopicPartition::new(name, 0)));
+        let request = describe_request(&partitions);
+        let send = || async { self.any_broker().await?.send_version(0, &request).await };
+        let response = self.retry("describeMirrors", send).await?;
+
+        let promoted = response
+            .partitions
+            .iter()
+            .filter(|result| result.was_promoted)
+            .map(|result| (result.topic.to_string(), result.promoted_from_topic_id));
+        Ok(promoted.collect())
     }
 
     /// Changes the mode of partitions, with retries. Repeating a change has no further effect.
@@ -181,6 +212,7 @@ impl Client {
             requested.expected_end_offset = append.expected_end_offset;
             requested.source_log_start_offset = append.source_start_offset;
             requested.source_end_offset = append.source_end_offset;
+            requested.needs_verification = append.needs_verification;
             requested.records = Some(append.batches);
             request.partitions.push(requested);
             partitions.push(append.partition);
@@ -200,10 +232,22 @@ impl Client {
     }
 }
 
+fn describe_request(partitions: &[TopicPartition]) -> DescribeMirrorsRequest {
+    let mut request = DescribeMirrorsRequest::default();
+    for tp in partitions {
+        let mut requested = DescribeMirrorsPartition::default();
+        requested.topic = StrBytes::from_string(tp.topic.to_string());
+        requested.partition = tp.partition;
+        request.partitions.push(requested);
+    }
+    request
+}
+
 fn encode_change(tp: &TopicPartition, change: &MirrorChange) -> AlterMirrorsPartition {
     let mut encoded = AlterMirrorsPartition::default();
     encoded.topic = StrBytes::from_string(tp.topic.to_string());
     encoded.partition = tp.partition;
+
     match change {
         MirrorChange::Follow {
             source_topic_id,
@@ -215,11 +259,21 @@ fn encode_change(tp: &TopicPartition, change: &MirrorChange) -> AlterMirrorsPart
         }
         MirrorChange::Reverse {
             source_topic_id,
+            source_start_offset,
             end_offset,
         } => {
             encoded.action = MirrorAction::Reverse as i8;
             encoded.source_topic_id = *source_topic_id;
+            encoded.source_log_start_offset = *source_start_offset;
             encoded.expected_end_offset = *end_offset;
+        }
+        MirrorChange::Verified {
+            source_topic_id,
+            up_to_offset,
+        } => {
+            encoded.action = MirrorAction::Verified as i8;
+            encoded.source_topic_id = *source_topic_id;
+            encoded.expected_end_offset = *up_to_offset;
         }
         MirrorChange::Stop {
             source_topic_id,
@@ -232,6 +286,10 @@ fn encode_change(tp: &TopicPartition, change: &MirrorChange) -> AlterMirrorsPart
         MirrorChange::Promote { end_offset } => {
             encoded.action = MirrorAction::Promote as i8;
             encoded.expected_end_offset = end_offset.unwrap_or(-1);
+        }
+        MirrorChange::Discard { end_offset } => {
+            encoded.action = MirrorAction::Discard as i8;
+            encoded.expected_end_offset = *end_offset;
         }
     }
     encoded
@@ -253,6 +311,8 @@ fn described_mirror(result: &DescribeMirrorsResult) -> Result<DescribedMirror, E
         caught_up_age: age(result.caught_up_age_ms),
         lost_offsets: u64::try_from(result.lost_offsets).unwrap_or(0),
         promoted_at: Some(result.promoted_at_offset).filter(|&offset| offset >= 0),
+        promoted_age: age(result.promoted_age_ms),
         stop_reason: result.stop_reason.as_ref().map(ToString::to_string),
+        unverified_end_offset: Some(result.unverified_end_offset).filter(|&offset| offset >= 0),
     })
 }

@@ -5,6 +5,7 @@
 
 mod acl_types;
 mod acls;
+mod appends;
 mod authorized;
 mod balancer;
 mod batch;
@@ -43,7 +44,7 @@ pub use group_offsets::CommittedOffset;
 pub use groups::{
     Coordinator, DescribedGroup, GroupFilter, GroupMember, GroupState, ListedGroup, MemberRef,
 };
-pub use mirrors::{DescribedMirror, MirrorAppend, MirrorChange};
+pub use mirrors::{DescribedMirror, MirrorAppend, MirrorChange, are_different_topics};
 pub use offsets::{FoundOffset, OffsetSpec};
 pub use producers::{AbortMarker, ActiveProducer};
 pub use quorum::{Feature, Features, Quorum, QuorumReplica, RaftVoter, UpgradeType, VoterEndpoint};

@@ -15,6 +15,12 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The replica ID of an ordinary client, which sees only the offsets that are replicated.
+const CONSUMER_REPLICA: BrokerId = BrokerId(-1);
+
+/// The replica ID with which a tool can see the whole log.
+const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
+
 /// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
@@ -76,7 +82,9 @@ impl Client {
     ) -> Result<ResultsByPartition<FoundOffset>, Error> {
         self.refresh_topics_of(partitions, |(partition, _)| partition)
             .await?;
-        let send = |leader, requested| self.send_list_offsets(leader, requested, isolation);
+        let send = |leader, requested| {
+            self.send_list_offsets(leader, requested, isolation, CONSUMER_REPLICA)
+        };
         let results = self.send_to_leaders("listOffsets", partitions, |(tp, _)| tp, send);
         Ok(results.await)
     }
@@ -88,10 +96,29 @@ impl Client {
         isolation: Isolation,
     ) -> Result<ResultsByPartition<FoundOffset>, Error> {
         let found = Mutex::default();
-        let send = |leader, requested| self.send_list_offsets(leader, requested, isolation);
+        let send = |leader, requested| {
+            self.send_list_offsets(leader, requested, isolation, CONSUMER_REPLICA)
+        };
         self.send_to_leaders_once(partitions.to_vec(), |(tp, _)| tp, &found, send)
             .await;
         Ok(found.into_inner())
+    }
+
+    /// Looks up the log end offsets on the cached leaders, without retrying. Unlike the high
+    /// watermark, they include the batches that are not replicated yet.
+    pub async fn log_end_offsets_once(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> ResultsByPartition<FoundOffset> {
+        let queries = Vec::from_iter(partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)));
+        let found = Mutex::default();
+        let isolation = Isolation::ReadUncommitted;
+        let send = |leader, requested| {
+            self.send_list_offsets(leader, requested, isolation, DEBUGGING_REPLICA)
+        };
+        self.send_to_leaders_once(queries, |(tp, _)| tp, &found, send)
+            .await;
+        found.into_inner()
     }
 
     async fn send_list_offsets(
@@ -99,6 +126,7 @@ impl Client {
         leader: i32,
         requested: Vec<(TopicPartition, OffsetSpec)>,
         isolation: Isolation,
+        replica_id: BrokerId,
     ) -> Result<ResultsByPartition<FoundOffset>, Error> {
         let connection = self.broker(leader).await?;
         let version = connection.negotiated_version::<ListOffsetsRequest>(i16::MAX)?;
@@ -122,7 +150,7 @@ impl Client {
         }
 
         let mut request = ListOffsetsRequest::default();
-        request.replica_id = BrokerId(-1);
+        request.replica_id = replica_id;
         // Versions before 2 have no isolation level and always read uncommitted.
         if version >= 2 {
             request.isolation_level = isolation.code();

@@ -84,6 +84,26 @@ impl Client {
         .await
     }
 
+    /// Returns the number of replicas that a new topic would get, if the cluster reveals it.
+    pub async fn default_replication_factor(&self, topic: &str) -> Result<Option<i16>, Error> {
+        let topic = NewTopic {
+            name: topic.to_owned(),
+            ..NewTopic::default()
+        };
+        let mut request = CreateTopicsRequest::default();
+        request.timeout_ms = millis(self.config().request_timeout);
+        request.validate_only = true;
+        request.topics = vec![creatable(&topic)];
+
+        let send = || async { self.controller().await?.send(&request).await };
+        let response = self.retry("createTopics", send).await?;
+        let factor = response
+            .topics
+            .first()
+            .map(|topic| topic.replication_factor);
+        Ok(factor.filter(|&factor| factor > 0))
+    }
+
     /// Deletes topics. Returns one result per topic, in input order.
     pub async fn delete_topics(
         &self,

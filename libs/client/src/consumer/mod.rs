@@ -17,7 +17,7 @@ mod config;
 mod fetch;
 mod group;
 mod lookup;
-mod records;
+pub(crate) mod records;
 mod share;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ mod batches;
 mod counts;
 mod settings;
 
+use crate::compare::{Difference, Impact};
 use crate::{Error, Selection};
 use futures_util::{StreamExt as _, stream};
 use millrace_client::admin::{ConfigResource, GroupFilter, ResourceType};
@@ -50,6 +51,18 @@ pub struct Finding {
     pub problem: String,
 }
 
+impl Finding {
+    /// Converts a difference between the clusters, unless copying or stopping the clients ends it.
+    pub fn of_difference(difference: &Difference) -> Option<Finding> {
+        let severity = match difference.impact {
+            Impact::Waiting => return None,
+            Impact::Warning => Severity::Warning,
+            Impact::Blocking => Severity::Error,
+        };
+        Some(severity.finding(&difference.name.to_string(), &difference.detail))
+    }
+}
+
 /// Returns the findings, errors first. Unless `reads_all` is set, only the oldest and the newest
 /// batches of each partition are read.
 pub async fn check(
@@ -82,6 +95,10 @@ pub async fn check(
             Ok(entries) => entries.iter().filter_map(settings::check_broker).collect(),
             Err(error) => vec![Severity::Warning.unchecked("brokers", &error)],
         });
+    }
+
+    if let Some(problem) = crate::back::marker_problem(source).await {
+        findings.insert(Severity::Warning.finding("the way back", problem));
     }
 
     findings.extend(counts::check_replicas(&topics, brokers.len()));

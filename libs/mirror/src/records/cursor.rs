@@ -4,6 +4,7 @@
 //! the append fails, the fetcher discards the cursor and builds a new one from the target's state.
 
 use super::MAX_BATCH_BYTES;
+use crate::topics::Retention;
 use bytes::Bytes;
 use millrace_client::TopicPartition;
 use millrace_client::admin::{DescribedMirror, MirrorAppend};
@@ -34,10 +35,10 @@ pub(super) enum StopReason {
     #[error("the batch at offset {offset} cannot be copied: {error}")]
     Unreadable { offset: i64, error: batch::Error },
     #[error(
-        "the mirror was behind for longer than delete.retention.ms, and compaction may have \
-         removed tombstones or transaction markers from offset {0} on"
+        "the source deleted the records from offset {0} on before they were copied, and continuing \
+         would delete the older records that only the mirror keeps"
     )]
-    MissedTombstones(i64),
+    Overtaken(i64),
 }
 
 /// The state of a mirror once the append in flight has succeeded, and the timers of its checks.
@@ -47,6 +48,9 @@ pub(super) struct Cursor {
     /// The source's log start, if it was found to be above the mirror's end.
     source_start: i64,
     caught_up_at: Instant,
+    /// How long the source keeps the tombstones that the mirror still needs. It is zero after an
+    /// outage, during which the source may have had any settings.
+    safe_lag: Duration,
     reported_at: Option<Instant>,
     /// The time since which a confirmed leader has rejected every fetch at this position.
     pub rejected_since: Option<Instant>,
@@ -59,18 +63,22 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub fn new(partition: TopicPartition, mirror: DescribedMirror, now: Instant) -> Cursor {
-        let behind_for = mirror.caught_up_age.unwrap_or_default();
         Cursor {
             partition,
             mirror,
             source_start: 0,
-            caught_up_at: now.checked_sub(behind_for).unwrap_or(now),
+            caught_up_at: now,
+            safe_lag: Duration::ZERO,
             reported_at: None,
             rejected_since: None,
             suspected_gap: None,
             served_at: now,
             paused_until: now,
         }
+    }
+
+    pub fn note_outage(&mut self) {
+        self.safe_lag = Duration::ZERO;
     }
 
     fn offset(&self) -> i64 {
@@ -90,7 +98,7 @@ impl Cursor {
     pub fn advance(
         &mut self,
         fetched: &FetchedBatches,
-        tombstone_retention: Option<Duration>,
+        retention: Retention,
         now: Instant,
     ) -> Result<Option<MirrorAppend>, StopReason> {
         if let Some(offset) = fetched.diverges_at {
@@ -107,17 +115,22 @@ impl Cursor {
         }
 
         // A missed tombstone or marker leaves a gap, and matters only to records copied before it.
-        if self.mirror.log_start_offset == expected_end_offset {
-            self.caught_up_at = now;
-        }
-        let is_overdue = tombstone_retention.is_some_and(|limit| now - self.caught_up_at > limit);
-        if is_overdue && has_gaps(&batches, offset) {
-            return Err(StopReason::MissedTombstones(offset));
-        }
+        let tombstone_retention = retention.tombstones.unwrap_or(Duration::MAX);
+        let is_empty = self.mirror.log_start_offset == expected_end_offset;
+        self.safe_lag = self.safe_lag.min(tombstone_retention);
+        let is_overdue = !is_empty && now - self.caught_up_at >= self.safe_lag;
+        let needs_verification = is_overdue && has_gaps(&batches, offset);
 
-        // The target counts the offsets between its end and the reported start as lost.
-        let source_start_offset = if offset > expected_end_offset {
+        // The target counts the offsets between its end and the reported start as lost, and deletes
+        // its records below that start.
+        let is_overtaken = offset > expected_end_offset;
+        if is_overtaken && retention.is_own && !is_empty {
+            return Err(StopReason::Overtaken(expected_end_offset));
+        }
+        let source_start_offset = if is_overtaken {
             offset
+        } else if retention.is_own {
+            0
         } else {
             fetched.log_start_offset.clamp(0, offset)
         };
@@ -128,11 +141,13 @@ impl Cursor {
             self.served_at = now;
         } else if offset > expected_end_offset && offset == fetched.high_watermark {
             // The source is empty, so the target moves both ends of its log.
+            self.mirror.log_start_offset = offset;
             self.mirror.end_offset = offset;
             self.mirror.source_leader_epoch = None;
         }
-        if self.mirror.end_offset >= fetched.high_watermark {
+        if is_empty || self.mirror.end_offset >= fetched.high_watermark {
             self.caught_up_at = now;
+            self.safe_lag = tombstone_retention;
         }
 
         let is_report_due = self
@@ -148,6 +163,7 @@ impl Cursor {
             expected_end_offset,
             source_start_offset,
             source_end_offset: fetched.high_watermark.max(self.offset()),
+            needs_verification,
             batches,
         }))
     }

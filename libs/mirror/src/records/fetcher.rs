@@ -200,6 +200,7 @@ impl Fetcher {
                 }
                 failed => {
                     cursor.paused_until = now + RETRY_BACKOFF;
+                    cursor.note_outage();
                     self.context.stale_leaders.notify_one();
                     match failed {
                         Err(error) if error.code() != Some(ErrorCode::OffsetOutOfRange) => {
@@ -220,15 +221,15 @@ impl Fetcher {
 
             // An empty batch takes the mirror to the end of a log that ends in a gap. Millrace
             // keeps its last batch, so its empty responses only mean that it is short of memory.
-            let tombstone_retention = assignment.get(&tp).copied().flatten();
-            if tombstone_retention.is_some()
+            let retention = assignment.get(&tp).copied().unwrap_or_default();
+            if retention.tombstones.is_some()
                 && cursor.is_at_final_gap(&fetched, is_response_empty, now)
                 && matches!(self.context.source.is_millrace().await, Ok(false))
             {
                 fetched.bytes = empty_batch(fetched.high_watermark - 1);
             }
 
-            match cursor.advance(&fetched, tombstone_retention, now) {
+            match cursor.advance(&fetched, retention, now) {
                 Ok(append) => appends.extend(append),
                 Err(reason) => self.stop(&tp, &reason.to_string()).await,
             }

@@ -14,10 +14,9 @@ mod fetcher;
 mod tests;
 mod throttle;
 
-use crate::topics::Plan;
-use crate::{Error, Monitor};
+use crate::topics::{Plan, Retention};
+use crate::{Error, Monitor, cluster};
 use fetcher::Fetcher;
-use futures_util::FutureExt as _;
 use millrace_client::admin::MirrorChange;
 use millrace_client::{Client, ClientConfig, TopicPartition, TopicSelection};
 use millrace_wire::messages::Uuid;
@@ -38,8 +37,8 @@ pub const MAX_BATCH_BYTES: usize = 16 << 20;
 /// The delay before a partition is tried again after a failure, and between lookups of leaders.
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
-/// The partitions of one fetcher, each with its `delete.retention.ms` if it is compacted.
-type Assignment = BTreeMap<TopicPartition, Option<Duration>>;
+/// The partitions of one fetcher.
+type Assignment = BTreeMap<TopicPartition, Retention>;
 
 /// The state that all fetchers share.
 struct FetcherContext {
@@ -117,7 +116,7 @@ async fn assign(context: &FetcherContext, plan: &Plan) -> BTreeMap<i32, Assignme
             assignments
                 .entry(leader)
                 .or_default()
-                .insert(tp.clone(), topic.tombstone_retention);
+                .insert(tp.clone(), topic.retention);
         }
     }
     assignments
@@ -134,14 +133,7 @@ pub(crate) async fn stop(
         source_topic_id,
         reason: reason.to_owned(),
     };
-    let results = target
-        .alter_mirrors(&[(partition.clone(), change)])
-        .boxed()
-        .await
-        .map_err(Error::Target)?;
-    for result in results.into_values() {
-        result.map_err(Error::Target)?;
-    }
+    cluster::alter_one(target, partition, change).await?;
     warn!("stopped mirroring {partition}: {reason}");
     Ok(())
 }

@@ -5,6 +5,7 @@
 use super::MAX_BATCH_BYTES;
 use super::cursor::{Cursor, FINAL_GAP_DELAY, REPORT_INTERVAL, StopReason, TRUNCATION_DELAY};
 use super::throttle::Throttle;
+use crate::topics::Retention;
 use bytes::Bytes;
 use millrace_client::TopicPartition;
 use millrace_client::admin::DescribedMirror;
@@ -27,9 +28,11 @@ fn cursor_at(end_offset: i64, now: Instant) -> Cursor {
         source_end_offset: None,
         source_end_age: None,
         caught_up_age: None,
+        promoted_age: None,
         lost_offsets: 0,
         promoted_at: None,
         stop_reason: None,
+        unverified_end_offset: None,
     };
     Cursor::new(TopicPartition::new("orders", 0), mirror, now)
 }
@@ -59,7 +62,10 @@ fn only_new_and_complete_batches_are_appended() {
     let now = Instant::now();
     let mut cursor = cursor_at(10, now);
     let response = fetched(&[batch(8, b"a"), batch(14, b"b"), batch(16, b"c").slice(..65)]);
-    let append = cursor.advance(&response, None, now).unwrap().unwrap();
+    let append = cursor
+        .advance(&response, Retention::default(), now)
+        .unwrap()
+        .unwrap();
 
     assert_eq!(append.batches, batch(14, b"b"));
     assert_eq!(append.expected_end_offset, 10);
@@ -77,9 +83,15 @@ fn unsupported_batch_stops_the_partition_after_the_batches_before_it() {
     for unsupported in [Bytes::from(old_format), oversized] {
         let mut cursor = cursor_at(0, now);
         let response = fetched(&[batch(0, b"a"), unsupported]);
-        cursor.advance(&response, None, now).unwrap();
+        cursor
+            .advance(&response, Retention::default(), now)
+            .unwrap();
         assert_eq!(cursor.position().offset, 2);
-        assert!(cursor.advance(&response, None, now).is_err());
+        assert!(
+            cursor
+                .advance(&response, Retention::default(), now)
+                .is_err()
+        );
     }
 }
 
@@ -87,8 +99,12 @@ fn unsupported_batch_stops_the_partition_after_the_batches_before_it() {
 fn idle_partition_is_reported_at_intervals() {
     let now = Instant::now();
     let mut cursor = cursor_at(100, now);
-    let reports = [now, now + SECOND, now + REPORT_INTERVAL]
-        .map(|at| cursor.advance(&fetched(&[]), None, at).unwrap().is_some());
+    let reports = [now, now + SECOND, now + REPORT_INTERVAL].map(|at| {
+        cursor
+            .advance(&fetched(&[]), Retention::default(), at)
+            .unwrap()
+            .is_some()
+    });
     assert_eq!(reports, [true, false, true]);
 }
 
@@ -97,7 +113,7 @@ fn truncated_source_stops_the_partition() {
     let now = Instant::now();
     let mut response = fetched(&[]);
     response.diverges_at = Some(7);
-    let result = cursor_at(10, now).advance(&response, None, now);
+    let result = cursor_at(10, now).advance(&response, Retention::default(), now);
     assert_eq!(result.unwrap_err(), StopReason::Truncated(7));
 
     let mut cursor = cursor_at(10, now);
@@ -116,26 +132,73 @@ fn skipped_offsets_are_reported_even_if_a_new_leader_still_has_them() {
     assert_eq!(cursor.position().last_epoch, None);
 
     let append = cursor
-        .advance(&fetched(&[batch(50, b"a")]), None, now)
+        .advance(&fetched(&[batch(50, b"a")]), Retention::default(), now)
         .unwrap()
         .unwrap();
     assert_eq!(append.expected_end_offset, 10);
     assert_eq!(append.source_start_offset, 51);
 }
 
-#[test]
-fn compacted_partition_stops_only_if_it_may_have_missed_a_tombstone() {
-    let now = Instant::now();
-    let stops = |end_offset, base_offset, behind_for: Duration| {
-        let response = fetched(&[batch(base_offset, b"a")]);
-        cursor_at(end_offset, now)
-            .advance(&response, Some(SECOND), now + behind_for)
-            .is_err()
+fn needs_verification(cursor: &mut Cursor, base_offset: i64, keeps: Duration, at: Instant) -> bool {
+    let retention = Retention {
+        tombstones: Some(keeps),
+        ..Retention::default()
     };
-    assert!(stops(10, 11, SECOND * 2));
-    assert!(!stops(10, 11, SECOND), "tombstones are still retained");
-    assert!(!stops(10, 10, SECOND * 2), "no record was removed");
-    assert!(!stops(0, 11, SECOND * 2), "the mirror is empty");
+    let append = cursor.advance(&fetched(&[batch(base_offset, b"a")]), retention, at);
+    append.unwrap().unwrap().needs_verification
+}
+
+#[test]
+fn first_copy_continues_past_the_retention_of_tombstones_and_asks_for_verification() {
+    let now = Instant::now();
+    let cursor = &mut cursor_at(0, now);
+    let late = now + SECOND * 2;
+    assert!(
+        !needs_verification(cursor, 5, SECOND, now),
+        "the mirror is empty"
+    );
+    assert!(
+        !needs_verification(cursor, 10, SECOND, now),
+        "tombstones are still retained"
+    );
+    assert!(
+        !needs_verification(cursor, 12, SECOND, late),
+        "no record was removed"
+    );
+    assert!(needs_verification(cursor, 20, SECOND, late));
+    assert!(
+        needs_verification(cursor, 30, SECOND * 999, late),
+        "the setting was raised too late"
+    );
+}
+
+#[test]
+fn gap_after_an_outage_asks_for_verification_whatever_the_setting_is_now() {
+    let now = Instant::now();
+    assert!(needs_verification(
+        &mut cursor_at(10, now),
+        11,
+        SECOND * 999,
+        now
+    ));
+}
+
+#[test]
+fn target_with_its_own_retention_neither_follows_the_log_start_nor_skips_to_it() {
+    let now = Instant::now();
+    let retention = Retention {
+        is_own: true,
+        ..Retention::default()
+    };
+    let mut cursor = cursor_at(10, now);
+    let mut response = fetched(&[batch(10, b"a")]);
+    response.log_start_offset = 8;
+    let append = cursor.advance(&response, retention, now).unwrap().unwrap();
+    assert_eq!(append.source_start_offset, 0);
+
+    assert_eq!(cursor.skip_to(50, now), Ok(true));
+    let result = cursor.advance(&fetched(&[batch(50, b"a")]), retention, now);
+    assert_eq!(result.unwrap_err(), StopReason::Overtaken(12));
 }
 
 #[test]

@@ -1,107 +1,168 @@
-//! Promotion, and the planned switch between two Millrace clusters.
+//! Promotion, the planned switch between two Millrace clusters, and the move of single groups.
 //!
-//! No partition is promoted until all selected ones are complete; see `compare`. Each step can be
-//! repeated, so running an interrupted operation again finishes it.
+//! Nothing is switched until `settle` has found no difference that would lose or skip data. Each
+//! step can be repeated, so running an interrupted operation again finishes it.
 
-mod compare;
+mod groups;
+mod settle;
 
-use crate::groups::{CopiedOffsets, GroupCopier};
+pub use groups::{move_groups, return_groups};
+
+use crate::compare::{self, Difference, DifferenceName, Kind, Observation, Scope, is_writable};
+use crate::groups::Pass;
 use crate::status::selected_mirrors;
-use crate::{Error, Selection, Shard, TopicStatus, cluster, settings, status};
-use compare::{EndOffsets, Scope, check_source_ends, complete_mirrors};
+use crate::{Error, Selection, TopicStatus, cluster, settings, status};
 use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
 use millrace_client::admin::MirrorChange;
 use millrace_client::{Client, TopicPartition};
-use millrace_wire::mirror::MirrorMode;
+use settle::{Settled, Settler};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
+use tokio::time::timeout;
 use tracing::warn;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a forced promotion may spend on the report of what it leaves behind.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the source must receive no record or commit before a switch. A copier keeps up with a
-/// slow producer, so equal ends alone do not show that the producers have stopped.
-const QUIET_PERIOD: Duration = Duration::from_secs(2);
-
-/// The topics to switch, and the groups whose offsets are copied once more before that.
+/// The topics and groups to switch, and the conditions for doing so.
 #[derive(Clone, Debug)]
 pub struct SwitchOptions {
-    pub topics: Selection,
-    pub groups: Selection,
-    /// How long to wait for a running copier to catch up.
+    pub scope: Scope,
+    /// The differences that do not prevent the switch.
+    pub accepted: BTreeSet<DifferenceName>,
+    /// How long to wait for the copier to catch up, and for the source's clients to stop.
     pub timeout: Duration,
+    /// How long the source must receive no record or commit. A copier keeps up with a slow
+    /// producer, so equal ends alone do not show that the producers have stopped.
+    pub quiet_period: Duration,
 }
 
 impl SwitchOptions {
     pub fn new(topics: Selection) -> SwitchOptions {
         SwitchOptions {
-            topics,
-            groups: Selection::all(),
+            scope: Scope::of_topics(topics),
+            accepted: BTreeSet::new(),
             timeout: Duration::from_secs(60),
+            quiet_period: Duration::from_secs(2),
         }
+    }
+
+    fn accepts(&self, kind: Kind, subject: &str) -> bool {
+        let subject = subject.to_owned();
+        self.accepted.contains(&DifferenceName { kind, subject })
     }
 }
 
+/// The result of a switch.
+#[derive(Clone, Debug)]
+pub struct Switched {
+    pub topics: Vec<TopicStatus>,
+    /// The groups that were recorded as moved.
+    pub moved_groups: Vec<String>,
+    /// The differences despite which the switch was made.
+    pub differences: Vec<Difference>,
+}
+
 /// Makes the mirrors writable once they have all records and group offsets of the source. The
-/// source's producers must have stopped.
+/// source's clients must have stopped. The groups that read the topics move with them.
 pub async fn promote(
     source: &Client,
     target: &Client,
     options: &SwitchOptions,
-) -> Result<Vec<TopicStatus>, Error> {
-    let ends = wait_until_complete(source, target, options, Scope::Following).await?;
-    let promoted = promote_at(target, &options.topics, &ends).await?;
+) -> Result<Switched, Error> {
+    let settled = settle(source, target, options).await?;
+    let observation = &settled.observation;
 
-    // The source still accepts records, so a producer that was overlooked may have added some.
-    match check_nothing_was_left(source, &promoted).await {
-        Ok(()) => {}
-        Err(Error::Lag(difference)) => {
-            return Err(Error::Refused(format!(
-                "the topics are promoted, but a producer has written to the source: {difference}"
-            )));
+    let mut moved_groups = Vec::new();
+    for (name, group) in &observation.groups {
+        let stays =
+            options.accepts(Kind::GroupActive, name) || options.accepts(Kind::GroupSplit, name);
+        if !group.is_moved && !stays && observation.reads_mirror(group) {
+            moved_groups.push(name.clone());
         }
-        Err(error) => warn!("cannot confirm that the source got no further records: {error}"),
     }
-    Ok(promoted)
+    let recorded = groups::set_moved(target, &moved_groups, true).await;
+    recorded.map_err(Error::Target)?;
+    let topics = promote_observed(target, observation, options).await?;
+
+    check_nothing_was_left(source, target, options).await?;
+    Ok(Switched {
+        topics,
+        moved_groups,
+        differences: settled.differences,
+    })
 }
 
-async fn check_nothing_was_left(source: &Client, promoted: &[TopicStatus]) -> Result<(), Error> {
-    let mut ends = EndOffsets::new();
-    for topic in promoted {
-        for status in &topic.partitions {
-            if let Some(offset) = status.promoted_at {
-                ends.insert(
-                    TopicPartition::new(topic.name.as_str(), status.partition),
-                    offset,
-                );
-            }
+async fn settle(
+    source: &Client,
+    target: &Client,
+    options: &SwitchOptions,
+) -> Result<Settled, Error> {
+    let settler = Settler {
+        source,
+        target,
+        options,
+        concerns: |_, _| true,
+        pass: Pass::BeforePromotion,
+    };
+    settler.settle().await
+}
+
+/// The source still accepts records, so a producer that was overlooked may have added some.
+async fn check_nothing_was_left(
+    source: &Client,
+    target: &Client,
+    options: &SwitchOptions,
+) -> Result<(), Error> {
+    let differences = compare::compare(Some(source), target, &options.scope).await;
+    let differences = differences.unwrap_or_else(|error| {
+        warn!("cannot confirm that the source got no further records: {error}");
+        Vec::new()
+    });
+
+    for Difference { name, detail, .. } in differences {
+        let is_expected = [Kind::LeftBehind, Kind::Lag]
+            .iter()
+            .any(|&kind| options.accepts(kind, &name.subject));
+        if name.kind == Kind::LeftBehind && !is_expected {
+            return Err(Error::Refused(format!(
+                "the topics are promoted, but {detail}"
+            )));
         }
     }
-
-    cluster::metadata(source).await.map_err(Error::Source)?;
-    check_source_ends(source, &ends).await
+    Ok(())
 }
 
 /// Makes the mirrors writable as they are, without the source. Open transactions are aborted.
-pub async fn force_promote(target: &Client, topics: &Selection) -> Result<Vec<TopicStatus>, Error> {
+pub async fn force_promote(target: &Client, topics: &Selection) -> Result<Switched, Error> {
     cluster::require_millrace(target).await?;
     let described = selected_mirrors(target, topics).await?;
     if described.is_empty() {
         return Err(Error::NoMirrors);
     }
 
+    // A failover must not depend on the report, which also needs the group coordinators.
+    let scope = Scope::of_topics(topics.clone());
+    let report = timeout(REPORT_TIMEOUT, compare::compare(None, target, &scope)).await;
+    let report = report.unwrap_or_else(|elapsed| Err(Error::Refused(elapsed.to_string())));
+    let differences = report.unwrap_or_else(|error| {
+        warn!("cannot list what the promotion leaves behind: {error}");
+        Vec::new()
+    });
+
     let mut changes = Vec::new();
     for (tp, result) in described.into_values().flatten() {
-        let is_writable = result
-            .is_ok_and(|mirror| matches!(mirror.mode, MirrorMode::Promoted | MirrorMode::Ordinary));
-        if !is_writable {
+        if !result.as_ref().is_ok_and(is_writable) {
             changes.push((tp, MirrorChange::Promote { end_offset: None }));
         }
     }
     alter(target, &changes, "promote", Error::Target).await?;
-    finish_promotion(target, topics).await
+    Ok(Switched {
+        topics: finish_promotion(target, topics).await?,
+        moved_groups: Vec::new(),
+        differences,
+    })
 }
 
 /// Swaps the roles of two Millrace clusters without copying again: the source's topics become
@@ -112,119 +173,104 @@ pub async fn reverse(
     source: &Client,
     target: &Client,
     options: &SwitchOptions,
-) -> Result<Vec<TopicStatus>, Error> {
+) -> Result<Switched, Error> {
     if !source.is_millrace().await.map_err(Error::Source)? {
         return Err(Error::Refused(
             "the source is not a Millrace cluster, so it cannot become a mirror".to_owned(),
         ));
     }
-    let ends = wait_until_complete(source, target, options, Scope::NotReversed).await?;
-
-    // Each partition of the source becomes read-only, unless it has grown since the comparison.
-    let metadata = target.metadata();
-    let mut changes = Vec::new();
-    for (tp, &end_offset) in &ends {
-        let topic = metadata.topics.get(&*tp.topic).ok_or(Error::NoMirrors)?;
-        changes.push((
-            tp.clone(),
-            MirrorChange::Reverse {
-                source_topic_id: topic.id,
-                end_offset,
-            },
-        ));
+    if let Some(name) = options
+        .accepted
+        .iter()
+        .find(|name| name.kind.prevents_reversal())
+    {
+        return Err(Error::Refused(format!(
+            "{name} cannot be accepted, because the source can only follow a log that continues \
+             its own; use `promote` instead"
+        )));
     }
-    alter(source, &changes, "reverse", Error::Source).await?;
-    set_mirror_settings(source, &topic_names(&ends), true)
+    let settled = settle(source, target, options).await?;
+    let observation = &settled.observation;
+    prepare_source(source, observation)
         .await
         .map_err(Error::Source)?;
 
-    promote_at(target, &options.topics, &ends).await
+    // Each partition of the source becomes read-only, unless it has grown since the comparison.
+    let mut changes = Vec::new();
+    for topic in observation.topics.values() {
+        let Some(side) = &topic.target else { continue };
+        for (tp, mirror) in topic.unreversed() {
+            if topic.source_logs.contains_key(&tp.partition) {
+                let change = MirrorChange::Reverse {
+                    source_topic_id: side.id,
+                    source_start_offset: mirror.log_start_offset,
+                    end_offset: mirror.promoted_at.unwrap_or(mirror.end_offset),
+                };
+                changes.push((tp.clone(), change));
+            }
+        }
+    }
+    alter(source, &changes, "reverse", Error::Source).await?;
+    let names = BTreeSet::from_iter(changes.iter().map(|(tp, _)| tp.topic.to_string()));
+    let marked = set_mirror_settings(source, &names, true).await;
+    marked.map_err(Error::Source)?;
+
+    Ok(Switched {
+        topics: promote_observed(target, observation, options).await?,
+        moved_groups: Vec::new(),
+        differences: settled.differences,
+    })
 }
 
-async fn wait_until_complete(
+/// Prepares the source for a copier in the other direction. Its topics keep their retention, so
+/// that a standby's shorter one deletes nothing there. Its groups stop counting as moved, so that
+/// their offsets are copied.
+async fn prepare_source(
     source: &Client,
-    target: &Client,
-    options: &SwitchOptions,
-    scope: Scope,
-) -> Result<EndOffsets, Error> {
-    cluster::require_millrace(target).await?;
-    let started_at = Instant::now();
-    loop {
-        // The attempt is boxed, because its future is large.
-        match compare_and_copy_groups(source, target, options, scope)
-            .boxed()
-            .await
+    observation: &Observation,
+) -> Result<(), millrace_client::Error> {
+    for (name, topic) in &observation.topics {
+        if let (Some(on_source), Some(on_target)) = (&topic.source, &topic.target)
+            && topic.unreversed().next().is_some()
         {
-            Err(error) if error.is_retriable() && started_at.elapsed() < options.timeout => {}
-            result => return result,
+            let kept = settings::names_to_keep(&on_source.settings, &on_target.settings);
+            settings::keep_local(source, name, &on_source.settings, kept).await?;
         }
-        sleep(POLL_INTERVAL).await;
     }
+
+    let mut readers = Vec::new();
+    for (name, group) in &observation.groups {
+        if group.on_source.partitions().next().is_some() {
+            readers.push(name.clone());
+        }
+    }
+    let moved = settings::moved_groups(source, readers).await?;
+    groups::set_moved(source, &Vec::from_iter(moved), false).await
 }
 
-async fn compare_and_copy_groups(
-    source: &Client,
+/// Promotes each partition at the end at which it was compared.
+async fn promote_observed(
     target: &Client,
+    observation: &Observation,
     options: &SwitchOptions,
-    scope: Scope,
-) -> Result<EndOffsets, Error> {
-    let ends = complete_mirrors(source, target, &options.topics, scope).await?;
-    if ends.is_empty() {
-        return Ok(ends);
-    }
-
-    let topics = topic_names(&ends);
-    let copier = GroupCopier {
-        source,
-        target,
-        committer: target,
-        topics: &topics,
-        groups: &options.groups,
-        shard: Shard::default(),
-        final_ends: Some(&ends),
-    };
-    let before = copy_all_groups(&copier).await?;
-    sleep(QUIET_PERIOD).await;
-
-    // A consumer that assigns its own partitions is not a member, so only its commits reveal it.
-    for (group, offsets) in copy_all_groups(&copier).await? {
-        if !offsets.is_empty() && before.get(&group) != Some(&offsets) {
-            return Err(Error::Lag(format!(
-                "group {group} still commits on the source; stop it, or exclude it"
-            )));
-        }
-    }
-    check_source_ends(source, &ends).await?;
-    Ok(ends)
-}
-
-async fn copy_all_groups(copier: &GroupCopier<'_>) -> Result<CopiedOffsets, Error> {
-    let mut copied = CopiedOffsets::new();
-    let mut failures = copier.copy(&mut copied).await?;
-    match failures.pop_first() {
-        Some((_, error)) if error.is_retriable() => Err(error),
-        Some((group, error)) => Err(Error::Refused(format!(
-            "cannot copy the offsets of group {group}: {error}"
-        ))),
-        None => Ok(copied),
-    }
-}
-
-async fn promote_at(
-    target: &Client,
-    topics: &Selection,
-    ends: &EndOffsets,
 ) -> Result<Vec<TopicStatus>, Error> {
     let mut changes = Vec::new();
-    for (tp, &end) in ends {
-        let end_offset = Some(end);
-        changes.push((tp.clone(), MirrorChange::Promote { end_offset }));
+    for (name, topic) in &observation.topics {
+        let may_grow = options.accepts(Kind::Lag, name);
+        for (tp, result) in &topic.mirrors {
+            let end_offset = match result {
+                Ok(mirror) if is_writable(mirror) => continue,
+                Ok(mirror) if !may_grow => Some(mirror.end_offset),
+                _ => None,
+            };
+            changes.push((tp.clone(), MirrorChange::Promote { end_offset }));
+        }
     }
     alter(target, &changes, "promote", Error::Target).await?;
-    finish_promotion(target, topics).await
+    finish_promotion(target, &options.scope.topics).await
 }
 
-/// Lets producers into the partitions that the promoted topics get later.
+/// Removes the mirror setting, so that partitions added later are writable.
 async fn finish_promotion(target: &Client, topics: &Selection) -> Result<Vec<TopicStatus>, Error> {
     let statuses = status(target, topics).await?;
     let promoted: BTreeSet<String> = statuses
@@ -256,7 +302,7 @@ async fn set_mirror_settings(
     try_join_all(requests).await.map(drop)
 }
 
-async fn alter(
+pub(crate) async fn alter(
     client: &Client,
     changes: &[(TopicPartition, MirrorChange)],
     verb: &str,
@@ -275,8 +321,4 @@ async fn alter(
         }
     }
     Ok(())
-}
-
-fn topic_names(ends: &EndOffsets) -> BTreeSet<String> {
-    ends.keys().map(|tp| tp.topic.to_string()).collect()
 }

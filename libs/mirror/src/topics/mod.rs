@@ -10,6 +10,7 @@ use crate::settings::{self, Settings};
 use crate::status::has_mirror_state;
 use crate::{CopierConfig, Error, Monitor, TopicStatus};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
+use millrace_client::admin::are_different_topics;
 use millrace_client::{Client, Topic, TopicPartition};
 use millrace_wire::mirror::MirrorMode;
 use std::collections::BTreeMap;
@@ -19,6 +20,11 @@ use tokio::sync::watch;
 
 const MAX_CONCURRENT_TOPICS: usize = 16;
 
+const RETENTION_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+
+/// A partition that had all of the source's records this recently is ready for its audit.
+const CAUGHT_UP_AGE: Duration = Duration::from_secs(5);
+
 /// The topics whose records and group offsets are to be copied, by name.
 pub(crate) type Plan = BTreeMap<String, PlannedTopic>;
 
@@ -26,8 +32,19 @@ pub(crate) type Plan = BTreeMap<String, PlannedTopic>;
 pub(crate) struct PlannedTopic {
     /// Those of these partitions that belong to this copier's shard.
     pub partitions: Vec<TopicPartition>,
+    /// Those of `partitions` that have caught up, and may lack tombstones.
+    pub unverified: Vec<TopicPartition>,
+    pub retention: Retention,
+}
+
+/// The settings of a topic that affect how its records are copied.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Retention {
     /// The source's `delete.retention.ms`, if the topic is compacted.
-    pub tombstone_retention: Option<Duration>,
+    pub tombstones: Option<Duration>,
+    /// Whether the target was told to use its own retention. It then ignores the source's deletions,
+    /// because the copier cannot tell which of them are due to the source's retention.
+    pub is_own: bool,
 }
 
 /// One of the source's topics, and the topic of the same name on the target.
@@ -37,6 +54,8 @@ struct TopicPair {
     /// Empty if the target lacks the topic.
     mirrors: TopicMirrors,
     target_settings: Settings,
+    /// Whether the target once promoted a mirror of this very topic.
+    was_promoted: bool,
 }
 
 impl TopicPair {
@@ -115,6 +134,9 @@ impl TopicCopier<'_> {
             .filter(|topic| selection.matches_topic(topic) && !topic.partitions.is_empty())
             .map(|topic| topic.name.clone())
             .collect();
+        let promotions = Vec::from_iter(names.iter().map(String::as_str));
+        let promotions = self.target.promoted_sources(&promotions).await;
+        let promotions = promotions.map_err(Error::Target)?;
         let source_settings = settings::read(&self.source, names)
             .await
             .map_err(Error::Source)?;
@@ -128,6 +150,9 @@ impl TopicCopier<'_> {
                     source_settings: on_source,
                     mirrors: described.remove(&name).unwrap_or_default(),
                     target_settings: on_target.unwrap_or_default(),
+                    was_promoted: promotions
+                        .get(&name)
+                        .is_some_and(|&id| !are_different_topics(id, source.topics[&name].id)),
                 }),
                 (Err(error), _) => self.monitor.report(&name, &Error::Source(error)),
                 (_, Err(error)) => self.monitor.report(&name, &Error::Target(error)),
@@ -165,9 +190,32 @@ impl TopicCopier<'_> {
         }
 
         partitions.retain(|tp| self.config.shard.has_partition(&tp.topic, tp.partition));
+        let mut unverified = partitions.clone();
+        unverified.retain(|tp| {
+            pair.mirrors[tp].as_ref().is_ok_and(|mirror| {
+                mirror.unverified_end_offset.is_some() && mirror.caught_up_age < Some(CAUGHT_UP_AGE)
+            })
+        });
+
+        // Kafka Streams deletes the records of a repartition topic as soon as it has processed them.
+        let is_repartition = pair.source.name.ends_with("-repartition");
+        let has_own_setting = RETENTION_SETTINGS
+            .iter()
+            .any(|name| self.is_local(pair, name));
+        let retention = Retention {
+            tombstones: settings::tombstone_retention(&pair.source_settings),
+            is_own: has_own_setting && !is_repartition,
+        };
         Some(PlannedTopic {
             partitions,
-            tombstone_retention: settings::tombstone_retention(&pair.source_settings),
+            unverified,
+            retention,
         })
+    }
+
+    /// Returns whether the target keeps its own value of a setting.
+    fn is_local(&self, pair: &TopicPair, name: &str) -> bool {
+        self.config.topic_settings.contains_key(name)
+            || settings::local_names(&pair.target_settings).contains(name)
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{TopicCopier, TopicPair};
 use crate::settings::{self, Settings};
+use crate::status::has_mirror_state;
 use crate::{COPIED_SETTINGS, Error, cluster, records};
 use millrace_client::TopicPartition;
 use millrace_client::admin::{
@@ -9,7 +10,7 @@ use millrace_client::admin::{
 };
 use millrace_client::consumer::Isolation;
 use millrace_wire::ErrorCode;
-use millrace_wire::mirror::{MIRROR_SETTING, MirrorMode};
+use millrace_wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING, MirrorMode};
 use tracing::info;
 
 /// The stop reason of a mirror whose copier has found another topic under the source's name.
@@ -19,6 +20,17 @@ const OTHER_SOURCE: &str =
 impl TopicCopier<'_> {
     /// Takes the next step for one topic. Returns whether it added or started partitions.
     pub(super) async fn reconcile(&self, pair: &TopicPair) -> Result<bool, Error> {
+        // Only a user can make a deleted topic a mirror of the same source again.
+        let is_mirror =
+            settings::is_mirror(&pair.target_settings) || has_mirror_state(&pair.mirrors);
+        if pair.was_promoted && !is_mirror {
+            return Err(Error::Refused(format!(
+                "topic {} was promoted and then deleted on the target; exclude it, or create it \
+                 there with {MIRROR_SETTING}=true to copy it again",
+                pair.source.name
+            )));
+        }
+
         if pair.mirrors.is_empty() {
             return self.create(pair).await;
         }
@@ -38,6 +50,10 @@ impl TopicCopier<'_> {
         if !pair.has_mode(MirrorMode::Following) && !pair.has_mode(MirrorMode::Stopped) {
             self.adopt(pair).await?;
         } else {
+            let kept = self.configured_names();
+            settings::keep_local(&self.target, &pair.source.name, &pair.target_settings, kept)
+                .await
+                .map_err(Error::Target)?;
             self.apply_settings(pair, self.settings_to_copy(pair))
                 .await?;
         }
@@ -50,10 +66,17 @@ impl TopicCopier<'_> {
     fn settings_to_copy(&self, pair: &TopicPair) -> Settings {
         let mut copied = pair.source_settings.clone();
         copied.retain(|name, _| {
-            COPIED_SETTINGS.contains(&name.as_str())
-                && !self.config.topic_settings.contains_key(name)
+            COPIED_SETTINGS.contains(&name.as_str()) && !self.is_local(pair, name)
         });
         copied
+    }
+
+    /// Returns the settings that would be copied if this copier had no values for them. The target
+    /// records their names, so that no other copier overwrites them.
+    fn configured_names(&self) -> Vec<&'static str> {
+        let mut names = COPIED_SETTINGS.to_vec();
+        names.retain(|name| self.config.topic_settings.contains_key(*name));
+        names
     }
 
     /// Returns the settings that a topic gets when it becomes a mirror.
@@ -61,6 +84,12 @@ impl TopicCopier<'_> {
         let mut initial = self.settings_to_copy(pair);
         initial.extend(self.config.topic_settings.clone());
         initial.insert(MIRROR_SETTING.to_owned(), "true".to_owned());
+
+        let mut local = settings::local_names(&pair.target_settings);
+        local.extend(self.configured_names());
+        if !local.is_empty() {
+            initial.insert(LOCAL_SETTINGS.to_owned(), Vec::from_iter(local).join(","));
+        }
 
         // Compacted topics cannot be tiered, and must be copied nevertheless.
         if settings::is_compacted(&initial) {
@@ -79,7 +108,7 @@ impl TopicCopier<'_> {
             )));
         }
 
-        let topic = NewTopic {
+        let mut topic = NewTopic {
             name: pair.source.name.clone(),
             partitions: Some(pair.source.partitions.len() as i32),
             replication_factor: self.config.replication_factor,
@@ -90,8 +119,36 @@ impl TopicCopier<'_> {
                 .map(|(name, value)| (name, Some(value)))
                 .collect(),
         };
+        if topic.replication_factor.is_none() {
+            topic.replication_factor = Some(self.replication_factor(pair, &topic).await?);
+        }
         let results = self.target.create_topics(&[topic], false).await;
         was_applied(results, ErrorCode::TopicAlreadyExists)
+    }
+
+    /// Returns the source's replication factor, or the target's default if that is higher, as far
+    /// as the target has brokers. Its metadata cannot tell how many, because it omits those that
+    /// are down.
+    async fn replication_factor(&self, pair: &TopicPair, topic: &NewTopic) -> Result<i16, Error> {
+        let default = self.target.default_replication_factor(&topic.name).await;
+        let default = default.map_err(Error::Target)?.unwrap_or(1);
+        let on_source = i16::try_from(cluster::replication_factor(&pair.source)).unwrap_or(1);
+
+        for factor in (2..=on_source.max(default)).rev() {
+            let trial = NewTopic {
+                replication_factor: Some(factor),
+                ..topic.clone()
+            };
+            let results = self.target.create_topics(&[trial], true).await;
+            let error = results
+                .map_err(Error::Target)?
+                .into_iter()
+                .find_map(Result::err);
+            if error.and_then(|error| error.code()) != Some(ErrorCode::InvalidReplicationFactor) {
+                return Ok(factor);
+            }
+        }
+        Ok(1)
     }
 
     async fn add_partitions(&self, pair: &TopicPair) -> Result<bool, Error> {

@@ -22,6 +22,8 @@ pub enum Difference {
     Content { offset: i64, field: &'static str },
     #[error("the record at offset {0} is its key's latest value on only one side")]
     LatestValue(i64),
+    #[error("the transaction at offset {0} is open only on the target")]
+    OpenTransaction(i64),
 }
 
 /// The offset of a key's latest value on each side. It is `None` if the key is absent or deleted.

@@ -1,15 +1,19 @@
 //! Compares the topics of the source with their copies, while both clusters may be in use.
 //!
-//! The compared range of a partition starts at the higher log start offset. It ends at the lower
-//! last stable offset, or where the mirror was promoted. In that range, an ordinary partition must
-//! have the same records on both sides. A compacted partition must agree on the records that both
-//! sides still have, and on each key's latest committed value.
+//! The compared range of a partition starts at the higher log start offset. It ends with the
+//! copy, or where the mirror was promoted. In that range, an ordinary partition must have the same
+//! records on both sides. A compacted partition must agree on the records that both sides still
+//! have, and on each key's latest committed value. Above an open transaction, only the records are
+//! compared, because it is not known yet which of them are committed.
 
+mod audit;
 mod compare;
 mod reader;
 
+pub(crate) use audit::{Audit, audit};
 pub use compare::Difference;
 
+use crate::back::{Depth, first_foreign_offset};
 use crate::settings::{self, Settings};
 use crate::{Error, PartitionStatus, Selection, State, topic_status};
 use compare::Comparator;
@@ -26,7 +30,7 @@ const CONCURRENT_PARTITIONS: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub struct Comparison {
     pub range: Range<i64>,
-    /// The number of committed records that were equal on both sides.
+    /// The number of records that were equal on both sides, except aborted ones.
     pub records: u64,
     /// The number of the source's offsets that the target has not received.
     pub not_copied: i64,
@@ -136,8 +140,14 @@ impl<'a> LogPair<'a> {
     }
 
     async fn compare(&self, status: Option<&PartitionStatus>) -> Result<Comparison, Error> {
+        // A partition that was added after the promotion has only the target's own records.
+        let is_promoted = status.is_some_and(|status| status.state == State::Promoted);
+        let promoted_at = status
+            .and_then(|status| status.promoted_at)
+            .or((is_promoted && !self.is_reversed).then_some(0));
+
         // The target is asked first, so that a running copier cannot make it seem to be ahead.
-        let copied_end = match status.and_then(|status| status.promoted_at) {
+        let copied_end = match promoted_at {
             Some(offset) => offset,
             None => self.target.end(ReadUncommitted).await?,
         };
@@ -145,29 +155,44 @@ impl<'a> LogPair<'a> {
 
         let target_start = self.target.start().await?;
         let source_start = self.source.start().await?;
-        let mut range = source_start.max(target_start)..copied_end;
+        let range = source_start.max(target_start).min(copied_end)..copied_end;
+        let mut stable_end = copied_end;
         for log in [self.source, self.target] {
-            range.end = range.end.min(log.end(ReadCommitted).await?);
+            stable_end = stable_end.min(log.end(ReadCommitted).await?);
         }
-        range.start = range.start.min(range.end);
+        let stable_end = stable_end.max(range.start);
 
         let mut comparator = Comparator::new(self.is_compacted);
         let mut difference = if copied_end > source_end {
             Some(Difference::BeyondSource(source_end))
         } else {
-            self.find_difference(&range, &mut comparator).await?
+            let stable = range.start..stable_end;
+            self.find_difference(&stable, &mut comparator).await?
         };
+        if difference.is_none() {
+            let unstable = stable_end..range.end;
+            difference = self
+                .scan(&unstable, ReadUncommitted, &mut comparator)
+                .await?;
+        }
 
         // Lag is no difference, but only a partition that follows the source can catch up.
         let follows = status.is_some_and(|status| status.state == State::Mirroring);
-        if !follows && source_end > copied_end && !self.is_reversed {
-            difference.get_or_insert(Difference::NotFollowed(copied_end));
+        let mut first_missing = (source_end > copied_end).then_some(copied_end);
+        if first_missing.is_some() && is_promoted && !self.is_reversed {
+            let (kafka, partition) = (self.source.client, self.source.partition);
+            first_missing =
+                first_foreign_offset(kafka, self.target.client, partition, copied_end, Depth::All)
+                    .await?;
+        }
+        if !follows && !self.is_reversed {
+            difference = difference.or(first_missing.map(Difference::NotFollowed));
         }
         Ok(Comparison {
             range,
             not_retained: (target_start.min(source_end) - source_start).max(0),
             records: comparator.records,
-            not_copied: (source_end - copied_end).max(0),
+            not_copied: first_missing.map_or(0, |offset| (source_end - offset).max(0)),
             difference,
         })
     }

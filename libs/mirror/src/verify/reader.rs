@@ -2,7 +2,6 @@
 //! code with the copier.
 
 use crate::Error;
-use millrace_admin::offsets;
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::{
     Consumer, ConsumerConfig, ConsumerRecord, Isolation, OffsetReset, StartPosition,
@@ -35,9 +34,10 @@ impl<'a> Log<'a> {
     }
 
     async fn offset(self, spec: OffsetSpec, isolation: Isolation) -> Result<i64, Error> {
-        let partitions = std::slice::from_ref(self.partition);
-        let found = offsets::list_all(self.client, partitions, spec, isolation).await;
-        Ok(found.map_err(self.to_error)?[self.partition])
+        let query = [(self.partition.clone(), spec)];
+        let results = self.client.list_offsets(&query, isolation).await;
+        let found = results.and_then(|results| results[self.partition].clone());
+        Ok(found.map_err(self.to_error)?.offset)
     }
 
     pub fn read(self, range: Range<i64>, isolation: Isolation) -> RangeReader<'a> {

@@ -1,10 +1,7 @@
 //! Records, topics, settings and group offsets follow the source.
 
 use crate::harness::*;
-use millrace_client::Client;
-use millrace_client::admin::{
-    AlterConfig, CommittedOffset, ConfigResource, NewPartitions, ResourceType, TopicRef,
-};
+use millrace_client::admin::{AlterConfig, CommittedOffset, ConfigResource, NewPartitions};
 use millrace_mirror::State;
 use millrace_server::test_util::BackgroundBroker;
 use std::collections::BTreeMap;
@@ -28,14 +25,6 @@ fn batches_keep_their_offsets_and_bytes() {
         assert!(headers(target, 6).await.is_err());
         assert_eq!(mirror(target).await.unwrap().lost_offsets(), 0);
     });
-}
-
-async fn retention(client: &Client) -> String {
-    let described = client
-        .describe_settings(ResourceType::Topic, &[TOPIC.to_owned()], &["retention.ms"])
-        .await;
-    let mut entries = described.unwrap().remove(0).unwrap();
-    entries.remove(0).value.unwrap()
 }
 
 #[test]
@@ -74,10 +63,7 @@ fn topic_with_its_own_records_is_left_alone() {
         create_topic(target, 2).await;
         produce(target, 0, 1).await.unwrap();
         let copier = start_copier(source, target);
-        wait_until("the conflict is reported", async || {
-            copier.monitor.snapshot().errors > 2
-        })
-        .await;
+        wait_for_errors(&copier).await;
 
         assert_eq!(mirror(target).await, None);
         assert_eq!(retention(target).await, "3600000");
@@ -133,10 +119,7 @@ fn recreated_source_stops_the_mirror() {
         let _copier = start_copier(source, target);
         wait_for_ends(target, &[1]).await;
 
-        source
-            .delete_topics(&[TopicRef::Name(TOPIC.to_owned())])
-            .await
-            .unwrap();
+        delete_topic(source).await;
         create_topic(source, 1).await;
         produce(source, 0, 1).await.unwrap();
         produce(source, 0, 1).await.unwrap();
@@ -181,16 +164,10 @@ fn deleted_topic_does_not_return_from_its_mirror() {
         create_topic(source, 1).await;
         let _copier = start_copier(source, target);
         wait_for_ends(target, &[0]).await;
-        source
-            .delete_topics(&[TopicRef::Name(TOPIC.to_owned())])
-            .await
-            .unwrap();
+        delete_topic(source).await;
 
         let opposite = start_copier(target, source);
-        wait_until("the direction is reported", async || {
-            opposite.monitor.snapshot().errors > 2
-        })
-        .await;
+        wait_for_errors(&opposite).await;
         assert_eq!(mirror(source).await, None);
     });
 }

@@ -1,14 +1,18 @@
 //! Two single-broker clusters, and shorthands for their topic `orders`.
 
 use millrace_client::address::Address;
-use millrace_client::admin::{CommittedOffset, NewTopic};
+use millrace_client::admin::{AlterConfig, CommittedOffset, ConfigResource, NewTopic, TopicRef};
 use millrace_client::batches::{FetchLimits, FetchPosition};
 use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord, TransactionalProducer};
 use millrace_client::{Client, ClientConfig, Error, TopicPartition, TopicSelection};
-use millrace_mirror::{Copier, CopierConfig, Monitor, Selection, TopicStatus, status};
+use millrace_mirror::{
+    Copier, CopierConfig, Monitor, Selection, SwitchOptions, Switched, TopicStatus, status,
+};
 use millrace_server::test_util::BackgroundBroker;
+use millrace_wire::mirror::MIRROR_SETTING;
 use millrace_wire::{BatchHeader, batch};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 use tokio::runtime::Builder;
 use tokio_util::task::AbortOnDropHandle;
@@ -17,6 +21,20 @@ pub const TOPIC: &str = "orders";
 
 /// Runs `test` with clients of a source and a target. The source keeps records forever by default.
 pub fn with_clusters(test: impl AsyncFnOnce(&Client, &Client)) {
+    with_settings(&[], test);
+}
+
+/// Like [`with_clusters`], but retention and compaction run continuously.
+pub fn with_cleaning_clusters(test: impl AsyncFnOnce(&Client, &Client)) {
+    let settings = [
+        "log.initial.task.delay.ms=0",
+        "log.retention.check.interval.ms=20",
+        "log.cleaner.backoff.ms=20",
+    ];
+    with_settings(&settings, test);
+}
+
+fn with_settings(further: &[&str], test: impl AsyncFnOnce(&Client, &Client)) {
     let brokers = ["log.retention.ms=-1", "log.retention.ms=3600000"].map(|retention| {
         let settings = [
             retention,
@@ -26,7 +44,8 @@ pub fn with_clusters(test: impl AsyncFnOnce(&Client, &Client)) {
             "transaction.state.log.replication.factor=1",
             "transaction.state.log.min.isr=1",
         ];
-        BackgroundBroker::start_with(&settings.map(str::to_owned))
+        let all = settings.iter().chain(further).map(ToString::to_string);
+        BackgroundBroker::start_with(&Vec::from_iter(all))
     });
     let [source, target] = brokers.each_ref().map(client_of);
 
@@ -52,8 +71,12 @@ pub fn start_copier(source: &Client, target: &Client) -> RunningCopier {
 
 pub fn start_shard(source: &Client, target: &Client, shard: &str) -> RunningCopier {
     let mut config = CopierConfig::new(Selection::all());
-    config.sync_interval = Duration::from_millis(50);
     config.shard = shard.parse().unwrap();
+    start_with(source, target, config)
+}
+
+pub fn start_with(source: &Client, target: &Client, mut config: CopierConfig) -> RunningCopier {
+    config.sync_interval = Duration::from_millis(50);
     let copier = Copier::new(source.config().clone(), target.config().clone(), config);
     let monitor = copier.monitor();
     let task = tokio::spawn(async move {
@@ -72,6 +95,64 @@ pub async fn wait_until(description: &str, condition: impl AsyncFn() -> bool) {
         assert!(Instant::now() < deadline, "timed out before {description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+/// Waits until the copier has failed in several further passes.
+pub async fn wait_for_errors(copier: &RunningCopier) {
+    let before = copier.monitor.snapshot().errors;
+    wait_until("the copier reports the conflict", async || {
+        copier.monitor.snapshot().errors > before + 2
+    })
+    .await;
+}
+
+/// Returns the options of a switch of all topics that accepts these differences.
+pub fn accepting(names: &[&str]) -> SwitchOptions {
+    SwitchOptions {
+        accepted: names.iter().map(|name| name.parse().unwrap()).collect(),
+        timeout: Duration::from_secs(30),
+        quiet_period: Duration::ZERO,
+        ..SwitchOptions::new(Selection::all())
+    }
+}
+
+/// Returns the names of the differences because of which a switch was refused.
+#[track_caller]
+pub fn obstacles(result: Result<Switched, millrace_mirror::Error>) -> Vec<String> {
+    match result {
+        Err(millrace_mirror::Error::Differences(differences)) => {
+            Vec::from_iter(differences.iter().map(|found| found.name.to_string()))
+        }
+        other => panic!("expected a refusal, got {other:?}"),
+    }
+}
+
+pub async fn setting(client: &Client, resource: &ConfigResource, name: &str) -> Option<String> {
+    let entries = client.describe_configs(resource).await.unwrap();
+    entries.into_iter().find(|entry| entry.name == name)?.value
+}
+
+pub async fn retention(client: &Client) -> String {
+    let topic = ConfigResource::topic(TOPIC);
+    setting(client, &topic, "retention.ms").await.unwrap()
+}
+
+pub async fn set(client: &Client, resource: &ConfigResource, name: &str, value: &str) {
+    let change = [AlterConfig::Set(name.to_owned(), value.to_owned())];
+    client
+        .alter_configs(resource, &change, false)
+        .await
+        .unwrap();
+}
+
+pub async fn log_range(client: &Client) -> Range<i64> {
+    let describe = || async {
+        client.refresh(TopicSelection::All, false).await?;
+        let mut results = client.describe_mirrors_once(vec![first_partition()]).await;
+        results.pop_first().unwrap().1
+    };
+    let log = client.retry("describing the log", describe).await.unwrap();
+    log.log_start_offset..log.end_offset
 }
 
 pub async fn mirror(target: &Client) -> Option<TopicStatus> {
@@ -95,10 +176,32 @@ pub fn first_partition() -> TopicPartition {
     TopicPartition::new(TOPIC, 0)
 }
 
+pub async fn delete_topic(client: &Client) {
+    let topics = [TopicRef::Name(TOPIC.to_owned())];
+    client
+        .delete_topics(&topics)
+        .await
+        .unwrap()
+        .remove(0)
+        .unwrap();
+}
+
 pub async fn create_topic(client: &Client, partitions: i32) {
+    create_with(client, partitions, &[]).await;
+}
+
+pub async fn create_pending_mirror(client: &Client) {
+    create_with(client, 1, &[MIRROR_SETTING]).await;
+}
+
+async fn create_with(client: &Client, partitions: i32, flags: &[&str]) {
+    let configs = flags
+        .iter()
+        .map(|&name| (name.to_owned(), Some("true".to_owned())));
     let topic = NewTopic {
         name: TOPIC.to_owned(),
         partitions: Some(partitions),
+        configs: configs.collect(),
         ..NewTopic::default()
     };
     client
@@ -124,6 +227,22 @@ pub async fn produce(client: &Client, partition: i32, count: usize) -> Result<i6
     }
     producer.close().await;
     Ok(deliveries[0].wait().await?.offset)
+}
+
+/// Writes one record, and returns its offset.
+pub async fn write(client: &Client, record: ProducerRecord) -> i64 {
+    let client = Client::new(client.config().clone());
+    let producer = Producer::new(client, ProducerConfig::default()).unwrap();
+    let delivery = producer.send(record).await.unwrap();
+    producer.close().await;
+    delivery.wait().await.unwrap().offset
+}
+
+pub async fn write_keyed(client: &Client, key: &'static str, value: Option<&'static str>) {
+    let mut record = ProducerRecord::new(TOPIC, "");
+    record.key = Some(key.into());
+    record.value = value.map(Into::into);
+    write(client, record).await;
 }
 
 /// Writes one record in a transaction that stays open.

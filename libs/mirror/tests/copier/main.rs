@@ -3,5 +3,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod copying;
+mod copying_back;
+mod differences;
 mod harness;
+mod model;
+mod recopying;
 mod switching;

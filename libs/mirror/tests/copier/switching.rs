@@ -3,7 +3,7 @@
 use crate::harness::*;
 use millrace_client::Client;
 use millrace_client::admin::NewTopic;
-use millrace_mirror::{Error, Selection, State, SwitchOptions, force_promote, promote, reverse};
+use millrace_mirror::{Selection, State, SwitchOptions, force_promote, promote, reverse};
 use millrace_wire::ErrorCode;
 use std::time::Duration;
 
@@ -33,10 +33,10 @@ fn promotion_copies_the_last_offsets_and_survives_a_new_copier() {
         copy_three_records(source, target).await;
         commit(source, "billing", 2).await;
         let promoted = promote(source, target, &options(30)).await.unwrap();
-        assert_eq!(promoted[0].partitions[0].promoted_at, Some(3));
+        assert_eq!(promoted.topics[0].partitions[0].promoted_at, Some(3));
 
         let repeated = promote(source, target, &options(30)).await.unwrap();
-        assert_eq!(repeated[0].state(), State::Promoted);
+        assert_eq!(repeated.topics[0].state(), State::Promoted);
 
         produce(source, 0, 1).await.unwrap();
         commit(source, "billing", 3).await;
@@ -60,7 +60,7 @@ fn lagging_mirror_is_promoted_only_by_force() {
         copy_three_records(source, target).await;
         produce(source, 0, 1).await.unwrap();
         let refused = promote(source, target, &options(0)).await;
-        assert!(matches!(refused, Err(Error::Lag(_))), "{refused:?}");
+        assert_eq!(obstacles(refused), ["lag:orders"]);
         assert_read_only(target).await;
 
         force_promote(target, &Selection::all()).await.unwrap();
@@ -124,7 +124,7 @@ fn promotion_waits_for_open_transactions() {
 
         producer.commit().await.unwrap();
         let promoted = promote(source, target, &options(30)).await.unwrap();
-        assert_eq!(promoted[0].partitions[0].promoted_at, Some(2));
+        assert_eq!(promoted.topics[0].partitions[0].promoted_at, Some(2));
     });
 }
 

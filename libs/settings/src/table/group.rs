@@ -17,7 +17,7 @@ settings! {
     "errors.deadletterqueue.topic.name", String, "", Any, Medium, Group, Supported,
         "The dead-letter topic for records that a share group cannot deliver (Kafka 4.4). Setting \
          it needs Write on that topic.";
-    "millrace.mirror.moved", Boolean, none, Any, Medium, Group, Supported,
+    "millrace.mirror.moved", Boolean, "false", Any, Medium, Group, Supported,
         "Whether the group has moved here from another cluster, so that a copier leaves its offsets \
          and settings alone. millracectl mirror manages this setting.";
     "millrace.share.fetch.max.records", Int, "0", AtLeast(0), Medium, Group, Supported,

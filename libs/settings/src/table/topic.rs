@@ -51,6 +51,8 @@ settings! {
         "Whether records carry the producer's timestamp or the time at which the broker appended them." => ["log.message.timestamp.type"];
     "millrace.mirror", Boolean, none, Any, Medium, Topic, Supported,
         "Whether partitions reject producers while they wait to become mirrors. millracectl mirror manages this setting, and removing it promotes nothing.";
+    "millrace.mirror.local.settings", List, none, Any, Medium, Topic, Supported,
+        "The settings that a mirror keeps instead of taking them from its source. millracectl mirror adds those of --topic-config.";
     "min.cleanable.dirty.ratio", Double, "0.5", Within(0.0, 1.0), Medium, Topic, Supported,
         "The fraction of a log that must be uncompacted before compaction runs." => ["log.cleaner.min.cleanable.ratio"];
     "min.compaction.lag.ms", Long, "0", AtLeast(0), Medium, Topic, Supported,

@@ -1,7 +1,7 @@
 //! Validation rules for KafkaTopic.
 
 use super::{Rule, is_integer, rule_set, settings};
-use millrace_client::wire::mirror::MIRROR_SETTING;
+use millrace_client::wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING};
 use millrace_settings::table;
 use serde_json::Value;
 
@@ -117,8 +117,10 @@ pub fn config() -> Value {
         .chain(broker_aliases.iter().map(|(name, _)| *name))
         .collect();
     known.sort_unstable();
-    let mirror_rule =
-        settings::forbid([MIRROR_SETTING], "belongs to the copier; use a KafkaMirror");
+    let mirror_rule = settings::forbid(
+        [MIRROR_SETTING, LOCAL_SETTINGS],
+        "belongs to the copier; use a KafkaMirror",
+    );
     rule_set(
         [settings::only_known(&known, "topics"), mirror_rule]
             .into_iter()

@@ -31,7 +31,8 @@ pub struct Options {
     /// This copier's part of the work. Three copiers use 0/3, 1/3 and 2/3.
     #[arg(long, value_name = "INDEX/COUNT", default_value = "0/1")]
     shard: Shard,
-    /// The number of replicas of the topics that the copier creates.
+    /// The number of replicas of the topics that the copier creates. The default is the source's,
+    /// or the target's default if that is higher.
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A setting for new mirrors, instead of the source's value. This option can be repeated.

@@ -25,12 +25,15 @@ pub struct SourceOptions {
 }
 
 impl SourceOptions {
+    pub fn is_given(&self) -> bool {
+        self.source_bootstrap_server.is_some()
+            || self.source_context.is_some()
+            || self.source_command_config.is_some()
+    }
+
     pub fn settings(&self, session: &Session, registry_url: Option<String>) -> Result<Settings> {
         ensure!(
-            self.source_bootstrap_server.is_some()
-                || self.source_context.is_some()
-                || self.source_command_config.is_some()
-                || registry_url.is_some(),
+            self.is_given() || registry_url.is_some(),
             "name the source with --source-bootstrap-server, --source-context or \
              --source-command-config"
         );
@@ -57,7 +60,7 @@ impl SourceOptions {
 
 #[derive(Args)]
 pub struct TopicOptions {
-    /// The topics whose whole name matches. `run`, `promote` and `reverse` require it.
+    /// The topics whose whole name matches. The commands that change topics require it.
     #[arg(long, value_name = "REGEX")]
     topics: Option<Pattern>,
     /// Leave out the topics whose whole name matches.
@@ -66,6 +69,10 @@ pub struct TopicOptions {
 }
 
 impl TopicOptions {
+    pub fn is_given(&self) -> bool {
+        self.topics.is_some()
+    }
+
     /// Returns the selected topics, which are all topics by default.
     pub fn selection(self) -> Selection {
         Selection {
@@ -77,7 +84,7 @@ impl TopicOptions {
     /// Returns the selection for a command that changes topics, and therefore has no default.
     pub fn explicit_selection(self) -> Result<Selection> {
         ensure!(
-            self.topics.is_some(),
+            self.is_given(),
             "select the topics with --topics REGEX; '.*' selects all of them"
         );
         Ok(self.selection())
@@ -86,7 +93,7 @@ impl TopicOptions {
 
 #[derive(Args)]
 pub struct GroupOptions {
-    /// Copy only the offsets of the groups whose whole name matches.
+    /// Include only the groups whose whole name matches.
     #[arg(long, value_name = "REGEX")]
     groups: Option<Pattern>,
     /// Leave out the groups whose whole name matches.

@@ -1,10 +1,13 @@
 //! `millracectl mirror status`.
 
-use super::options::TopicOptions;
-use crate::output::{Value, fields};
+use super::differences;
+use super::options::{GroupOptions, SourceOptions, TopicOptions};
+use crate::output::{self, Value, fields};
 use crate::session::Session;
 use anyhow::{Result, ensure};
 use clap::Args;
+use millrace_client::Client;
+use millrace_mirror::compare::{Difference, Kind, Scope, compare};
 use millrace_mirror::{State, TopicStatus, status};
 use std::time::{Duration, Instant};
 
@@ -14,7 +17,11 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Args)]
 pub struct Options {
     #[command(flatten)]
+    source: SourceOptions,
+    #[command(flatten)]
     topics: TopicOptions,
+    #[command(flatten)]
+    groups: GroupOptions,
     /// Show each partition, with its offsets.
     #[arg(long)]
     partitions: bool,
@@ -22,6 +29,7 @@ pub struct Options {
 
 pub async fn run(options: Options, session: &Session) -> Result<()> {
     let target = session.kafka().await?;
+    let has_pattern = options.topics.is_given();
     let selection = options.topics.selection();
     let earlier = status(&target, &selection).await?;
     let sampled_at = Instant::now();
@@ -30,12 +38,27 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
     if options.partitions {
         session.print(&partition_rows(&topics))?;
     } else {
-        if topics.iter().any(|topic| topic.lag() > Some(0)) {
+        if topics
+            .iter()
+            .any(|topic| topic.state() != State::Promoted && topic.lag() > Some(0))
+        {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
             topics = status(&target, &selection).await?;
         }
         session.print(&topic_rows(&topics, &earlier, sampled_at.elapsed()))?;
     }
+
+    let scope = Scope {
+        topics: selection,
+        groups: options.groups.selection(),
+    };
+    let differences = if options.source.is_given() {
+        let source = options.source.kafka(session).await?;
+        compare(Some(&source), &target, &scope).await?
+    } else {
+        last_known_differences(&target, &scope, has_pattern).await
+    };
+    differences::note_lasting(&differences);
 
     topics.retain(|topic| matches!(topic.state(), State::Stopped | State::Unavailable));
     ensure!(
@@ -43,7 +66,25 @@ pub async fn run(options: Options, session: &Session) -> Result<()> {
         "stopped or unavailable: {}",
         names(&topics)
     );
-    Ok(())
+    differences::require_none_blocking(&differences)
+}
+
+/// The table needs fewer rights and fewer brokers than the comparison, so it must not depend on it.
+async fn last_known_differences(
+    target: &Client,
+    scope: &Scope,
+    has_pattern: bool,
+) -> Vec<Difference> {
+    let mut differences = compare(None, target, scope).await.unwrap_or_else(|error| {
+        output::note(format!(
+            "warning: cannot check the topics and groups: {error}"
+        ));
+        Vec::new()
+    });
+
+    // Without a pattern, nothing suggests that the cluster's own topics should be mirrors.
+    differences.retain(|difference| has_pattern || difference.name.kind != Kind::NotMirrored);
+    differences
 }
 
 pub fn names(topics: &[TopicStatus]) -> String {

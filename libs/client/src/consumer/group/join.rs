@@ -260,10 +260,13 @@ pub async fn partition_counts(
     }
     let metadata = client.refresh(TopicSelection::Named(topics), false).await?;
     let counts = topics.iter().map(|&name| {
-        let count = metadata
-            .topics
-            .get(name)
-            .map_or(0, |topic| topic.partitions.len());
+        let topic = metadata.topics.get(name);
+        if let Some(Err(error)) = topic.map(|topic| topic.check())
+            && error.code() == Some(ErrorCode::TopicAuthorizationFailed)
+        {
+            tracing::warn!("no member of the group gets topic {name}: {error}");
+        }
+        let count = topic.map_or(0, |topic| topic.partitions.len());
         (name.to_owned(), i32::try_from(count).unwrap_or(i32::MAX))
     });
     Ok(counts.collect())

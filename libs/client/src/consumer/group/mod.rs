@@ -218,29 +218,7 @@ impl GroupConsumer {
     /// count as processed and may be committed.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let deadline = Instant::now() + wait;
-        let failure = {
-            let mut inner = self.heartbeat_state.inner.lock();
-            inner.polled_at = Instant::now();
-            inner.failure.clone()
-        };
-        if let Some(error) = failure {
-            self.revoke_partitions();
-            return Err(error);
-        }
-        match self.check_topics(deadline).await {
-            Ok(()) => {}
-            Err(error) if error.is_retriable() => {
-                warn!("{error}; retrying");
-                let pause = self.client.config().retry_backoff_max;
-                sleep_until(deadline.min(Instant::now() + pause)).await;
-            }
-            Err(error) => return Err(error),
-        }
-        self.commit_if_due().await?;
-        if self.heartbeat_state.inner.lock().must_rejoin {
-            self.leave_generation().await;
-        }
-        if self.membership.is_none() && !self.join(deadline).await? {
+        if !self.poll_membership(wait).await? {
             return Ok(Vec::new());
         }
         if self.consumer.positions().next().is_none() {
@@ -252,6 +230,38 @@ impl GroupConsumer {
         self.consumer
             .poll(remaining.min(HEARTBEAT_CHECK_INTERVAL))
             .await
+    }
+
+    /// Joins or rejoins the group as [`GroupConsumer::poll`] does, but fetches nothing. Returns
+    /// whether this member owns its [assignment](GroupConsumer::assignment), or `false` if `wait`
+    /// elapses first.
+    pub async fn poll_membership(&mut self, wait: Duration) -> Result<bool, Error> {
+        let deadline = Instant::now() + wait;
+        let failure = {
+            let mut inner = self.heartbeat_state.inner.lock();
+            inner.polled_at = Instant::now();
+            inner.failure.clone()
+        };
+        if let Some(error) = failure {
+            self.revoke_partitions();
+            return Err(error);
+        }
+
+        match self.check_topics(deadline).await {
+            Ok(()) => {}
+            Err(error) if error.is_retriable() => {
+                warn!("{error}; retrying");
+                let pause = self.client.config().retry_backoff_max;
+                sleep_until(deadline.min(Instant::now() + pause)).await;
+            }
+            Err(error) => return Err(error),
+        }
+
+        self.commit_if_due().await?;
+        if self.heartbeat_state.inner.lock().must_rejoin {
+            self.leave_generation().await;
+        }
+        Ok(self.membership.is_some() || self.join(deadline).await?)
     }
 
     /// Commits the offsets of all records that `poll` has returned.

@@ -114,6 +114,13 @@ pub fn to_json(change: &MetadataChange) -> Value {
             "TopicPinChanged",
             json!({ "topicId": id(&record.id), "isPinned": record.is_pinned }),
         ),
+        ChangeKind::PromotionChanged(record) => {
+            let source_id = record.source_id.as_ref().map(|source_id| id(source_id));
+            (
+                "PromotionChanged",
+                json!({ "topic": record.topic, "sourceTopicId": source_id }),
+            )
+        }
         ChangeKind::RemoteChanged(record) => ("RemoteChanged", json!(record.change)),
         ChangeKind::VotingExclusionChanged(record) => (
             "VotingExclusionChanged",
