@@ -208,7 +208,7 @@ CASES = {
     # The clock starts at the Unix epoch.
     "CertificateExpiring": single("certificate_expiry_timestamp_seconds", 6 * DAY_S, 8 * DAY_S),
     "CertificateExpiryImminent": single("certificate_expiry_timestamp_seconds", 60, 2 * DAY_S),
-    "LimitReached": single("limit_refusals_total", "0x5 99x50", 99, limit="connections"),
+    "LimitReached": single("limit_refusals_total", "0x46 99x5", 99, limit="connections"),
     "PoolNearlyFull": [pool("logins", 75), pool("logins", 65), pool("fetch_sessions", 99)],
     "PrincipalNearItsAllowance": [
         holder("ANONYMOUS", 9, allowance=10),
