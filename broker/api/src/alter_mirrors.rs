@@ -26,7 +26,8 @@ const ANY_END: Offset = Offset(-1);
 
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A change that was accepted. Both variants give the end of the log.
+/// A change that the leader has accepted, with the log end offset after it. A discard is already
+/// done, and any other change is pending until raft commits it.
 enum Submitted {
     Pending(oneshot::Receiver<Result<Offset, ApiError>>),
     Done(Offset),
@@ -158,7 +159,9 @@ async fn record_promotion(
     next: &MirrorState,
     deadline: Instant,
 ) -> Result<(), ApiError> {
-    // Only a copier can fill a mirror, so a tenant's own promotions cannot displace the others.
+    // The metadata keeps a limited number of promotions. To keep a tenant from evicting those of
+    // others, a promotion counts only if a copier has reached the partition, or if the caller has
+    // a copier's permission on the cluster.
     let is_trusted = next.source_end.is_some() || ctx.may_on_cluster(Operation::Create);
     let source_id = match change {
         MirrorChange::Promote { .. } if !is_trusted => return Ok(()),

@@ -19,7 +19,8 @@ pub struct PromotionRecord {
     /// The 16-byte ID of the source's topic. A change without it forgets the promotion.
     #[prost(bytes = "vec", optional, tag = "2")]
     pub source_id: Option<Vec<u8>>,
-    /// The version of the image that the promotion was decided on, which orders the promotions.
+    /// The index of the metadata log when the promotion was recorded. If there are too many
+    /// promotions, the one with the lowest index is forgotten.
     #[prost(uint64, tag = "3")]
     pub version: u64,
 }

@@ -155,7 +155,7 @@ fn later_promotions(
         }
         is_promoted_from_target |= mirror.source_topic_id == topic.id;
 
-        // Ages do not depend on the clusters' clocks being equal.
+        // Each cluster measures the age of its promotion itself, so clock skew does not matter.
         let log = logs.get(&partition).and_then(|log| log.as_ref().ok());
         let target_age = log.and_then(|log| log.promoted_age);
         if target_age.is_some() && target_age <= mirror.promoted_age {
@@ -186,7 +186,8 @@ async fn last_stable_offsets(
 
 /// Explains why a log cannot continue with the records of the side that was promoted from it.
 fn divergence(log: &DescribedMirror, promoted_at: i64, last_stable: i64) -> Option<String> {
-    // A partition without a source is pending once another one of its topic was copied again.
+    // An earlier recopy may have given the topic the mirror setting. Its other partitions are then
+    // read-only, but still have their own records and no source.
     let has_own_records = is_writable(log) || log.source_topic_id.is_nil();
     let consequence = if !has_own_records {
         return None;

@@ -107,7 +107,8 @@ impl Client {
     }
 }
 
-/// Each entry of the request writes one marker to all partitions that need a further one.
+/// Builds a request that writes `count` abort markers to each partition. Each entry of the request
+/// writes one marker to every partition that it names, so a partition is named in `count` entries.
 fn markers_request(producer_id: i64, counts: &[(TopicPartition, i64)]) -> WriteTxnMarkersRequest {
     let mut request = WriteTxnMarkersRequest::default();
     for written in 0..counts.iter().map(|(_, count)| *count).max().unwrap_or(0) {

@@ -3,18 +3,13 @@
 //! For a share group, the offsets are its start offsets.
 
 use super::survey::Survey;
+use crate::groups::{self, MAX_CONCURRENT_GROUPS, Offsets, is_share_group};
 use crate::{Error, Selection, settings};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use millrace_client::admin::{
-    CommittedOffset, GroupFilter, GroupState, ListedGroup, SHARE_GROUP_TYPE,
-};
+use millrace_client::admin::{CommittedOffset, GroupState, ListedGroup};
 use millrace_client::{Client, Error as ClientError, TopicPartition};
 use millrace_wire::ErrorCode;
 use std::collections::BTreeMap;
-
-const MAX_CONCURRENT_GROUPS: usize = 32;
-
-pub(super) type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 /// One of Millrace's groups, with its offsets in the selected topics.
 pub(super) struct GroupOffsets {
@@ -42,19 +37,15 @@ pub(super) async fn read_groups(
     survey: &Survey,
     scope: Scope,
 ) -> Result<BTreeMap<String, Result<GroupOffsets, Error>>, Error> {
-    let mut groups = millrace
-        .list_groups(&GroupFilter::default())
-        .boxed()
-        .await
-        .map_err(Error::Target)?;
-    groups.retain(|group| selection.matches(&group.name));
-    let names = Vec::from_iter(groups.iter().map(|group| group.name.clone()));
+    let selected = groups::list(millrace, |name| selection.matches(name)).boxed();
+    let selected = selected.await.map_err(Error::Target)?;
+    let names = Vec::from_iter(selected.keys().cloned());
     let moved = settings::moved_groups(millrace, names)
         .await
         .map_err(Error::Target)?;
 
     let mut reads = Vec::new();
-    for listed in groups {
+    for listed in selected.into_values() {
         let mut group = GroupOffsets {
             is_moved: moved.contains(&listed.name),
             listed,
@@ -100,16 +91,13 @@ impl GroupOffsets {
     }
 
     async fn read_on(&self, client: &Client, scope: Scope) -> Result<Offsets, ClientError> {
-        let name = &self.listed.name;
-        let result = if self.is_share_group() {
-            read_start_offsets(client, name).boxed().await
-        } else if scope == Scope::AllStable {
-            client.list_stable_group_offsets(name, None).boxed().await
-        } else {
-            client.list_group_offsets(name, None).boxed().await
-        };
+        // Only a consumer group can have offsets that are pending in a transaction.
+        if scope == Scope::Moved || is_share_group(&self.listed) {
+            return Ok(groups::read(client, &self.listed).boxed().await?.offsets);
+        }
 
-        match result {
+        let stable = client.list_stable_group_offsets(&self.listed.name, None);
+        match stable.boxed().await {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Offsets::new()),
             result => result,
         }
@@ -153,7 +141,7 @@ impl GroupOffsets {
 
     async fn write(&self, kafka: &Client, offsets: Offsets) -> Result<(), ClientError> {
         let name = &self.listed.name;
-        if self.is_share_group() {
+        if is_share_group(&self.listed) {
             let starts = offsets.into_iter().map(|(tp, start)| (tp, start.offset));
             let starts = BTreeMap::from_iter(starts);
             return kafka.alter_share_offsets(name, &starts).await;
@@ -172,18 +160,4 @@ impl GroupOffsets {
             Some(GroupState::Empty | GroupState::Dead)
         )
     }
-
-    fn is_share_group(&self) -> bool {
-        self.listed.protocol_type == SHARE_GROUP_TYPE
-    }
-}
-
-async fn read_start_offsets(client: &Client, group: &str) -> Result<Offsets, ClientError> {
-    let mut offsets = Offsets::new();
-    for (tp, result) in client.list_share_offsets(group).await? {
-        if let Some(start) = result?.start_offset {
-            offsets.insert(tp, CommittedOffset::at(start));
-        }
-    }
-    Ok(offsets)
 }

@@ -397,7 +397,9 @@ pub(crate) async fn read_with_assignments(
         }
     }
 
-    // An unavailable partition is reported with its topic, if that is selected.
+    // A stopped share group's lag is compared with the log end from just after it was read, so that
+    // newly produced records cannot hide finished ones. If the lookup fails for a partition, the
+    // comparison uses the log end that it read earlier.
     let queues = Vec::from_iter(positions.lags.keys().cloned());
     if !queues.is_empty() && !groups::has_members(group) {
         let ends = cluster::source_offsets(source, &queues, OffsetSpec::Latest, ReadUncommitted);
