@@ -1,4 +1,4 @@
-"""Regenerates a page and its charts from results.json, without measuring."""
+"""Regenerates the pages and their charts from results.json, without measuring."""
 
 from pathlib import Path
 

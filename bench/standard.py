@@ -8,12 +8,13 @@ docs/performance/benchmark.md explains the cases and the measurements.
 from . import broker, production
 from .common.options import OUT, SCALE, comparison, option, rounds
 from .common.topics import SYNCED_KAFKA
-from .pages.labels import SUMMARY
 from .pages.results import publish
 
 # The case peak-short only serves to compare builds.
 CASES = [case for case in [*production.CASES, *broker.CASES] if case != "peak-short"]
-SUMMARY_CASES = [case for case, _measure, _label in SUMMARY]
+DEFAULT_CASES = (
+    "peak single light memory-cluster produce-java consume-java consume-rust consume-old memory-peak"
+).split()
 OPTIONS = [
     *comparison(kafka_heap="1G"),
     rounds(3),
@@ -27,7 +28,7 @@ OPTIONS = [
 
 def main(run):
     options = run.options
-    cases = options.cases or (CASES if options.long else SUMMARY_CASES)
+    cases = options.cases or (CASES if options.long else DEFAULT_CASES)
     added_to = options.systems if options.long else []
     synced = [SYNCED_KAFKA] if "kafka" in added_to else []
     tiered = [production.TIERED_MILLRACE] if "millrace" in added_to else []

@@ -1,5 +1,8 @@
 """The titles and the order of the systems, cases and sections on the pages."""
 
+from pathlib import Path
+from typing import NamedTuple
+
 SYSTEMS = {
     "kafka": "Kafka",
     "kafka-synced": "Kafka, synced",
@@ -97,31 +100,44 @@ SECTIONS = (
 )
 # The sections with a chart. On the cluster page, every comparison has one.
 CHARTS = {"peak-mib", "produce-mib", "produce-cpu", "consume-mib", "consume-cpu", "latency-p99-us"}
-# The rows of the first table, as (case, measure, label). `make bench` runs their cases.
+# The rows of the summary's table and chart, as (case, measure, label, unit).
 SUMMARY = (
-    ("peak", "machine-cpu-us", "Three brokers, highest rate: machine CPU less client, µs/record"),
-    ("peak", "mib", "Three brokers, highest rate: MiB/s"),
-    ("single", "cpu-us", "Three brokers, 300 records/s: broker CPU, µs/record"),
-    ("single", "e2e-p99", "Three brokers, 300 records/s: p99 until consumed, ms"),
-    ("light", "e2e-p99", "Three brokers, 100 records/s: p99 until consumed, ms"),
-    ("memory-cluster", "rss", "Three brokers: peak memory of the largest, MiB"),
-    ("produce-java", "mib", "One broker, Java producer, 100 partitions, while sealing: MiB/s"),
-    ("consume-java", "mib", "One broker, Java consumer: MiB/s"),
-    ("consume-java", "cpu", "One broker, Java consumer, recent records: broker CPU, s/GB"),
-    ("consume-rust", "cpu", "One broker, our consumer, recent records: broker CPU, s/GB"),
-    ("consume-old", "cpu", "One broker, our consumer, old records: broker CPU, s/GB"),
-    ("memory-peak", "rss", "One broker: peak memory, MiB"),
+    ("peak", "mib", "3 brokers, peak throughput", "MiB/s"),
+    ("peak", "machine-cpu-us", "3 brokers, machine CPU at peak", "µs/record"),
+    ("peak", "replica-written", "3 brokers, disk writes at peak", "bytes/byte"),
+    ("peak-small", "mib", "3 brokers, throughput with one record per batch", "MiB/s"),
+    ("single", "cpu-us", "3 brokers, CPU at 300 records/s", "µs/record"),
+    ("single", "replica-written", "3 brokers, disk writes at 300 records/s", "bytes/byte"),
+    ("light", "e2e-p99", "3 brokers, end-to-end p99 at 100 records/s", "ms"),
+    ("memory-cluster", "rss", "3 brokers, peak memory of the largest", "MiB"),
+    ("latency-ack", "p50-us", "1 broker, median produce latency", "µs"),
+    ("consume-rust", "cpu", "1 broker, CPU to serve recent records", "s/GB"),
 )
-# Maps each directory in docs/performance to (title, the benchmark's command, the cluster setup).
+# For all other measures, the lower figure is the better one.
+HIGHER_IS_BETTER = {"mib"}
+
+
+class Page(NamedTuple):
+    """A page of full results. Its path is relative to docs/performance."""
+
+    path: Path
+    title: str
+    command: str
+    setup: str
+
+
+# The keys are the values of "page" in a results.json.
 PAGES = {
-    "": (
-        "Millrace compared with Apache Kafka",
+    "": Page(
+        Path("results.md"),
+        "Full results of the comparison with Apache Kafka",
         "make bench LONG=1",
         "first with three brokers each (three replicas, `acks=all`, TLS, lz4, records of 1 KiB "
         "with keys, 30 partitions, two consumer groups; CPU is the total of all three), and from "
         "the section Producing on with one broker each",
     ),
-    "cluster": (
+    "cluster": Page(
+        Path("cluster/README.md"),
         "Three-broker clusters compared with Apache Kafka",
         "make bench BENCH=replicated",
         "three brokers each (three replicas, `acks=all`; CPU is the total of all three)",

@@ -1,11 +1,11 @@
 """Renders a results.json as a Markdown page with charts."""
 
 import json
-from pathlib import Path
 
 from ..common.tables import ratios, spread, table
 from .chart import bar_chart
 from .labels import CASES, CHARTS, PAGES, RATIOS, SECTIONS, SUMMARY, SYSTEMS
+from .overview import write_overview
 
 
 def section_results(figures, prefix, measure):
@@ -22,8 +22,8 @@ def section_results(figures, prefix, measure):
 def summary_results(figures):
     """Returns {label: {system: {round: value}}} for the rows of SUMMARY that were measured."""
     return {
-        label: by_system
-        for case, measure, label in SUMMARY
+        f"{label}, {unit}": by_system
+        for case, measure, label, unit in SUMMARY
         if (by_system := section_results(figures, case, measure).get(case))
     }
 
@@ -57,7 +57,7 @@ def paragraphs(data, has_charts):
     results = [result for case in data["figures"].values() for result in case.values()]
     rounds = {number for result in results for by_round in result.values() for number in by_round}
     loads = [load for result in results for load in result.get("load", {}).values()]
-    _, _, setup = PAGES[data["page"]]
+    setup = PAGES[data["page"]].setup
     if "note" in data:
         yield f"> {data['note']}"
     yield (
@@ -81,21 +81,30 @@ def write_page(directory):
     for title, cases, chart in sections(data):
         if chart:
             (directory / chart).write_text(bar_chart(title, cases))
-    title, command, _ = PAGES[data["page"]]
+
+    page = PAGES[data["page"]]
     up = "../" if data["page"] else ""
-    links = {"Tuning": "../operations/tuning.md", "Methodology": "benchmark.md"}
-    links |= {PAGES[name][0]: Path(name, "README.md") for name in PAGES if name != data["page"]}
+    links = {
+        "Overview": "README.md",
+        "Tuning": "../operations/tuning.md",
+        "Methodology": "benchmark.md",
+    }
+    links |= {other.title: other.path for other in PAGES.values() if other != page}
     navigation = ", ".join(f"[{text}]({up}{path})" for text, path in links.items())
     durability = "By default, Kafka acknowledges records before they are on disk, unlike Millrace."
     if any("kafka-synced" in case for case in data["figures"].values()):
         durability += " **Synced** Kafka (`flush.messages=1`) waits for the disk too."
     parts = [
-        f"# {title}",
-        f"`{command}` measures these figures. {navigation}",
+        f"# {page.title}",
+        f"`{page.command}` measures these figures. {navigation}",
         durability,
         *paragraphs(data, has_charts=True),
     ]
     if (failover := directory / "failover.md").exists():
         _title, body = failover.read_text().split("\n\n", 1)
         parts += ["## Failover", body.rstrip()]
-    (directory / "README.md").write_text("\n\n".join(parts) + "\n")
+    (directory / page.path.name).write_text("\n\n".join(parts) + "\n")
+
+    # Only the main comparison has an overview.
+    if not data["page"]:
+        write_overview(directory, data)
