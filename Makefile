@@ -90,6 +90,14 @@ console: ## Build only the web console (needs Node.js)
 build-dist: dist-deps console ## Build everything with link-time optimization and Kerberos into target/dist
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) $(DIST_FEATURES) --profile dist --bins)
 
+# A file that is generated from Rust code has a test that compares it, and rewrites it on request.
+.PHONY: generate
+generate: deps console ## Rewrite the CRDs, the installer, the reference pages and the other generated files
+	UPDATE_EXPECT=1 $(NEXTEST) $(WORKSPACE) -E 'test(/generated_\w+_up_to_date$$/)'
+	tools/manifests.sh
+	tools/docs.sh generate
+	bench/run.sh report docs/performance
+
 .PHONY: docs
 docs: ## Build the documentation site into target/docs
 	tools/docs.sh build

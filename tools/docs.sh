@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Builds or checks the documentation site, which tools/docs/book.toml configures.
 #
-#   tools/docs.sh build    regenerates the CRD reference, and builds the site into target/docs
-#   tools/docs.sh check    fails on an outdated CRD reference, a page that SUMMARY.md omits, or a
-#                          broken link or anchor. Links to other sites are not checked.
+#   tools/docs.sh generate   rewrites the CRD reference
+#   tools/docs.sh build      builds the site into target/docs
+#   tools/docs.sh check      fails on an outdated CRD reference, a page that SUMMARY.md omits, or a
+#                            broken link or anchor. Links to other sites are not checked.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -21,14 +22,16 @@ crd_page=docs/reference/crds.md
 crd_reference=$("$(tools/python-env.sh)/bin/python" tools/docs/crd_reference.py)
 
 case ${1-} in
-build)
+generate)
     echo "$crd_reference" >$crd_page
+    ;;
+build)
     build_site "$PWD/target/docs"
     echo "Open file://$PWD/target/docs/index.html"
     ;;
 check)
     diff -u $crd_page - <<<"$crd_reference" || {
-        echo "docs: $crd_page does not match crds/: run make docs" >&2
+        echo "docs: $crd_page does not match crds/: run make generate" >&2
         exit 1
     }
     git ls-files '*.md' | check_links --files-from -
@@ -38,7 +41,7 @@ check)
     find "$site" -name '*.html' | check_links --root-dir "$site" --files-from -
     ;;
 *)
-    echo "usage: tools/docs.sh build|check" >&2
+    echo "usage: tools/docs.sh generate|build|check" >&2
     exit 2
     ;;
 esac

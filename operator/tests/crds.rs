@@ -1,5 +1,4 @@
-//! Checks that `crds/` matches the types. Regenerate it with `UPDATE_EXPECT=1 cargo test -p
-//! millrace-operator --test crds`.
+//! Checks that `crds/` matches the types. `make generate` rewrites it.
 
 use expect_test::expect_file;
 use millrace_operator::api::crds;
@@ -11,7 +10,7 @@ const MAX_CRD_BYTES: usize = 240_000;
 /// Checks both copies: one for `kubectl apply -f crds`, and one in the chart, because Helm warns
 /// about symbolic links.
 #[test]
-fn committed_crds_match_the_types() {
+fn generated_crds_are_up_to_date() {
     // Read at run time, because a cached build may have been compiled in another directory.
     let here = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs this");
     for definition in crds::all() {

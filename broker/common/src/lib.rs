@@ -9,6 +9,7 @@ pub mod clock_ids;
 pub mod entry;
 pub mod ids;
 pub mod injected;
+pub mod invariant;
 pub mod liveness;
 pub mod log_limiter;
 pub mod memory_plan;

@@ -4,6 +4,7 @@
 //! through [`super::worker::Worker::tick`], and randomness only through the `raft` crate's election
 //! timeouts.
 
+use crate::invariant::Violation;
 use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Message, Snapshot};
 use serde::{Deserialize, Serialize};
@@ -77,8 +78,12 @@ pub struct GroupWrite {
 pub trait GroupLog: raft::Storage {
     /// Makes `write` visible to readers of this log: first its snapshot (including the membership),
     /// then its entries, then its hard state. Called before the write is submitted, possibly merged
-    /// into a larger one.
-    fn stage(&mut self, write: &GroupWrite);
+    /// into a larger one. A write that does not continue the log is refused, and has no effect.
+    fn stage(&mut self, write: &GroupWrite) -> Result<(), Violation>;
+    /// Fails if another user of the log, such as the sealer, has found a violation.
+    fn check_invariants(&self) -> Result<(), Violation> {
+        Ok(())
+    }
     /// Records a hard state in which only the commit index changed, without requesting a sync.
     fn note_commit(&mut self, hard_state: &HardState);
     /// Records the membership that results from the change applied at `index`. Both values must be
@@ -227,6 +232,11 @@ pub trait StateMachine {
     }
     /// Applies a committed entry that this replica has persisted.
     fn apply(&mut self, entry: &Entry) -> Result<(), Self::Fault>;
+    /// Fails if an earlier call has found a violation, and has kept its effect from readers. The
+    /// worker asks after every event, and before it acknowledges an applied entry.
+    fn check_invariants(&self) -> Result<(), Violation> {
+        Ok(())
+    }
     /// Called when entries up to `index` are persisted on this replica. They may still be
     /// overwritten.
     fn persisted(&mut self, index: Index);

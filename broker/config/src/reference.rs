@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 const INTRODUCTION: &str = "\
 # Settings
 
-This page is generated from the tables in `settings/src/table/`. To change it, edit them and run
-`MILLRACE_WRITE_DOCS=1 cargo test -p millrace-config reference`.
+This page is generated from the tables in `libs/settings/src/table/`. To change it, edit them and run
+`make generate`.
 
 A broker reads each setting from, in order of precedence: `--override name=value`, an environment variable, the
 settings file, and the default. `--override-from name=path` reads a value from a file, waiting for the file if needed. The variable for `num.partitions` is `MILLRACE_NUM_PARTITIONS`, and the one for
@@ -80,7 +80,7 @@ fn section(page: &mut String, area: &str, rows: &[Setting], has_broker_fallback:
 
 fn dynamic(scope: Scope) -> &'static str {
     match scope {
-        Scope::ReadOnly | Scope::Internal | Scope::Topic | Scope::Group => "no",
+        Scope::ReadOnly | Scope::Internal | Scope::Topic(_) | Scope::Group(_) => "no",
         Scope::PerBroker => "per broker",
         Scope::ClusterWide => "cluster-wide",
         Scope::DynamicOnly => "runtime only",

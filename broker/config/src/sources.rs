@@ -38,7 +38,6 @@ const NOT_SETTINGS: &[&str] = &[
     "MILLRACE_TIERED",
     "MILLRACE_TRANSACTIONS",
     "MILLRACE_UNCOMMITTED_TAIL",
-    "MILLRACE_WRITE_DOCS",
     // A build that cannot inject the bug must not appear to have survived it.
     #[cfg(feature = "fault-injection")]
     "MILLRACE_INJECTED_BUG",

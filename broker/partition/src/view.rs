@@ -11,6 +11,8 @@ use super::producers::active::PartitionProducers;
 use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
+use millrace_common::invariant;
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_limits::{Holder, Ledger};
 use millrace_raft::RaftError;
@@ -185,16 +187,28 @@ impl Positions {
         self.high_watermark = committed.high_watermark;
     }
 
-    fn check(&self) {
-        debug_assert!(
+    fn check_order(&self) -> Result<(), Violation> {
+        invariant!(
             Offset(0) <= self.log_start
                 && self.log_start <= self.local_start
                 && self.local_start <= self.upload_start()
                 && self.local_start <= self.last_stable
                 && self.last_stable <= self.high_watermark
                 && self.high_watermark <= self.log_end,
-            "positions out of order: {self:?}"
+            "the offsets of a partition are out of order: {self:?}"
         );
+        Ok(())
+    }
+
+    /// Checks that no deleted record returns, and that no record which was readable is withdrawn.
+    fn check_follows(&self, before: &Positions) -> Result<(), Violation> {
+        invariant!(
+            self.log_start >= before.log_start
+                && self.last_stable >= before.last_stable
+                && self.high_watermark >= before.high_watermark,
+            "the offsets of a partition went back from {before:?} to {self:?}"
+        );
+        self.check_order()
     }
 }
 
@@ -283,6 +297,8 @@ struct Shared {
     active_producers: Mutex<PartitionProducers>,
     producer_count: AtomicUsize,
     verifications: Verifications,
+    /// The first violation of an invariant, for which the raft worker takes the replica offline.
+    violation: OnceLock<Violation>,
 }
 
 /// A shared handle to one partition. Readers block the raft worker only for as long as it takes to
@@ -298,7 +314,10 @@ impl PartitionView {
         epochs: LeaderEpochs,
         aborted: AbortedIndex,
     ) -> PartitionView {
-        positions.check();
+        let violation = match positions.check_order() {
+            Ok(()) => OnceLock::new(),
+            Err(violation) => OnceLock::from(violation),
+        };
         PartitionView {
             shared: Arc::new(Shared {
                 positions: Mutex::new(positions),
@@ -320,6 +339,7 @@ impl PartitionView {
                 active_producers: Mutex::default(),
                 producer_count: AtomicUsize::new(0),
                 verifications: Verifications::default(),
+                violation,
             }),
         }
     }
@@ -586,11 +606,32 @@ impl PartitionView {
         self.shared.moved.notify_waiters();
     }
 
+    pub(super) fn record_violation(&self, violation: Violation) {
+        let _ = self.shared.violation.set(violation);
+    }
+
+    pub(super) fn check_invariants(&self) -> Result<(), Violation> {
+        self.shared.violation.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Changes the positions, and wakes the readers that wait for that. If the new offsets violate
+    /// an invariant, readers keep the old ones.
     pub(super) fn publish(&self, change: impl FnOnce(&mut Positions)) {
         let mut positions = self.shared.positions.lock();
         let before = *positions;
         change(&mut positions);
-        positions.check();
+        if let Err(violation) = positions.check_follows(&before) {
+            self.record_violation(violation);
+
+            // The role must still change, or the replica could not stop serving.
+            *positions = Positions {
+                role: positions.role,
+                term: positions.term,
+                has_committed_in_term: false,
+                ..before
+            };
+        }
+
         let mut unchanged = before;
         if !self.shared.has_had_log_end_waiter.load(Ordering::Relaxed) {
             unchanged.log_end = positions.log_end;
@@ -708,6 +749,26 @@ mod tests {
             p.log_end = Offset(offset);
             p.high_watermark = Offset(offset);
         });
+    }
+
+    #[test]
+    fn readers_never_see_offsets_that_violate_an_invariant() {
+        let changes: [fn(&mut Positions); 3] = [
+            |positions| positions.high_watermark = Offset(6),
+            |positions| positions.last_stable = Offset(6),
+            |positions| positions.high_watermark = Offset(4),
+        ];
+
+        for change in changes {
+            let view = view();
+            commit(&view, 5);
+            let before = view.positions();
+            assert_eq!(view.check_invariants(), Ok(()));
+
+            view.publish(change);
+            assert_eq!(view.positions(), before);
+            assert!(view.check_invariants().is_err());
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use raft::eraftpb::{
-    ConfChangeV2, ConfState, EntryType, Message, MessageType, Snapshot, SnapshotMetadata,
+    ConfChangeV2, ConfState, Entry, EntryType, Message, MessageType, Snapshot, SnapshotMetadata,
 };
 use raft::{GetEntriesContext, StateRole};
 
@@ -13,11 +13,13 @@ use super::commit_broadcast::{self, WaitingFollowers};
 use super::election::{ElectionTimer, LeaderChange, awaits_votes, may_campaign, yields_to};
 use super::election_queue::Priority;
 use super::guard::SCAN_CHUNK_BYTES;
+use super::invariants::{check_applicable, check_single_leader};
 use super::learners;
 use super::liveness::{self, PeerLiveness};
 use super::membership::{Membership, MembershipChangeError};
 use super::message::{Inbox, is_acceptable};
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::node::Node;
 use super::proposal::Proposals;
 use super::quiescence;
 use super::read_index::ReadIndexWaiters;
@@ -318,6 +320,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             return Ok(false);
         }
 
+        check_single_leader(&self.node, &message)?;
+
         let sender = message.from;
         let kind = message.get_msg_type();
         if kind == liveness::UNAVAILABLE {
@@ -424,24 +428,16 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if !self.machine.awaits_commits() {
             commit_broadcast::mark_responses(&mut self.node);
         }
+        self.check_invariants()?;
         let mut ready = self.node.ready();
         self.node.check_log()?;
         let committed = ready.take_committed_entries();
         self.reads.on_read_states(ready.read_states());
         self.writes
-            .send_and_stage(&mut self.node, ready, transport, batch);
+            .stage_and_send(&mut self.node, ready, transport, batch)?;
         self.node.check_log()?;
 
-        for entry in &committed {
-            match entry.get_entry_type() {
-                EntryType::EntryNormal => self.machine.apply(entry).map_err(|fault| {
-                    ReplicaFault::new(format!("cannot apply entry {}: {fault}", entry.index))
-                })?,
-                EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
-                    self.membership.apply_change(&mut self.node, entry)?;
-                }
-            }
-        }
+        self.apply(&committed)?;
         if let Some(last) = committed.last() {
             // Do not use `advance_apply`: it would mark a snapshot as applied before it is
             // restored.
@@ -457,6 +453,32 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             self.message(message, transport)?;
         }
         self.campaign_if_sole_voter()
+    }
+
+    /// Applies committed entries to the state machine or to the membership.
+    fn apply(&mut self, committed: &[Entry]) -> Result<(), ReplicaFault> {
+        let mut applied = self.node.raft.raft_log.applied;
+
+        for entry in committed {
+            check_applicable(&self.node, applied, entry)?;
+            match entry.get_entry_type() {
+                EntryType::EntryNormal => self.machine.apply(entry).map_err(|fault| {
+                    ReplicaFault::data(format!("cannot apply entry {}: {fault}", entry.index))
+                })?,
+                EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
+                    self.membership.apply_change(&mut self.node, entry)?;
+                }
+            }
+            self.machine.check_invariants()?;
+            applied = entry.index;
+        }
+        Ok(())
+    }
+
+    /// Fails if the state machine or the log has found a violation of its invariants.
+    pub(super) fn check_invariants(&self) -> Result<(), ReplicaFault> {
+        self.machine.check_invariants()?;
+        Ok(self.node.store().log.check_invariants()?)
     }
 
     /// Makes a leader campaign again if its state machine requires a higher term. A replica may
@@ -506,7 +528,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), ReplicaFault> {
         let metadata = snapshot.get_metadata();
         self.machine.restore(snapshot).map_err(|fault| {
-            ReplicaFault::new(format!(
+            ReplicaFault::data(format!(
                 "cannot restore snapshot {}: {fault}",
                 metadata.index
             ))
@@ -533,7 +555,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             return Ok(());
         }
         let term = raft.raft_log.term(index).map_err(|error| {
-            ReplicaFault::new(format!("cannot read the term of entry {index}: {error}"))
+            ReplicaFault::data(format!("cannot read the term of entry {index}: {error}"))
         })?;
         let mut metadata = SnapshotMetadata {
             index,
@@ -544,7 +566,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         let mut snapshot = Snapshot::default();
         snapshot.set_metadata(metadata);
         snapshot.data = self.machine.snapshot().map_err(|fault| {
-            ReplicaFault::new(format!(
+            ReplicaFault::data(format!(
                 "cannot create a snapshot at index {index}: {fault}"
             ))
         })?;
@@ -603,28 +625,30 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
 
         if let Some(error) = read_error {
             let reason = format!("cannot read unapplied entries: {error}");
-            return Err(ReplicaFault::new(reason));
+            return Err(ReplicaFault::data(reason));
         }
         self.node.check_log()
     }
 
     /// Takes the replica offline: all waiters fail, and it only sends unavailability notices.
-    pub(super) fn go_offline(&mut self, fault: ReplicaFault, transport: &mut impl Transport) {
+    pub(super) fn go_offline(&mut self, fault: &ReplicaFault, transport: &mut impl Transport) {
         if self.fault.is_some() {
             return;
         }
+        let reason: Arc<str> = fault.to_string().into();
+
         self.liveness.announce_offline(&self.node, transport);
         self.election.requested = None;
         self.proposals
             .waiters
-            .fail(|| RaftError::Faulty(fault.0.clone()));
-        self.reads.fail(|| RaftError::Faulty(fault.0.clone()));
+            .fail(|| RaftError::Faulty(reason.clone()));
+        self.reads.fail(|| RaftError::Faulty(reason.clone()));
         self.proposals
-            .fail_prepared(|| RaftError::Faulty(fault.0.clone()));
-        self.membership.fail(RaftError::Faulty(fault.0.clone()));
+            .fail_prepared(|| RaftError::Faulty(reason.clone()));
+        self.membership.fail(RaftError::Faulty(reason.clone()));
         self.writes.clear();
         self.inbox = Inbox::default();
-        self.fault = Some(fault.0);
+        self.fault = Some(reason);
         self.machine.become_follower(self.node.raft.term, 0);
     }
 

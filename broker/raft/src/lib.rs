@@ -18,6 +18,7 @@
 //! - `quiescence`: stopping the ticks of idle groups.
 //! - `membership`: membership changes.
 //! - `guard`: keeping log errors from causing panics inside the `raft` crate.
+//! - `invariants`: checking raft's safety properties.
 //!
 //! `tick_schedule`, `election_queue` and `wake_ups` bound the work that a worker starts for all its
 //! groups.
@@ -29,9 +30,11 @@ mod batch;
 mod commit_broadcast;
 mod election;
 mod election_queue;
+mod fault;
 mod group;
 mod guard;
 mod heartbeat_responses;
+mod invariants;
 mod learners;
 mod liveness;
 mod logger;
@@ -59,6 +62,7 @@ pub mod worker;
 mod tests;
 
 pub use election_queue::Priority;
+pub use fault::ReplicaFault;
 pub use guard::OpenError;
 pub use membership::MembershipChangeError;
 pub use reply::{RaftError, Reply};

@@ -5,7 +5,8 @@ use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeTransition, ConfChangeV2, ConfState, Entry, EntryType};
 use raft::{Changer, Storage};
 
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::node::Node;
 use super::reply::{RaftError, Reply};
 use millrace_common::ports::{GroupLog, Index, PeerId};
 
@@ -271,7 +272,7 @@ fn validate_change(
 fn parse<M: protobuf::Message>(entry: &Entry) -> Result<M, ReplicaFault> {
     let mut change = M::new();
     change.merge_from_bytes(&entry.data).map_err(|error| {
-        ReplicaFault::new(format!(
+        ReplicaFault::data(format!(
             "cannot decode the membership change at index {}: {error}",
             entry.index
         ))

@@ -4,7 +4,8 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::election::may_campaign;
 use super::liveness;
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::node::Node;
 use super::ready::WritePipeline;
 use millrace_common::ports::GroupLog;
 
@@ -58,7 +59,7 @@ impl Inbox {
             MessageType::MsgHeartbeat
                 if message.term >= node.raft.term && message.commit > log.last_index() =>
             {
-                return Err(ReplicaFault::new(format!(
+                return Err(ReplicaFault::data(format!(
                     "the log directories are stale (rolled back) or have lost writes: this replica \
                      acknowledged index {}, but its log ends at {}; \
                      see docs/operations/cluster.md for how to \

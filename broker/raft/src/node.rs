@@ -2,11 +2,11 @@
 //! all parts of a [`super::group::RaftGroup`] share.
 
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
 
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Progress, RawNode, StateRole};
 
+use super::fault::ReplicaFault;
 use super::guard::{GuardedLog, OpenError};
 use super::logger;
 use super::quiescence::Quiescence;
@@ -14,15 +14,6 @@ use super::reply::RaftError;
 use super::settings::RaftSettings;
 use super::worker::GroupConfig;
 use millrace_common::ports::{GroupLog, Index, PeerId, RaftGroupId};
-
-/// An error after which this replica can no longer be trusted and must go offline.
-pub(super) struct ReplicaFault(pub(super) Arc<str>);
-
-impl ReplicaFault {
-    pub(super) fn new(reason: impl Into<Arc<str>>) -> Self {
-        ReplicaFault(reason.into())
-    }
-}
 
 /// A [`RawNode`] that knows its group, and that every proposal wakes from quiescence.
 pub(super) struct Node<L: GroupLog> {
@@ -128,7 +119,7 @@ impl<L: GroupLog> Node<L> {
     /// result is used.
     pub(super) fn check_log(&self) -> Result<(), ReplicaFault> {
         let fault = self.store().fault();
-        fault.map_or(Ok(()), |fault| Err(ReplicaFault::new(fault)))
+        fault.map_or(Ok(()), |fault| Err(ReplicaFault::data(fault)))
     }
 
     pub(super) fn may_propose<R>(&self) -> Result<(), RaftError<R>> {
@@ -157,7 +148,7 @@ impl<L: GroupLog> Node<L> {
                 Ok(Some(self.raft.raft_log.last_index()))
             }
             Err(raft::Error::ProposalDropped) => Ok(None),
-            Err(error) => Err(ReplicaFault::new(format!(
+            Err(error) => Err(ReplicaFault::data(format!(
                 "cannot propose an entry: {error}"
             ))),
         }

@@ -4,7 +4,8 @@
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::Entry;
 
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::node::Node;
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
 use super::waiters::Waiters;

@@ -5,7 +5,8 @@
 //! still recognized this leader after the request was made. The index itself is not used, because
 //! the caller tracks what has been applied.
 
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::node::Node;
 use super::reply::{RaftError, Reply};
 use millrace_common::ports::GroupLog;
 use raft::ReadState;

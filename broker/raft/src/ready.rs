@@ -1,14 +1,16 @@
-//! Processes raft's `Ready` in a safe order: send the messages that need no write, stage and submit
-//! the write, and once it is durable send the messages and replies that depend on it.
+//! Processes raft's `Ready` in a safe order: stage the write, send the messages that do not depend
+//! on it, and once it is durable send the remaining messages and replies.
 
 use std::collections::VecDeque;
 
 use raft::Ready;
-use raft::eraftpb::{EntryType, HardState, Message, Snapshot};
+use raft::eraftpb::{Entry, EntryType, HardState, Message, Snapshot};
 
 use super::batch::{BatchPosition, LogBatch};
 use super::heartbeat_responses::{SlowWriteState, hold_messages, is_heartbeat_response};
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::invariants::check_hard_state;
+use super::node::Node;
 use super::quiescence::mark_heartbeats;
 use millrace_common::ports::{GroupLog, GroupWrite, Index, Term, Transport};
 
@@ -87,19 +89,34 @@ impl WritePipeline {
         (now.term, now.vote) != (written.term, written.vote) || commits_membership
     }
 
-    /// Sends the messages of `ready` that need no write, and adds its write to `batch`.
-    pub(super) fn send_and_stage(
+    /// Adds the write of `ready` to `batch`, and sends the messages that need not wait for it.
+    pub(super) fn stage_and_send(
         &mut self,
         node: &mut Node<impl GroupLog>,
         mut ready: Ready,
         transport: &mut impl Transport,
         batch: &mut LogBatch,
-    ) {
+    ) -> Result<(), ReplicaFault> {
         let mut immediate = ready.take_messages();
         let mut when_durable = ready.take_persisted_messages();
         if let Some(hard_state) = ready.hs() {
+            check_hard_state(&self.hard_state, hard_state)?;
             self.hard_state = hard_state.clone();
         }
+
+        // Stage first, so that entries which the log refuses do not reach the followers.
+        let number = ready.number();
+        let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
+        let must_write = ready.must_sync();
+        if must_write {
+            let write = self.new_write(ready.take_entries(), snapshot.clone());
+            node.mut_store().log.stage(&write)?;
+            node.mut_store().log.note_commit(&self.hard_state);
+            batch.add(node.group(), &mut self.batch_position, write);
+        } else if let Some(hard_state) = ready.hs() {
+            node.mut_store().log.note_commit(hard_state);
+        }
+
         // A leader may send before its own write is durable (raft thesis, section 10.2.1), because
         // its term and vote were durable before it was elected. That does not hold for a sole
         // voter, which after a crash could lead the same term again with different entries.
@@ -109,33 +126,6 @@ impl WritePipeline {
         if !immediate.is_empty() {
             mark_heartbeats(node, &mut immediate);
             transport.send(node.group(), immediate);
-        }
-
-        let number = ready.number();
-        let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
-        let must_write = ready.must_sync();
-        if must_write {
-            let entries = ready.take_entries();
-            let mut changes = entries.iter().rev();
-            if let Some(last) =
-                changes.find(|entry| entry.get_entry_type() != EntryType::EntryNormal)
-            {
-                self.last_change_index = last.index;
-            }
-            let is_newer = self.must_write_hard_state();
-            let write = GroupWrite {
-                entries,
-                hard_state: is_newer.then(|| self.hard_state.clone()),
-                snapshot: snapshot.clone(),
-            };
-            if is_newer {
-                self.written_hard_state = self.hard_state.clone();
-            }
-            node.mut_store().log.stage(&write);
-            node.mut_store().log.note_commit(&self.hard_state);
-            batch.add(node.group(), &mut self.batch_position, write);
-        } else if let Some(hard_state) = ready.hs() {
-            node.mut_store().log.note_commit(hard_state);
         }
         node.advance_append_async(ready);
 
@@ -167,6 +157,25 @@ impl WritePipeline {
                     transport.send(node.group(), when_durable);
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Returns the next write, which includes the hard state only if that must be durable.
+    fn new_write(&mut self, entries: Vec<Entry>, snapshot: Option<Snapshot>) -> GroupWrite {
+        let is_change = |entry: &&Entry| entry.get_entry_type() != EntryType::EntryNormal;
+        if let Some(last) = entries.iter().rfind(is_change) {
+            self.last_change_index = last.index;
+        }
+
+        let hard_state = self.must_write_hard_state().then(|| {
+            self.written_hard_state = self.hard_state.clone();
+            self.hard_state.clone()
+        });
+        GroupWrite {
+            entries,
+            hard_state,
+            snapshot,
         }
     }
 

@@ -18,7 +18,8 @@ use super::group::RaftGroup;
 use super::guard::OpenError;
 use super::liveness::UNAVAILABLE;
 use super::membership::MembershipChangeError;
-use super::node::{Node, ReplicaFault};
+use super::fault::ReplicaFault;
+use super::node::Node;
 use super::quiescence;
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
@@ -148,7 +149,7 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     in_flight: VecDeque<InFlightBatch>,
     unsynced_bytes: usize,
     offline: Option<Arc<str>>,
-    on_fault: Box<dyn FnMut(RaftGroupId, &str)>,
+    on_fault: Box<dyn FnMut(RaftGroupId, &ReplicaFault)>,
 }
 
 impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
@@ -178,7 +179,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Sets a callback that receives each replica that goes offline, with the reason. It runs
     /// before the replica's waiters are failed.
-    pub fn on_fault(mut self, callback: impl FnMut(RaftGroupId, &str) + 'static) -> Self {
+    pub fn on_fault(mut self, callback: impl FnMut(RaftGroupId, &ReplicaFault) + 'static) -> Self {
         self.on_fault = Box::new(callback);
         self
     }
@@ -527,7 +528,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     /// Takes a replica offline, for example because a reader found its data corrupt.
     pub fn take_offline(&mut self, group: RaftGroupId, reason: &str) {
-        self.with_id(group, |_, _| Err(ReplicaFault::new(reason)));
+        self.with_id(group, |_, _| Err(ReplicaFault::data(reason)));
     }
 
     pub fn report_unreachable(&mut self, group: RaftGroupId, peer: PeerId) {
@@ -753,11 +754,15 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
+        let result = match group.replica.fault() {
+            None => result.and_then(|()| group.replica.check_invariants()),
+            Some(_) => result,
+        };
         if let Err(fault) = result {
             let id = group.replica.node.group();
-            tracing::error!(group = %id, fault = %fault.0, "taking replica offline");
-            (self.on_fault)(id, &fault.0);
-            group.replica.go_offline(fault, &mut self.transport);
+            tracing::error!(group = %id, %fault, "taking replica offline");
+            (self.on_fault)(id, &fault);
+            group.replica.go_offline(&fault, &mut self.transport);
         } else if !group.is_dirty && group.replica.fault().is_none() && group.replica.can_advance()
         {
             group.is_dirty = true;
@@ -773,13 +778,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     fn go_offline(&mut self, reason: &str) {
-        let fault: Arc<str> = reason.into();
+        let fault = ReplicaFault::data(reason);
         tracing::error!(
             fault = reason,
             groups = self.groups.len(),
             "taking raft worker offline"
         );
-        self.offline = Some(fault.clone());
+        self.offline = Some(reason.into());
         self.dirty.clear();
         self.deferred.clear();
         self.in_flight.clear();
@@ -788,10 +793,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             if let Some(group) = self.groups.at_mut(slot)
                 && group.replica.fault().is_none()
             {
-                (self.on_fault)(group.replica.node.group(), reason);
+                (self.on_fault)(group.replica.node.group(), &fault);
                 group
                     .replica
-                    .go_offline(ReplicaFault(fault.clone()), &mut self.transport);
+                    .go_offline(&fault, &mut self.transport);
                 self.after_event(slot, Ok(()));
             }
         }

@@ -173,7 +173,7 @@ fn stage_snapshot(log_dir: &LogDir, group: RaftGroupId, log_end: Offset) -> Resu
         snapshot: Some(snapshot),
         ..GroupWrite::default()
     };
-    log.stage(&write);
+    log.stage(&write)?;
     Ok(write)
 }
 

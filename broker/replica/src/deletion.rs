@@ -29,7 +29,7 @@ impl Engine {
                 // Keep the replica registered so that the caller can retry, unless its
                 // directory has failed permanently.
                 if error.is_permanent() {
-                    host.corrupt.remove(group);
+                    host.faulty.remove(group);
                 } else {
                     let mut dormant = self.dormant.write();
                     dormant.insert(group, host.clone());
@@ -48,7 +48,7 @@ impl Engine {
                     .delete(&BTreeSet::from([group]))
                     .inspect_err(|error| {
                         if error.is_permanent() {
-                            found.corrupt.remove(group);
+                            found.faulty.remove(group);
                         }
                     })?;
             }

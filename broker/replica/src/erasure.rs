@@ -53,7 +53,7 @@ impl LogDirHost {
             .count()
             .saturating_sub(groups.get(metadata::GROUP).is_ok().into());
         let offline = self
-            .corrupt
+            .faulty
             .list()
             .into_iter()
             .filter(|(group, _)| self.find(*group).is_some());

@@ -31,7 +31,7 @@ impl Engine {
             // new replica.
             return self
                 .healthy_log_dirs()
-                .any(|host| host.corrupt.contains(group));
+                .any(|host| host.faulty.contains(group));
         };
         let members = log.conf_state();
         let mut peers = all_members(&members).peekable();

@@ -109,7 +109,7 @@ impl PartitionHandle {
     pub fn is_offline(&self) -> bool {
         let group = self.shared.group;
         let is_failed = |directory: Arc<LogDirHost>| {
-            directory.log_thread.has_failed() || directory.corrupt.contains(group)
+            directory.log_thread.has_failed() || directory.faulty.contains(group)
         };
         self.fault().is_some() || self.shared.host().is_ok_and(is_failed)
     }

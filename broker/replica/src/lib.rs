@@ -19,7 +19,7 @@ mod catch_up;
 mod cleaner;
 mod cleanup_plan;
 pub mod compaction;
-mod corruption;
+mod faults;
 mod deferred_read;
 mod deletion;
 mod erasure;
@@ -416,7 +416,7 @@ impl Engine {
             // Clear any corruption record left by an earlier replica in a failed directory.
             self.log_dirs
                 .iter()
-                .for_each(|dir| dir.host.corrupt.remove(*group));
+                .for_each(|dir| dir.host.faulty.remove(*group));
         }
         let created = new.iter().map(|(group, _)| (*group, host.clone()));
         self.dormant.write().extend(created);

@@ -1,7 +1,7 @@
 //! [`LogDirHost`] runs one log directory: its storage, raft workers, log thread and partitions.
 
 use super::catch_up::ImportQueue;
-use super::corruption::CorruptReplicas;
+use super::faults::FaultyReplicas;
 use super::failure::MetadataFailure;
 use super::full_disk;
 use super::handle::PartitionHandle;
@@ -61,7 +61,7 @@ pub(super) struct LogDirHost {
     pub compacted: Mutex<BTreeSet<RaftGroupId>>,
     pub imports: ImportQueue,
     pub sealing: SealingState,
-    pub corrupt: CorruptReplicas,
+    pub faulty: FaultyReplicas,
     /// The replicas that clients have used since the last [`super::Engine::take_traffic`].
     pub busy: Mutex<BTreeSet<RaftGroupId>>,
     this: Weak<LogDirHost>,
@@ -189,9 +189,9 @@ impl LogDirHost {
         let log_failed = move |error: &storage::Error| log_failed.signal(&error.to_string());
         let log_thread = LogThread::spawn(log_dir.clone(), &name, log_failed).map_err(io)?;
 
-        let corrupt = CorruptReplicas::default();
+        let faulty = FaultyReplicas::default();
         for (group, error) in log_dir.groups.corrupt() {
-            corrupt.insert(group, &error.to_string());
+            faulty.insert_corrupt(group, &error.to_string());
         }
 
         // Start the raft workers.
@@ -205,13 +205,13 @@ impl LogDirHost {
             let settings = options.raft.clone();
             let submitters = log_thread.submitters();
             let transport = WorkerTransport::for_partitions(options);
-            let faults = corrupt.clone();
+            let faults = faulty.clone();
             let new_worker = move |handle: RaftHandle| {
                 let submitter = submitters.submitter(Arc::new(move |token, result| {
                     handle.persisted(token, result)
                 }));
                 Worker::new(settings, submitter, transport)
-                    .on_fault(move |group, reason| faults.insert(group, reason))
+                    .on_fault(move |group, fault| faults.insert(group, fault.clone()))
             };
             workers.push(WorkerThread::spawn(&runtime, new_worker, |_, _| ()).map_err(io)?);
         }
@@ -258,7 +258,7 @@ impl LogDirHost {
             compacted: Mutex::default(),
             imports: ImportQueue::default(),
             sealing: SealingState::default(),
-            corrupt,
+            faulty,
             busy: Mutex::default(),
             this: this.clone(),
         }))
@@ -329,7 +329,7 @@ impl LogDirHost {
                     let mut config = group_config(group, peer, applied);
                     if let Some(election) = won_election {
                         let last_old_index = prepare_survivor(&self.log_dir, &mut log, election)
-                            .inspect_err(|reason| self.corrupt.insert(group, reason))
+                            .inspect_err(|reason| self.faulty.insert_corrupt(group, reason))
                             .map_err(|reason| Error::Group { group, reason })?;
                         config.membership_index = applied.max(last_old_index);
                     }
@@ -360,7 +360,7 @@ impl LogDirHost {
                 continue;
             };
             if let Err(reason) = &added {
-                self.corrupt.insert(group, reason);
+                self.faulty.insert_corrupt(group, reason);
             }
             started.push((
                 group,
@@ -408,7 +408,7 @@ impl LogDirHost {
             Partition::from_checkpoint(config, self.max_entry_bytes, &start.state_machine, &base)
                 .map_err(|error| {
                     let reason = error.to_string();
-                    self.corrupt.insert(group, &reason);
+                    self.faulty.insert_corrupt(group, &reason);
                     Error::Group { group, reason }
                 })?
         };
@@ -452,7 +452,7 @@ impl LogDirHost {
             _ => self.log_dir.delete_all(groups),
         };
         deleted.map_err(|error| self.storage_error(error))?;
-        groups.iter().for_each(|group| self.corrupt.remove(*group));
+        groups.iter().for_each(|group| self.faulty.remove(*group));
         Ok(())
     }
 

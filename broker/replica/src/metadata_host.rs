@@ -86,7 +86,7 @@ impl MetadataHost {
                     handle.persisted(token, result)
                 }));
                 Worker::new(raft, submitter, transport)
-                    .on_fault(move |_, reason| faults.signal(reason))
+                    .on_fault(move |_, fault| faults.signal(&fault.to_string()))
             };
         let runtime =
             WorkerThread::spawn(&settings, new_worker, |_, _| ()).map_err(|error| Error::Io {

@@ -32,7 +32,7 @@ impl Engine {
         let running = self.partition(group).and_then(|h| h.shared.host().ok());
         let dormant = || self.dormant.read().get(&group).cloned();
         let mut hosts = self.healthy_log_dirs();
-        let corrupt = || hosts.find(|host| host.corrupt.contains(group)).cloned();
+        let corrupt = || hosts.find(|host| host.faulty.contains(group)).cloned();
         running.or_else(dormant).or_else(corrupt)
     }
 
@@ -64,7 +64,7 @@ impl Engine {
 
     /// Describes a replica's log, unless it is corrupt. May block on the directory's locks.
     pub fn stored_log(&self, group: RaftGroupId) -> Option<StoredLog> {
-        let host = self.host_of(group).filter(|_| !self.is_corrupt(group))?;
+        let host = self.host_of(group).filter(|_| !self.is_faulty(group))?;
         let start = host.log_dir.groups.start_state(group).ok()?;
         let log = &start.log;
         let last_index = start.log.last_index();

@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicBool;
 
 impl LogDirHost {
     pub(super) fn is_stopped(&self, group: RaftGroupId) -> bool {
-        group != metadata::GROUP && (self.corrupt.contains(group) || self.find(group).is_none())
+        group != metadata::GROUP && (self.faulty.contains(group) || self.find(group).is_none())
     }
 
     /// Returns the newest trustworthy checkpoint of a replica that is offline or was never started.
@@ -79,7 +79,7 @@ impl LogDirHost {
             // A running replica goes offline first, and is quarantined in a later round.
             self.check_corruption(group, &error);
             if self.is_stopped(group) {
-                self.corrupt.insert(group, &error.to_string());
+                self.faulty.insert_corrupt(group, &error.to_string());
                 self.log_dir.quarantine(group)?;
                 quarantined += 1;
             }

@@ -17,7 +17,10 @@ impl World {
     /// Handles one or more replicas going offline. This is a violation unless an injected fault
     /// explains it.
     pub fn fault(&mut self, broker: usize, fault: &str) -> CheckResult {
-        if self.has_failed(broker) {
+        if fault.contains("invariant violated") {
+            // Neither a failed disk nor corrupt data may cause a violation.
+            violation(format!("broker {broker} went offline: {fault}"))
+        } else if self.has_failed(broker) {
             self.trace_event(format!("broker {broker} crashes: {fault}"));
             self.crash(broker)
         } else if self.brokers[broker].is_corrupted {

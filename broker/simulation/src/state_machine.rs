@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use millrace_common::entry::StateBase;
 use millrace_common::ids::Offset;
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, RaftGroupId, StateMachine};
 use millrace_metadata as metadata;
 use millrace_partition::{self as partition, Partition};
@@ -167,6 +168,13 @@ impl StateMachine for ObservedStateMachine {
                     .map_err(Rejection::Metadata)
             }
             _ => panic!("{WRONG_GROUP_KIND}"),
+        }
+    }
+
+    fn check_invariants(&self) -> Result<(), Violation> {
+        match &self.state {
+            State::Partition(partition) => partition.check_invariants(),
+            State::Metadata(metadata) => metadata.check_invariants(),
         }
     }
 

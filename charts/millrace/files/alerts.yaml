@@ -264,7 +264,7 @@ groups:
           summary: Replicas are offline.
           description: >-
             {{ $value }} replica(s) on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
-            are corrupt or in a failed log directory.
+            are corrupt, have violated an invariant, or are in a failed log directory.
           runbook: docs/operations/runbooks.md#millracereplicasoffline
 
       - alert: MillraceReplicaRebuilt

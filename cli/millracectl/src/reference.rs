@@ -1,4 +1,4 @@
-//! Keeps `docs/reference/millracectl.md` equal to the code. `UPDATE_EXPECT=1` rewrites it.
+//! Keeps `docs/reference/millracectl.md` equal to the code. `make generate` rewrites it.
 
 use clap::{Command, CommandFactory as _};
 
@@ -73,7 +73,7 @@ fn add_subcommands(page: &mut String, parent: &mut Command, level: usize) {
 }
 
 #[test]
-fn reference_is_current() {
+fn generated_reference_is_up_to_date() {
     let mut command = crate::Cli::command();
     command.build();
     let mut page = INTRODUCTION.to_owned() + &options(&command, true);

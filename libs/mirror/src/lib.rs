@@ -43,7 +43,6 @@ pub use copier::Copier;
 pub use error::Error;
 pub use monitor::{Monitor, Progress};
 pub use records::MAX_BATCH_BYTES;
-pub use settings::COPIED_SETTINGS;
 pub use status::{PartitionStatus, State, TopicStatus, status, statuses, topic_status};
 pub use switch::{
     SwitchOptions, Switched, force_promote, move_groups, promote, return_groups, reverse,

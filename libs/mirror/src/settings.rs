@@ -1,4 +1,5 @@
-//! The topic settings that a mirror takes from its source.
+//! The topic settings that a mirror takes from its source, which their rows in
+//! [`millrace_settings::table`] mark as copied.
 //!
 //! The effective values are copied, including the defaults of the source's brokers. Otherwise the
 //! target's default retention would delete records that the source keeps.
@@ -6,27 +7,10 @@
 use futures_util::FutureExt as _;
 use millrace_client::admin::{AlterConfig, ConfigEntry, ConfigResource, ResourceType};
 use millrace_client::{Client, Error};
+use millrace_settings::table::copied_topic_settings;
 use millrace_wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING, MOVED_SETTING};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-/// The settings that follow the source. Replication and tiering belong to the target.
-pub const COPIED_SETTINGS: &[&str] = &[
-    "cleanup.policy",
-    "compression.type",
-    "delete.retention.ms",
-    "errors.deadletterqueue.group.enable",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    TIMESTAMP_AFTER,
-    TIMESTAMP_BEFORE,
-    "message.timestamp.type",
-    "min.cleanable.dirty.ratio",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-    "segment.ms",
-];
 
 const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
@@ -37,12 +21,12 @@ const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 /// The values of one topic's settings, by name.
 pub(crate) type Settings = BTreeMap<String, String>;
 
-/// Returns the [`COPIED_SETTINGS`] of each topic, and those that make it a mirror.
+/// Returns the copied settings of each topic, and those that make it a mirror.
 pub(crate) async fn read(
     client: &Client,
     topics: Vec<String>,
 ) -> Result<BTreeMap<String, Result<Settings, Error>>, Error> {
-    let mut names = COPIED_SETTINGS.to_vec();
+    let mut names = Vec::from_iter(copied_topic_settings());
     names.extend([TIMESTAMP_DIFFERENCE, MIRROR_SETTING, LOCAL_SETTINGS]);
     let described = client
         .describe_settings(ResourceType::Topic, &topics, &names)
@@ -166,9 +150,9 @@ pub(crate) async fn keep_local(
         .await
 }
 
-/// Returns the [`COPIED_SETTINGS`] that both topics have, with different values.
+/// Returns the copied settings that both topics have, with different values.
 pub(crate) fn differing_names(first: &Settings, second: &Settings) -> Vec<&'static str> {
-    let mut names = COPIED_SETTINGS.to_vec();
+    let mut names = Vec::from_iter(copied_topic_settings());
     names.retain(|name| match (first.get(*name), second.get(*name)) {
         (Some(first), Some(second)) => !have_same_meaning(first, second),
         _ => false,

@@ -13,5 +13,5 @@ pub mod suggest;
 pub mod table;
 pub mod value;
 
-pub use setting::{Importance, Scope, Setting, Support, Synonym, Validator};
+pub use setting::{GroupMirroring, Importance, Scope, Setting, Support, Synonym, TopicMirroring, Validator};
 pub use value::{ConfigType, InvalidValue, Value};

@@ -56,8 +56,29 @@ pub enum Scope {
     ClusterWide,
     /// Like `ClusterWide`, but meant to be set only at runtime.
     DynamicOnly,
-    Topic,
-    Group,
+    Topic(TopicMirroring),
+    Group(GroupMirroring),
+}
+
+/// Whether a mirror takes a topic setting from its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicMirroring {
+    /// The source's effective value is copied, even if it is a default of the source's brokers.
+    /// This suits a setting that decides which records a topic accepts or keeps.
+    Copied,
+    /// The target has a value of its own, as for replication, tiering and the layout of files.
+    Local,
+}
+
+/// Whether a group takes a setting along when it moves to another cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupMirroring {
+    /// For a share group, the source's effective value is copied. This suits a setting that decides
+    /// which records the group receives, or where failed ones go.
+    Copied,
+    /// The value is copied only if the source's group sets it.
+    CopiedIfSet,
+    Local,
 }
 
 impl Scope {

@@ -6,7 +6,7 @@ use crate::dependent::Outcome;
 use crate::kafka_settings::{self, Properties};
 use millrace_client::admin::{AlterConfig, NewTopic, placement};
 use millrace_client::wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING};
-use millrace_mirror::COPIED_SETTINGS;
+use millrace_settings::table::copied_topic_settings;
 use millrace_settings::table;
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ pub struct TopicState {
 }
 
 impl TopicState {
-    /// Returns whether a copier manages the topic's partition count and `COPIED_SETTINGS`.
+    /// Returns whether a copier manages the topic's partition count and copied settings.
     pub fn is_mirror(&self) -> bool {
         self.settings
             .get(MIRROR_SETTING)
@@ -189,9 +189,9 @@ fn update(
     current.remove(LOCAL_SETTINGS);
     if state.is_mirror() {
         current.remove(MIRROR_SETTING);
-        for name in COPIED_SETTINGS {
-            current.remove(*name);
-            desired.remove(*name);
+        for name in copied_topic_settings() {
+            current.remove(name);
+            desired.remove(name);
         }
     }
 

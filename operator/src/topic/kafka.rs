@@ -10,7 +10,7 @@ use millrace_client::admin::{
 use millrace_client::wire::ErrorCode;
 use millrace_client::wire::mirror::MirrorMode;
 use millrace_client::{Client, Error, Topic, TopicPartition, TopicSelection, uuid};
-use millrace_mirror::COPIED_SETTINGS;
+use millrace_settings::table::copied_topic_settings;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Fetches the topic's state, if it exists, and the brokers that are alive.
@@ -20,7 +20,7 @@ pub async fn fetch_state(
     topic: &KafkaTopic,
 ) -> Result<(Option<TopicState>, BrokerRacks), Error> {
     let name = topic.topic_name().to_owned();
-    let mut unlisted = COPIED_SETTINGS.to_vec();
+    let mut unlisted = Vec::from_iter(copied_topic_settings());
     unlisted.retain(|setting| !topic.spec.config.contains_key(*setting));
 
     let operation = async move |client: Client| {

@@ -166,10 +166,10 @@ mod tests {
         }
     }
 
-    /// The console's types are generated from this snapshot, which `UPDATE_EXPECT=1` rewrites. It
+    /// The console's types are generated from this snapshot, which `make generate` rewrites. It
     /// has no descriptions and no version, so that releases and most comments do not change it.
     #[test]
-    fn openapi_snapshot_of_the_console_is_current() {
+    fn generated_openapi_snapshot_of_the_console_is_up_to_date() {
         let document: Value = serde_json::from_str(&super::rest_routes().openapi()).expect("JSON");
         let mut snapshot = json!({
             "openapi": document["openapi"],

@@ -1,4 +1,4 @@
-//! Keeps `docs/reference/gateway.md` equal to the code. `UPDATE_EXPECT=1` rewrites it.
+//! Keeps `docs/reference/gateway.md` equal to the code. `make generate` rewrites it.
 
 use millrace_gateway::config::SETTINGS;
 use millrace_gateway::metrics::Metrics;
@@ -20,7 +20,7 @@ A value may contain `${env:NAME}` and `${file:PATH}`. An unknown setting is an e
 ";
 
 #[test]
-fn reference_is_current() {
+fn generated_reference_is_up_to_date() {
     let mut page = INTRODUCTION.to_owned();
     for row in SETTINGS {
         let default = format!("`{}`", row.default.unwrap_or_default()).replace("``", "");

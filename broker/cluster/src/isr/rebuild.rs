@@ -10,6 +10,7 @@
 use super::IsrManager;
 use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
 use crate::statuses::WORKER_TIMEOUT;
+use millrace_raft::ReplicaFault;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::{RaftRole, RaftStatus};
@@ -112,6 +113,15 @@ fn has_majority_without(status: &RaftStatus, peer: PeerId) -> bool {
     status.role == RaftRole::Leader && is_settled && others > membership.voters.len() / 2
 }
 
+/// Returns a faulty replica with its error if it is corrupt, and so may be rebuilt.
+fn corruption((group, fault): (RaftGroupId, ReplicaFault)) -> Option<(RaftGroupId, Arc<str>)> {
+    match fault {
+        ReplicaFault::Data(error) => Some((group, error)),
+        // The same bug may have affected the replicas from which this one would be rebuilt.
+        ReplicaFault::Invariant(_) => None,
+    }
+}
+
 impl IsrManager {
     pub(crate) fn spawn_corruption_monitor(self: &Arc<Self>) {
         let this = self.clone();
@@ -137,7 +147,7 @@ impl IsrManager {
         else {
             return;
         };
-        let errors = engine.corrupt_replicas();
+        let errors = Vec::from_iter(engine.faulty_replicas().into_iter().filter_map(corruption));
         drop(engine);
         if errors.is_empty() {
             return;

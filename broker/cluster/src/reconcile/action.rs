@@ -18,9 +18,9 @@ pub trait LocalReplicas {
         None
     }
 
-    /// Returns true if the group's local data is corrupt, even if all that exists is an unreadable
+    /// Returns true if the group's local replica is faulty, even if all that exists is an unreadable
     /// part.
-    fn is_corrupt(&self, _group: RaftGroupId) -> bool {
+    fn is_faulty(&self, _group: RaftGroupId) -> bool {
         false
     }
 
@@ -50,7 +50,7 @@ pub enum ReplicaAction {
     /// Delete the local data. It belongs to a raft peer that was replaced because it was corrupt,
     /// while this broker was down, or by an unclean election.
     DeleteStale,
-    /// The replica is corrupt. The rebuild task decides whether a new peer replaces it.
+    /// The replica is faulty. The rebuild task decides whether a new peer replaces it.
     AwaitRebuild,
     /// Record in the metadata that the replica was created. It must not run before that, or a
     /// replica that voted and was then lost could be created again and vote twice.
@@ -82,13 +82,13 @@ pub fn replica_action(
         return ReplicaAction::NotAssigned;
     };
     let group = partition.group;
-    let is_corrupt = local.is_corrupt(group);
+    let is_faulty = local.is_faulty(group);
 
     // This does not depend on `created`, which a late command from the old replica may have set.
     if let Some(election) = partition.unclean_election
         && local.predates(group, election)
     {
-        return match (peer == election.peer, is_corrupt) {
+        return match (peer == election.peer, is_faulty) {
             (true, false) => ReplicaAction::TakeOver,
             (true, true) => ReplicaAction::AwaitRebuild,
             (false, _) => ReplicaAction::DeleteStale,
@@ -99,7 +99,7 @@ pub fn replica_action(
         local.has_replica(group),
         partition.created.contains(&broker),
     ) {
-        (_, true) if is_corrupt => ReplicaAction::AwaitRebuild,
+        (_, true) if is_faulty => ReplicaAction::AwaitRebuild,
         // The broker was removed and added again, and a late command marked the old replica.
         (true, true)
             if local
@@ -109,7 +109,7 @@ pub fn replica_action(
             ReplicaAction::DeleteStale
         }
         (true, true) => ReplicaAction::Run,
-        (exists, false) if (exists || is_corrupt) && local.belongs_to_another_peer(group, peer) => {
+        (exists, false) if (exists || is_faulty) && local.belongs_to_another_peer(group, peer) => {
             ReplicaAction::DeleteStale
         }
         (true, false) => ReplicaAction::MarkCreated,
@@ -146,7 +146,7 @@ mod tests {
     struct Disks {
         /// The peer id for which the local replica was created, if it exists.
         stored_peer: Option<PeerId>,
-        is_corrupt: bool,
+        is_faulty: bool,
         is_complete: bool,
     }
 
@@ -167,8 +167,8 @@ mod tests {
             self.stored_peer.is_some_and(|peer| peer < election.peer)
         }
 
-        fn is_corrupt(&self, _: RaftGroupId) -> bool {
-            self.is_corrupt
+        fn is_faulty(&self, _: RaftGroupId) -> bool {
+            self.is_faulty
         }
 
         fn is_complete(&self) -> bool {
@@ -200,7 +200,7 @@ mod tests {
     ) {
         let disks = Disks {
             stored_peer,
-            is_corrupt: false,
+            is_faulty: false,
             is_complete,
         };
         assert_eq!(replica_action(partition, 8, &disks), expected);
@@ -250,7 +250,7 @@ mod tests {
         let action_of = |partition: &Partition, stored_peer| {
             let disks = Disks {
                 stored_peer,
-                is_corrupt: true,
+                is_faulty: true,
                 is_complete: true,
             };
             replica_action(partition, 8, &disks)

@@ -104,7 +104,7 @@ impl Reconciler {
         } else {
             changes
                 .groups()
-                .filter(|group| self.engine.has_replica(*group) || self.engine.is_corrupt(*group))
+                .filter(|group| self.engine.has_replica(*group) || self.engine.is_faulty(*group))
                 .collect()
         };
 
@@ -289,7 +289,7 @@ impl Reconciler {
         // Include replicas that were corrupt at startup and never ran.
         local.extend(
             self.engine
-                .corrupt_replicas()
+                .faulty_replicas()
                 .into_iter()
                 .map(|(group, _)| group),
         );
@@ -503,7 +503,7 @@ impl Reconciler {
                         leaderless.push(handle);
                     }
                 } else if self.engine.is_dormant(group)
-                    && !self.engine.is_corrupt(group)
+                    && !self.engine.is_faulty(group)
                     && self.action(partition).may_run(is_marked)
                 {
                     specs.push((group, spec(members)));
@@ -670,8 +670,8 @@ impl LocalReplicas for Engine {
         Engine::predates(self, group, election)
     }
 
-    fn is_corrupt(&self, group: RaftGroupId) -> bool {
-        Engine::is_corrupt(self, group)
+    fn is_faulty(&self, group: RaftGroupId) -> bool {
+        Engine::is_faulty(self, group)
     }
 
     fn is_complete(&self) -> bool {

@@ -307,6 +307,9 @@ metrics! {
     REPLICAS_REBUILT: Counter "millrace_replicas_rebuilt" []
         "Corrupt replicas on this broker that were abandoned and rebuilt from the other replicas. \
          If this increases, check the disk.",
+    INVARIANT_VIOLATIONS: Gauge "millrace_invariant_violations" []
+        "Replicas on this broker that are offline because they violated an invariant, which is a \
+         bug in Millrace. They keep their data, and are not rebuilt.",
     STRAY_REPLICAS: Gauge "millrace_stray_replicas" []
         "Replicas that this broker keeps but does not run, because the metadata does not account \
          for them. Adopt or delete them with millrace strays.",
@@ -473,7 +476,7 @@ impl Metric {
 /// Renders the metrics reference page.
 pub fn page() -> String {
     let mut page = String::from(
-        "# Metrics\n\n<!-- Generated from the table in the source; do not edit. -->\n\n`/metrics` \
+        "# Metrics\n\n<!-- Generated from the metrics table by `make generate`. -->\n\n`/metrics` \
          exposes these metrics in the OpenMetrics format, which Prometheus reads. See \
          [Observability](../operations/observability.md) for how to scrape it.\n\nAt most \
          `millrace.metrics.max.topics` topics get their own label, and the rest are aggregated \
@@ -511,7 +514,6 @@ pub fn page() -> String {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
-    use std::path::Path;
 
     #[test]
     fn names_follow_the_conventions() {
@@ -545,18 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reference_page_is_up_to_date() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
-        let page = page();
-        if std::env::var_os("MILLRACE_WRITE_DOCS").is_some() {
-            std::fs::write(&path, &page).expect("the reference can be written");
-            return;
-        }
-        let committed = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(
-            committed == page,
-            "docs/reference/metrics.md is stale; run: \
-             MILLRACE_WRITE_DOCS=1 cargo test -p millrace-common metrics::table"
-        );
+    fn generated_reference_is_up_to_date() {
+        expect_test::expect_file!["../../../../docs/reference/metrics.md"].assert_eq(&page());
     }
 }

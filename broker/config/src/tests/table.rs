@@ -79,18 +79,18 @@ fn names_and_variables_are_unique() {
     for row in table::broker_settings() {
         assert!(names.insert(row.name), "{} twice", row.name);
         assert!(variables.insert(row.variable()), "{}", row.variable());
-        let is_topic_or_group = matches!(row.scope, Scope::Topic | Scope::Group);
+        let is_topic_or_group = matches!(row.scope, Scope::Topic(_) | Scope::Group(_));
         assert!(!is_topic_or_group, "{}", row.name);
     }
     let mut names = BTreeSet::new();
     for row in table::TOPIC {
         assert!(names.insert(row.name), "{} twice", row.name);
-        assert_eq!(row.scope, Scope::Topic, "{}", row.name);
+        assert!(matches!(row.scope, Scope::Topic(_)), "{}", row.name);
     }
     let mut names = BTreeSet::new();
     for row in table::GROUP {
         assert!(names.insert(row.name), "{} twice", row.name);
-        assert_eq!(row.scope, Scope::Group, "{}", row.name);
+        assert!(matches!(row.scope, Scope::Group(_)), "{}", row.name);
     }
 }
 

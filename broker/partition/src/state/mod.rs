@@ -31,6 +31,7 @@ use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::entry::EntryKind;
 use millrace_common::ids::Offset;
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
 use raft::eraftpb::{Entry, Snapshot};
 use std::sync::Arc;
@@ -418,11 +419,12 @@ impl StateMachine for Partition {
     }
 
     fn proposed(&mut self, term: u64, index: u64) {
-        let (Some(tail), Some(pending)) = (&mut self.tail, self.pending.take()) else {
-            debug_assert!(false, "entry {index} was proposed without being prepared");
-            return;
+        let tail = self.tail.as_mut().filter(|tail| tail.term == term);
+        let (Some(tail), Some(pending)) = (tail, self.pending.take()) else {
+            let description = format!("entry {index} was proposed, but not prepared in term {term}");
+            return self.view.record_violation(Violation::new(description));
         };
-        debug_assert_eq!(tail.term, term);
+
         tail.push(index, pending, &self.committed);
         let log_end = tail.log_end;
         self.cancel_ended_verifications();
@@ -498,6 +500,10 @@ impl StateMachine for Partition {
             self.view.trim_aborted(self.committed.local_start);
         }
         Ok(())
+    }
+
+    fn check_invariants(&self) -> Result<(), Violation> {
+        self.view.check_invariants()
     }
 
     /// Does nothing, because readers need only the committed records of a follower.

@@ -64,7 +64,7 @@ fn fault_callback_runs_once_per_offline_replica() {
     let reported = Rc::new(RefCell::new(Vec::new()));
     let sink = reported.clone();
     let mut worker =
-        worker.on_fault(move |group, reason| sink.borrow_mut().push((group.0, reason.to_owned())));
+        worker.on_fault(move |group, reason| sink.borrow_mut().push((group.0, reason.to_string())));
     worker.take_offline(RaftGroupId(2), "damaged");
     worker.take_offline(RaftGroupId(2), "damaged again");
     assert_eq!(*reported.borrow(), [(2, "damaged".to_owned())]);

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Snapshot};
 
+use millrace_common::invariant;
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, StateMachine};
 
 #[derive(Clone, Debug)]
@@ -30,6 +32,8 @@ pub(super) struct Ledger {
     pub(super) unapplied: Vec<(u64, usize)>,
     pub(super) persisted: u64,
     pub(super) fails_at: Option<String>,
+    /// The command whose application violates an invariant.
+    pub(super) violates_at: Option<String>,
     pub(super) restored: usize,
     /// Whether queued commands are merged into one entry, separated by commas.
     pub(super) merges: bool,
@@ -154,6 +158,15 @@ impl StateMachine for Ledger {
     fn become_follower(&mut self, _term: u64, leader: PeerId) {
         self.leader_term = None;
         self.leader = leader;
+    }
+
+    fn check_invariants(&self) -> Result<(), Violation> {
+        let last = self.applied.last().map(|(_, command)| command);
+        invariant!(
+            last.is_none() || last != self.violates_at.as_ref(),
+            "the ledger is wrong"
+        );
+        Ok(())
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<(), String> {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{GroupLog, GroupWrite, LogStore, RaftGroupId};
 
 /// The contents of one group's log, which starts after index `base`.
@@ -299,8 +300,9 @@ impl Storage for FakeGroupLog {
 }
 
 impl GroupLog for FakeGroupLog {
-    fn stage(&mut self, write: &GroupWrite) {
+    fn stage(&mut self, write: &GroupWrite) -> Result<(), Violation> {
         self.with_mut(|log| log.live.apply(write));
+        Ok(())
     }
 
     fn note_commit(&mut self, hard_state: &HardState) {

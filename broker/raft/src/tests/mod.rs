@@ -4,6 +4,7 @@ mod cluster;
 mod commit_broadcast;
 mod faults;
 mod learners;
+mod invariants;
 mod ledger;
 mod liveness;
 mod memory;

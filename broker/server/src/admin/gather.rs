@@ -407,6 +407,10 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
             broker.replicas.cluster().isr().rebuilt_replicas(),
         ),
         MetricFamily::single(
+            &table::INVARIANT_VIOLATIONS,
+            engine.invariant_violations() as u64,
+        ),
+        MetricFamily::single(
             &table::STRAY_REPLICAS,
             broker.replicas.hosted().strays.len() as u64,
         ),

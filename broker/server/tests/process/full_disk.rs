@@ -271,7 +271,7 @@ mod fake {
             entries: vec![entry],
             ..GroupWrite::default()
         };
-        log.stage(&write);
+        log.stage(&write).expect("stage");
         log_dir.append(&[(RaftGroupId(1), write)])?;
         log_dir.log.sync()
     }

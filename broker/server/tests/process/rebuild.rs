@@ -1,5 +1,5 @@
 //! Corrupts a replica's sealed data in a running cluster. The replica must be abandoned and rebuilt
-//! from the other replicas.
+//! from the other replicas, unlike a replica that has violated an invariant.
 
 use crate::support::contents;
 use crate::support::corruption;
@@ -18,6 +18,8 @@ use millrace_server::server::Server;
 use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use millrace_wire::uuid;
 use ports::free_port;
+use raft::eraftpb::{Message, MessageType};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -155,11 +157,18 @@ impl Harness {
     /// Flips a bit in the broker's sealed data. The broker is stopped meanwhile, because it would
     /// otherwise serve the data from its cache.
     async fn corrupt(&mut self, n: usize, needle: &str) {
+        let corrupt = |log_dir: &Path| {
+            let (file, at) = find(&log_dir.join("families"), needle);
+            flip_bit(&file, at);
+        };
+        self.restart(n, corrupt).await;
+    }
+
+    /// Restarts a broker, and calls `while_stopped` with its log directory in between.
+    async fn restart(&mut self, n: usize, while_stopped: impl FnOnce(&Path)) {
         let server = self.servers[n].take().expect("the broker is running");
         server.stop().await;
-        let families_dir = self.dirs[n].path().join("data").join("families");
-        let (file, at) = find(&families_dir, needle);
-        flip_bit(&file, at);
+        while_stopped(&self.dirs[n].path().join("data"));
         let started = Server::start(self.configs[n].clone()).await;
         self.servers[n] = Some(started.expect("the broker starts"));
     }
@@ -291,6 +300,58 @@ async fn corrupt_replica_is_abandoned_and_rebuilt() {
         .wait_until("the neighboring topic to be intact", || {
             let handle = harness.replica(0, "beside");
             handle.is_some_and(|handle| has_exactly(&handle, "beside", 10))
+        })
+        .await;
+    for server in harness.servers.into_iter().flatten() {
+        server.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
+    let mut harness = Harness::start().await;
+    harness.create_sealed_topic("buggy", 3).await;
+    harness.create_sealed_topic("corrupt", 3).await;
+    harness.corrupt(0, "corrupt:1:").await;
+    for topic in ["buggy", "corrupt"] {
+        harness.wait_all_in_sync(topic).await;
+        harness.make_leader(0, topic).await;
+    }
+
+    // Another member claims to lead the same term.
+    let replica = |n, topic| harness.replica(n, topic).expect("the replica exists");
+    let buggy = replica(0, "buggy");
+    let rival_append = Message {
+        msg_type: MessageType::MsgAppend,
+        from: replica(1, "buggy").peer().into(),
+        to: buggy.peer().into(),
+        term: buggy.positions().term.into(),
+        ..Message::default()
+    };
+    let replicas = &harness.server(0).broker.replicas;
+    replicas.engine().deliver(buggy.group(), rival_append);
+    harness.wait_until("the fault", || buggy.is_offline()).await;
+    harness.produce("buggy", 3..4).await;
+
+    // The rebuild of a later corruption shows that the broker has looked at both faults.
+    let corrupt = replica(0, "corrupt");
+    contents(&corrupt).expect_err("reading corrupt data fails");
+    let isr = replicas.cluster().isr();
+    harness
+        .wait_until("the rebuild", || isr.rebuilt_replicas() > 0)
+        .await;
+    assert_eq!(isr.rebuilt_replicas(), 1);
+    assert_eq!(replicas.engine().invariant_violations(), 1);
+
+    let old_peer = buggy.peer();
+    drop((buggy, corrupt));
+    harness.restart(0, |_| ()).await;
+    harness
+        .wait_until("the same replica to catch up", || {
+            let handle = harness.replica(0, "buggy");
+            handle.is_some_and(|handle| {
+                handle.peer() == old_peer && has_exactly(&handle, "buggy", 4)
+            })
         })
         .await;
     for server in harness.servers.into_iter().flatten() {

@@ -48,6 +48,7 @@
 //! - `slots.rs`: the in-memory index.
 //! - `queries.rs`: lookups for readers and the sealer.
 //! - `storage.rs`: the interface that raft uses.
+//! - `invariants.rs`: the check of every write that raft stages.
 //! - `tail.rs`: access to the whole tail, to copy it to the end of the shared log (*relocation*) or
 //!   to save a corrupt group's records in a file (*salvage*).
 //!
@@ -55,6 +56,7 @@
 //! Only applied entries are sealed, so `truncated_index <= applied`. Each slot starts at the offset
 //! where the previous one ends, so offsets have no gaps.
 
+mod invariants;
 mod queries;
 mod slots;
 mod storage;
@@ -68,6 +70,7 @@ use super::error::Error;
 use super::log::{LogReader, Position, RecordLocation};
 use super::rows::{Applied, GroupRow};
 use millrace_common::ids::Offset;
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{Index, RaftGroupId};
 use parking_lot::Mutex;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
@@ -104,6 +107,8 @@ struct Shared {
     last_index: AtomicU64,
     /// Set when a staged write replaces entries, until the log thread notices.
     has_rewound: AtomicBool,
+    /// The first violation found outside the raft worker, which then takes the replica offline.
+    violation: OnceLock<Violation>,
     inner: Mutex<Inner>,
 }
 
@@ -126,6 +131,7 @@ impl GroupLog {
                 truncated_index: AtomicU64::new(row.truncated_index),
                 last_index: AtomicU64::new(row.truncated_index),
                 has_rewound: AtomicBool::new(false),
+                violation: OnceLock::new(),
                 inner: Mutex::new(Inner {
                     slots: Slots::after(row.truncated_index, row.truncated_term, row.next_offset),
                     gap: None,
@@ -142,6 +148,16 @@ impl GroupLog {
 
     pub fn id(&self) -> RaftGroupId {
         self.shared.id
+    }
+
+    pub(crate) fn violation(&self) -> Option<&Violation> {
+        self.shared.violation.get()
+    }
+
+    /// Makes the replica go offline at its next event. It is not sealed until the broker restarts.
+    pub(crate) fn record_violation(&self, violation: Violation) {
+        tracing::error!(group = %self.id(), %violation, "refusing to change a replica's rows");
+        let _ = self.shared.violation.set(violation);
     }
 
     /// Updates the lock-free indexes. Must be called with the lock held whenever entries are added

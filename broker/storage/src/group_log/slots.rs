@@ -50,6 +50,27 @@ pub(super) enum StoredEntry {
     OnDisk(RecordLocation),
 }
 
+/// Returns the offset after `entry`, or fails if its records do not start at `expected`.
+pub(super) fn next_offset_after(entry: &Entry, expected: Offset) -> Result<Offset, String> {
+    let header = continuing_header(entry, expected)?;
+    Ok(header.map_or(expected, |header| header.end_offset_after(expected)))
+}
+
+/// Decodes the header of an entry whose records, if it has any, must start at `expected`.
+fn continuing_header(entry: &Entry, expected: Offset) -> Result<Option<EntryHeader>, String> {
+    let index = entry.index;
+    let header =
+        EntryHeader::decode(&entry.context).map_err(|error| format!("entry {index}: {error}"))?;
+
+    match header {
+        Some(header) if header.has_records() && header.base_offset != expected => Err(format!(
+            "entry {index} starts at offset {}, but the previous entry ends at {expected}",
+            header.base_offset
+        )),
+        _ => Ok(header),
+    }
+}
+
 impl Slot {
     /// Returns the size of the entry's record batches, as a consumer receives them.
     pub fn batch_bytes(&self) -> u64 {
@@ -208,18 +229,9 @@ impl Slots {
 
     fn push_slot(&mut self, entry: &Entry) -> Result<(), String> {
         let expected = self.next_offset_at(u64::MAX);
-        let header = EntryHeader::decode(&entry.context)
-            .map_err(|error| format!("entry {}: {error}", entry.index))?;
+        let header = continuing_header(entry, expected)?;
         let records = header.filter(|header| header.has_records());
-        if let Some(header) = records
-            && header.base_offset != expected
-        {
-            let index = entry.index;
-            let base = header.base_offset;
-            return Err(format!(
-                "entry {index} starts at offset {base}, but the previous entry ends at {expected}"
-            ));
-        }
+
         self.slots.push_back(Slot {
             term: entry.term,
             next_offset: header.map_or(expected, |header| header.end_offset_after(expected)),

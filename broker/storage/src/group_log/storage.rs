@@ -1,8 +1,10 @@
 //! The interfaces through which the `raft` crate and the raft worker use a group's log.
 
 use super::GroupLog;
+use super::invariants::check_write;
 use super::slots::StoredEntry;
 use crate::log::{self, LogReader, RecordLocation};
+use millrace_common::invariant::Violation;
 use millrace_common::ports::{self, GroupWrite, Index, PeerId, Term};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
@@ -163,8 +165,10 @@ impl raft::Storage for GroupLog {
 }
 
 impl ports::GroupLog for GroupLog {
-    fn stage(&mut self, write: &GroupWrite) {
+    fn stage(&mut self, write: &GroupWrite) -> Result<(), Violation> {
         let mut inner = self.shared.inner.lock();
+        check_write(&inner.slots, inner.hard_state.commit, write)?;
+
         let rewinds = inner.rewinds;
         if let Some(hard_state) = &write.hard_state {
             inner.hard_state = hard_state.clone();
@@ -183,18 +187,14 @@ impl ports::GroupLog for GroupLog {
         }
 
         for entry in &write.entries {
-            // The leader assigns contiguous offsets, and entries from a peer are validated before
-            // raft steps them.
-            if let Err(reason) = inner.slots.push(entry) {
-                debug_assert!(false, "{reason}");
-                tracing::error!(
-                    group = %self.id(),
-                    %reason,
-                    "staged entry does not continue the log"
-                );
-            }
+            inner.slots.push(entry).map_err(Violation::new)?;
         }
         self.publish(&inner.slots);
+        Ok(())
+    }
+
+    fn check_invariants(&self) -> Result<(), Violation> {
+        self.violation().cloned().map_or(Ok(()), Err)
     }
 
     fn note_commit(&mut self, hard_state: &HardState) {

@@ -79,12 +79,10 @@ fn receive(
             ..transfer.row
         };
         let mut group_log = GroupLog::from_row(id, &row, log_dir.log.reader());
-        group_log.stage(&transfer.write);
-        // Staging skips an entry that does not continue the log, which would lose it
-        // permanently.
-        if (group_log.last_index(), group_log.log_end())
-            != (source.log.last_index(), source.log.log_end())
-        {
+        let is_staged = group_log.stage(&transfer.write).is_ok();
+        let is_complete = group_log.last_index() == source.log.last_index()
+            && group_log.log_end() == source.log.log_end();
+        if !is_staged || !is_complete {
             let reason = "the copied log does not match the source".to_owned();
             return Err(TakeOverError::Aborted(Error::Group { group: id, reason }));
         }

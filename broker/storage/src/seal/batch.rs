@@ -66,7 +66,7 @@ impl<'a> SealBatch<'a> {
         checkpoint: &'a Checkpoint,
         report: &mut SealReport,
     ) {
-        if group.is_quarantined() {
+        if group.is_quarantined() || group.log.violation().is_some() {
             return;
         }
         // Retention may have stored a newer checkpoint, so the row update would be rejected.

@@ -16,6 +16,7 @@
 
 mod batch;
 mod copy;
+mod invariants;
 mod row_update;
 
 pub use copy::Throttle;

@@ -1,6 +1,7 @@
 //! Commits changes to the metadata rows in RocksDB. One atomic update has, for each group, its
 //! changed runs, and optionally a checkpoint of its state machine with its raft log's new start.
 
+use super::invariants::{check_row, check_runs};
 use super::{Checkpoint, SealReport};
 use crate::column_families::RowChange;
 use crate::error::Error;
@@ -63,7 +64,7 @@ pub(crate) fn write_rows(
     let mut rejected = Vec::new();
     for (update, cut) in updates.into_iter().zip(cuts) {
         report.busy += u64::from(update.checkpoint.is_some() && cut.is_none());
-        match update.new_row(cut.as_ref(), position) {
+        match update.checked_row(cut.as_ref(), position) {
             Some(row) => accepted.push(AcceptedUpdate { update, cut, row }),
             None => rejected.push(update.group.id()),
         }
@@ -114,6 +115,22 @@ impl<'a> RowUpdate<'a> {
     fn cut(&self, synced: Position) -> Option<TruncationPoint> {
         self.checkpoint?;
         self.group.log.truncation_point(self.through_index, synced)
+    }
+
+    /// Returns the group row after this update, unless it is outdated or violates an invariant.
+    fn checked_row(&self, cut: Option<&TruncationPoint>, position: Position) -> Option<GroupRow> {
+        let row = self.new_row(cut, position)?;
+        let sealed = self.group.sealed.lock();
+        let checked = check_row(&sealed.row, &row)
+            .and_then(|()| check_runs(&sealed.runs, &self.removed, &self.written));
+
+        match checked {
+            Ok(()) => Some(row),
+            Err(violation) => {
+                self.group.log.record_violation(violation);
+                None
+            }
+        }
     }
 
     /// Returns the group row after this update. Returns `None` if the group was deleted, is being

@@ -168,7 +168,7 @@ impl Harness {
             entries: vec![entry],
             ..GroupWrite::default()
         };
-        log.stage(&write);
+        log.stage(&write).expect("stage");
         Ok((base, vec![(group(id), write)]))
     }
 

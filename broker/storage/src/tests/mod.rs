@@ -7,6 +7,7 @@ mod crash;
 mod erase;
 mod harness;
 mod indexed;
+mod invariants;
 mod log_dir;
 mod many_groups;
 mod moving;

@@ -137,7 +137,7 @@ fn writes_between_the_chunks_of_a_relocation_are_kept() {
                     entries: vec![entry],
                     ..GroupWrite::default()
                 };
-                log.stage(&write);
+                log.stage(&write).expect("stage");
                 let appended = harness.log_dir.append(&[(group(STUCK), write)]);
                 appended.and(harness.log_dir.log.sync()).expect("append");
             } else if chunks == at_chunk {

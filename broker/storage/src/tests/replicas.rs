@@ -11,7 +11,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 
-fn snapshot(index: u64, next_offset: Offset, log_start: Offset) -> Snapshot {
+pub(super) fn snapshot(index: u64, next_offset: Offset, log_start: Offset) -> Snapshot {
     let header = SnapshotHeader {
         next_offset,
         log_start,
@@ -27,7 +27,7 @@ fn snapshot(index: u64, next_offset: Offset, log_start: Offset) -> Snapshot {
     snapshot
 }
 
-fn entry(index: u64, base: Offset, bytes: usize) -> Entry {
+pub(super) fn entry(index: u64, base: Offset, bytes: usize) -> Entry {
     let header = EntryHeader {
         kind: EntryKind::Batches,
         base_offset: base,
@@ -44,7 +44,7 @@ fn entry(index: u64, base: Offset, bytes: usize) -> Entry {
     }
 }
 
-fn hard_state(commit: u64) -> HardState {
+pub(super) fn hard_state(commit: u64) -> HardState {
     HardState {
         term: 1,
         vote: 1,
@@ -129,7 +129,7 @@ fn a_seal_between_staging_and_installing_a_snapshot_changes_nothing() {
         .start_state(group(1))
         .expect("start")
         .log
-        .stage(&write);
+        .stage(&write).expect("stage");
     seal::committed(&harness.log_dir, &[before]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
@@ -167,7 +167,8 @@ fn group_row_does_not_commit_unwritten_entries() {
     log.stage(&GroupWrite {
         entries: vec![entry(next, Offset(3), 0)],
         ..GroupWrite::default()
-    });
+    })
+    .expect("stage");
     log.note_commit(&hard_state(next));
     seal::committed(&harness.log_dir, &[checkpoint]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
@@ -192,7 +193,7 @@ fn crash_between_entries_and_their_commit_is_not_corruption() {
             hard_state: Some(hard_state(next)),
             snapshot: None,
         };
-        log.stage(&write);
+        log.stage(&write).expect("stage");
         harness.disk.fail_after_ops(harness.disk.ops() + ops);
         let _ = harness.log_dir.append(&[(group(1), write)]);
         assert_consistent(&harness.crash(ops).expect("reopen"), 1);
@@ -215,7 +216,7 @@ fn snapshot_install_survives_losing_the_following_entries() {
             .start_state(group(1))
             .expect("start")
             .log
-            .stage(&write);
+            .stage(&write).expect("stage");
         harness.disk.fail_after_ops(harness.disk.ops() + ops);
         let _ = harness.log_dir.append(&[(group(1), write)]);
         assert_consistent(&harness.crash(ops).expect("reopen"), 1);
@@ -242,8 +243,8 @@ fn snapshot_discards_earlier_entries_of_the_same_batch() {
         hard_state: Some(hard_state(3)),
         ..GroupWrite::default()
     };
-    log.stage(&old);
-    log.stage(&new);
+    log.stage(&old).expect("stage");
+    log.stage(&new).expect("stage");
     let batch = [(group(1), old), (group(1), new)];
     harness.log_dir.append(&batch).expect("append");
     harness.log_dir.log.sync().expect("sync");
@@ -281,7 +282,7 @@ fn replaced_entries_are_kept_until_their_replacement_is_written() {
             .start_state(group(1))
             .expect("start")
             .log
-            .stage(&write);
+            .stage(&write).expect("stage");
         harness.seal(&[2]).expect("seal");
         harness.seal(&[2]).expect("seal the rest");
         let harness = harness.crash(1).expect("reopen");
@@ -353,7 +354,7 @@ fn partly_recycled_overwritten_entries_are_not_corruption() {
         .start_state(group(1))
         .expect("start")
         .log;
-    log.stage(&replacement);
+    log.stage(&replacement).expect("stage");
     harness
         .log_dir
         .append(&[(group(1), replacement)])
@@ -423,7 +424,7 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
         .start_state(group(1))
         .expect("start")
         .log
-        .stage(&write);
+        .stage(&write).expect("stage");
     harness
         .log_dir
         .append(&[(group(1), write)])
@@ -578,7 +579,7 @@ fn snapshots_of_one_write_share_a_commit() {
             ..GroupWrite::default()
         };
         let start = harness.log_dir.groups.start_state(group(id));
-        start.expect("start").log.stage(&write);
+        start.expect("start").log.stage(&write).expect("stage");
         (group(id), write)
     });
 

@@ -2,7 +2,7 @@
 
 use super::Finding;
 use super::Severity::{Error, Warning};
-use crate::{COPIED_SETTINGS, MAX_BATCH_BYTES};
+use crate::MAX_BATCH_BYTES;
 use millrace_client::admin::{ConfigEntry, ConfigSource};
 use millrace_settings::{Support, table};
 
@@ -23,7 +23,7 @@ pub fn check_topic(subject: &str, entry: &ConfigEntry) -> Option<Finding> {
         );
         return Some(Warning.finding(subject, problem));
     }
-    if COPIED_SETTINGS.contains(&name) {
+    if table::is_copied_topic_setting(name) {
         let invalid = setting?.parse(value).err()?;
         return Some(Error.finding(subject, invalid.to_string()));
     }

@@ -9,21 +9,11 @@ use crate::settings::{Settings, values};
 use futures_util::FutureExt as _;
 use millrace_client::admin::{ConfigEntry, ConfigSource, ListedGroup, ResourceType};
 use millrace_client::{Client, Error as ClientError};
+use millrace_settings::{GroupMirroring, table};
 use millrace_wire::ErrorCode;
-use millrace_wire::mirror::MOVED_SETTING;
 use std::collections::BTreeMap;
 
 pub(crate) const SHARE_RESET: &str = "share.auto.offset.reset";
-
-/// The settings that decide which records a share group receives, and where failed ones go.
-pub(crate) const DELIVERY_SETTINGS: &[&str] = &[
-    "errors.deadletterqueue.copy.record.enable",
-    "errors.deadletterqueue.topic.name",
-    SHARE_RESET,
-    "share.delivery.count.limit",
-    "share.isolation.level",
-    "share.record.lock.duration.ms",
-];
 
 /// One group's settings on the source, compared with those on the target.
 #[derive(Clone, Debug, Default)]
@@ -66,9 +56,12 @@ fn compare_group(
     on_target: Vec<ConfigEntry>,
 ) -> GroupSettings {
     on_source.retain(|entry| {
-        let name = entry.name.as_str();
-        let decides_delivery = is_share_group(group) && DELIVERY_SETTINGS.contains(&name);
-        name != MOVED_SETTING && (entry.source == ConfigSource::Group || decides_delivery)
+        let is_set = entry.source == ConfigSource::Group;
+        match table::group_mirroring(&entry.name) {
+            GroupMirroring::Copied => is_set || is_share_group(group),
+            GroupMirroring::CopiedIfSet => is_set,
+            GroupMirroring::Local => false,
+        }
     });
     let copied = values(on_source);
 

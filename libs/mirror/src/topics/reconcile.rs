@@ -3,7 +3,8 @@
 use super::{TopicCopier, TopicPair};
 use crate::settings::{self, Settings};
 use crate::status::has_mirror_state;
-use crate::{COPIED_SETTINGS, Error, cluster, records};
+use crate::{Error, cluster, records};
+use millrace_settings::table::{copied_topic_settings, is_copied_topic_setting};
 use millrace_client::TopicPartition;
 use millrace_client::admin::{
     AlterConfig, ConfigResource, MirrorChange, NewPartitions, NewTopic, OffsetSpec,
@@ -66,7 +67,7 @@ impl TopicCopier<'_> {
     fn settings_to_copy(&self, pair: &TopicPair) -> Settings {
         let mut copied = pair.source_settings.clone();
         copied.retain(|name, _| {
-            COPIED_SETTINGS.contains(&name.as_str()) && !self.is_local(pair, name)
+            is_copied_topic_setting(name) && !self.is_local(pair, name)
         });
         copied
     }
@@ -74,7 +75,7 @@ impl TopicCopier<'_> {
     /// Returns the settings that would be copied if this copier had no values for them. The target
     /// records their names, so that no other copier overwrites them.
     fn configured_names(&self) -> Vec<&'static str> {
-        let mut names = COPIED_SETTINGS.to_vec();
+        let mut names = Vec::from_iter(copied_topic_settings());
         names.retain(|name| self.config.topic_settings.contains_key(*name));
         names
     }

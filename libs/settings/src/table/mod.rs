@@ -1,8 +1,9 @@
 //! The tables of all known settings: broker settings by area, topic settings and group settings.
 //!
 //! Each row lists the name, type, default, valid values, importance, scope, level of support and
-//! description. Names, types, defaults and bounds are those of Apache Kafka 4.3.1 (`KafkaConfig`
-//! and `LogConfig`), or of 4.4 where a row says so.
+//! description. The scope of a topic or group setting also says whether a mirror copies it. Names,
+//! types, defaults and bounds are those of Apache Kafka 4.3.1 (`KafkaConfig` and `LogConfig`), or
+//! of 4.4 where a row says so.
 
 mod broker;
 mod group;
@@ -23,7 +24,7 @@ mod transactions;
 
 pub use groups::assignor_name;
 
-use super::setting::Setting;
+use super::setting::{GroupMirroring, Scope, Setting, TopicMirroring};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -34,7 +35,7 @@ macro_rules! settings {
     (@factor) => { 1 };
     (@factor $factor:literal) => { $factor };
     ($(
-        $name:literal, $kind:ident, $default:tt, $valid:expr, $importance:ident, $scope:ident, $served:expr, $doc:literal
+        $name:literal, $kind:ident, $default:tt, $valid:expr, $importance:ident, $scope:ident $(($mirroring:expr))?, $served:expr, $doc:literal
         $(=> [$($synonym:literal $(* $factor:literal)?),*])?;
     )*) => {
         pub(super) const SETTINGS: &[$crate::setting::Setting] = &[$(
@@ -44,7 +45,7 @@ macro_rules! settings {
                 default: settings!(@default $default),
                 valid: $valid,
                 importance: $crate::setting::Importance::$importance,
-                scope: $crate::setting::Scope::$scope,
+                scope: $crate::setting::Scope::$scope $(($mirroring))?,
                 support: $served,
                 synonyms: &[$($($crate::setting::Synonym {
                     name: $synonym,
@@ -100,6 +101,27 @@ pub fn group_setting(name: &str) -> Option<&'static Setting> {
 
 pub fn topic_setting(name: &str) -> Option<&'static Setting> {
     TOPIC_BY_NAME.get(name).copied()
+}
+
+/// Returns the names of the topic settings that a mirror takes from its source.
+pub fn copied_topic_settings() -> impl Iterator<Item = &'static str> {
+    TOPIC
+        .iter()
+        .filter(|row| row.scope == Scope::Topic(TopicMirroring::Copied))
+        .map(|row| row.name)
+}
+
+pub fn is_copied_topic_setting(name: &str) -> bool {
+    topic_setting(name).is_some_and(|row| row.scope == Scope::Topic(TopicMirroring::Copied))
+}
+
+/// Returns whether a group takes a setting along to another cluster. A setting that only the source
+/// knows is copied if it is set, so that the target reports it.
+pub fn group_mirroring(name: &str) -> GroupMirroring {
+    match group_setting(name).map(|row| row.scope) {
+        Some(Scope::Group(mirroring)) => mirroring,
+        _ => GroupMirroring::CopiedIfSet,
+    }
 }
 
 /// Returns all broker settings that control the same value as `name`, in order of precedence, such

@@ -191,7 +191,7 @@ impl Leadership {
                 Some(handle) => handle.is_offline(),
                 None => {
                     !is_dormant
-                        || engine.is_corrupt(group)
+                        || engine.is_faulty(group)
                         || image.is_some_and(|image| {
                             evidence::is_stray(&image, history_id, me, group, &engine)
                         })

@@ -300,7 +300,7 @@ impl FakeReplica {
             entries: vec![entry.clone()],
             ..GroupWrite::default()
         };
-        log.stage(&write);
+        log.stage(&write).expect("stage");
         self.log_dir.append(&[(GROUP, write)]).expect("append");
         self.log_dir.log.sync().expect("sync");
         log.note_commit(&HardState {

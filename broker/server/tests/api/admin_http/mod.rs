@@ -163,6 +163,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_catch_up_sent_bytes counter []
         millrace_catch_up_received_bytes counter []
         millrace_replicas_rebuilt counter []
+        millrace_invariant_violations gauge []
         millrace_stray_replicas gauge []
         millrace_raft_queued_events gauge [directory]
         millrace_raft_rejected_events counter [directory]

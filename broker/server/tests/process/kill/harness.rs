@@ -100,7 +100,7 @@ impl Harness {
                 entries: vec![entry],
                 ..GroupWrite::default()
             };
-            log.stage(&write);
+            log.stage(&write).expect("stage");
             writes.push((RaftGroupId(*id), write));
         }
         self.log_dir.append(&writes)?;

@@ -154,7 +154,7 @@ impl ErasureModel {
     }
 
     fn write(&self, id: u64, write: GroupWrite) {
-        self.log(id).stage(&write);
+        self.log(id).stage(&write).expect("stage");
         let log_dir = &self.host.harness.log_dir;
         log_dir.append(&[(group(id), write)]).expect("append");
         log_dir.log.sync().expect("sync");

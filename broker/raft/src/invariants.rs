@@ -1,0 +1,76 @@
+//! Checks raft's safety properties (Ongaro and Ousterhout, figure 3), as far as one replica can see
+//! them. The log checks its own entries when they are staged.
+
+use raft::eraftpb::{Entry, HardState, Message, MessageType};
+
+use super::node::Node;
+use millrace_common::invariant;
+use millrace_common::invariant::Violation;
+use millrace_common::ports::GroupLog;
+
+/// Checks the hard state that is to replace `old`, before any message that depends on it is sent.
+pub(super) fn check_hard_state(old: &HardState, new: &HardState) -> Result<(), Violation> {
+    invariant!(
+        new.term >= old.term,
+        "the term went back from {} to {}",
+        old.term,
+        new.term
+    );
+    invariant!(
+        new.term > old.term || old.vote == raft::INVALID_ID || new.vote == old.vote,
+        "the vote of term {} changed from peer {} to peer {}",
+        new.term,
+        old.vote,
+        new.vote
+    );
+    invariant!(
+        new.commit >= old.commit,
+        "the commit index went back from {} to {}",
+        old.commit,
+        new.commit
+    );
+    Ok(())
+}
+
+/// Checks that `entry` is the next one to apply after index `applied`, and is committed and durable.
+pub(super) fn check_applicable(
+    node: &Node<impl GroupLog>,
+    applied: u64,
+    entry: &Entry,
+) -> Result<(), Violation> {
+    let log = &node.raft.raft_log;
+    let index = entry.index;
+
+    invariant!(
+        index == applied + 1,
+        "entry {index} is to be applied after entry {applied}"
+    );
+    invariant!(
+        index <= log.committed && index <= log.persisted,
+        "entry {index} is to be applied, but the log is committed up to {} and durable up to {}",
+        log.committed,
+        log.persisted
+    );
+    Ok(())
+}
+
+/// Checks that a leader gets no entries from another leader of its own term.
+pub(super) fn check_single_leader(
+    node: &Node<impl GroupLog>,
+    message: &Message,
+) -> Result<(), Violation> {
+    let is_rival = node.is_leader()
+        && message.get_msg_type() == MessageType::MsgAppend
+        && message.term == node.raft.term
+        // A replica from before an unclean election or a recovery is no longer a member.
+        && node.raft.prs().get(message.from).is_some();
+
+    invariant!(
+        !is_rival,
+        "peers {} and {} both lead term {}",
+        node.peer(),
+        message.from,
+        message.term
+    );
+    Ok(())
+}
