@@ -33,8 +33,8 @@ BUILD_QUICK := $(WITH_ROCKSDB) cargo build $(WORKSPACE) --examples
 BUILD_RELEASE := cargo build $(WORKSPACE) --release
 BUILD_LOCAL = $(or $(call flag,RELEASE,$(BUILD_RELEASE)),$(BUILD_QUICK))
 
-# Many tests wait for timers and disks, so two run on each core.
-export NEXTEST_TEST_THREADS ?= $(shell echo $$((2 * $$(nproc 2>/dev/null || echo 2))))
+# Each core has six slots, of which a test takes two or three; see .config/nextest.toml.
+export NEXTEST_TEST_THREADS ?= $(shell echo $$((6 * $$(nproc 2>/dev/null || echo 2))))
 NEXTEST := $(WITH_ROCKSDB) "$$(tools/tool.sh cargo-nextest)" nextest run
 MAVEN := services/mvnw --batch-mode --no-transfer-progress
 
@@ -194,7 +194,7 @@ test-java: sql-deps programs ## Run the unit tests of the Java services, and one
 
 # The suites are in e2e/suites.toml, and e2e/README.md explains these variables.
 VERIFY_OPTIONS = $(call flag,LONG,--long) $(call flag,FORCE,--force) $(call flag,STATUS,--status) \
-	$(JOBS:%=--jobs=%) $(SHARD:%=--shard=%)
+	$(CORES:%=--cores=%) $(SHARD:%=--shard=%)
 
 .PHONY: verify
 verify: ## Run every suite that has not passed on these sources (SUITES='gateway registry', LONG=1)

@@ -115,6 +115,12 @@ def expecting(*patterns, only=None):
                 _expected.remove(entry)
 
 
+def read_all():
+    """Reads the lines that have been logged so far, for the next check."""
+    with _lock:
+        _read_all(None)
+
+
 def take_problems():
     """Returns the unexpected lines since the last call, as pairs of a `Log` and a line."""
     with _lock:

@@ -7,25 +7,50 @@ from .support.images import load_images
 from .support.kind import KindCluster
 from .support.namespace import Namespace, leftover_namespaces
 from .support.operator import Operator
-from .support.pod_logs import PodLogs
+from .support.pod_logs import OperatorLogs
+from .support.sharing import ClusterLease, unique
 
 KIND, LAST_ERROR = pytest.StashKey(), pytest.StashKey()
 
 
 @pytest.fixture(scope="session")
-def kind(pytestconfig):
+def lease():
+    return ClusterLease()
+
+
+@pytest.fixture(scope="session")
+def kind(pytestconfig, lease):
     cluster = KindCluster()
-    cluster.start()
+    if lease.is_first:
+        cluster.start()
+    else:
+        cluster.connect()
     pytestconfig.stash[KIND] = cluster
     return cluster
 
 
 @pytest.fixture(scope="session")
-def operator(kind):
-    """A newly started operator with the default values, whatever an earlier run has left behind."""
-    load_images(kind, "broker", "operator")
+def operator(kind, lease):
+    """An operator with the default values. It is newly started, unless another suite is using it."""
     operator = Operator(kind)
+    if lease.is_first:
+        load_images(kind, "broker", "operator")
+        reset_installation(kind, operator)
 
+        # A new pod has the current image, and no metrics or log lines from earlier tests.
+        log = OperatorLogs(kind, operator.namespace.name)
+        operator.restart()
+    else:
+        log = OperatorLogs(kind, operator.namespace.name)
+        log.include_running_pods()
+    lease.finish_preparation()
+
+    logs.watch(log)
+    yield operator
+    logs.unwatch(log)
+
+
+def reset_installation(kind, operator):
     # Leftover namespaces reveal an interrupted run, which may have modified the release's objects.
     leftovers = leftover_namespaces(kind)
     if leftovers or not operator.has_default_installation():
@@ -34,25 +59,18 @@ def operator(kind):
     for namespace in leftovers:
         namespace.delete()
 
-    # A new pod has the current image, and no metrics or log lines from earlier tests.
-    log = PodLogs(kind, operator.namespace.name)
-    operator.restart()
-    logs.watch(log)
-    yield operator
-    logs.unwatch(log)
-
 
 @pytest.fixture
 def namespace(kind, operator):
     """A namespace for one test."""
-    with Namespace(kind, "test") as namespace:
+    with Namespace(kind, unique("test")) as namespace:
         yield namespace
 
 
 @pytest.fixture(scope="module")
 def module_namespace(kind, operator):
     """A namespace for the Kafka cluster that the tests of a module share."""
-    with Namespace(kind, "shared") as namespace:
+    with Namespace(kind, unique("shared")) as namespace:
         yield namespace
 
 

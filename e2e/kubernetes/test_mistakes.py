@@ -56,7 +56,11 @@ def test_load_balancer_without_an_address_blocks_no_drain(kafka, operator):
         change_class(name)
         wait_for_value("the load balancers' classes", classes, {name})
     kafka.wait_until_not_ready("Waiting", mentions="to get an address")
-    wait_for_value("the stalled clusters", lambda: operator.metric("cluster_stalled"), 1)
+    wait_for_value(
+        "the stalled clusters",
+        lambda: operator.metric("cluster_stalled", namespace=kafka.namespace),
+        1,
+    )
 
     with kafka.restarting_only(1), kafka.evicted(1):
         kafka.change(listeners=listeners)

@@ -9,5 +9,6 @@ A suite that has failed cannot pass until its hash changes. If a retry succeeds,
 
 - suites.py reads the table of suites and computes the hashes.
 - record.py reads and writes verified.txt.
-- runner.py runs the suites' processes.
+- runner.py runs the suites' processes, as many at once as the cores allow.
+- usage.py measures their CPU time.
 """

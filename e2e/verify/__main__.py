@@ -5,14 +5,12 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from .record import PASSED, Record
 from .runner import Runner
 from .suites import RECORD, Suites, parameters
-
-# Most suites keep two cores busy. Running more at once saves no time, and makes tests time out.
-DEFAULT_JOBS = max(1, (os.cpu_count() or 1) // 2)
 
 
 def parse_arguments():
@@ -22,7 +20,9 @@ def parse_arguments():
     add("--long", action="store_true", help="run suites of variable length at their full length")
     add("--force", action="store_true", help="also run the suites that have passed")
     add("--status", action="store_true", help="print the table and run nothing")
-    add("--jobs", type=int, default=DEFAULT_JOBS, help="how many suites may run at once")
+    add(
+        "--cores", type=float, default=os.cpu_count(), help="the cores to keep busy (0: no overlap)"
+    )
     add("--shard", type=shard, default="1/1", help="I/N runs every Nth suite, from the Ith on")
     add("--root", type=Path, default=Path(__file__).resolve().parents[2], help="the repository")
     return parser.parse_args()
@@ -44,19 +44,28 @@ def status(result, digest):
 def print_table(rows):
     """Each row has a suite's name, its status, its `Result` or None, and whether it just ran."""
 
-    def print_row(name, status, seconds, tests):
-        duration = "" if seconds is None else "{}:{:02}".format(*divmod(seconds, 60))
-        print(f"{name:24} {status:18} {duration:>7}  {tests}".rstrip())
+    def print_row(name, status, times, tests):
+        columns = " ".join(f"{time:>7}" for time in times)
+        print(f"{name:24} {status:18} {columns}  {tests}".rstrip())
 
-    print(f"\n{'Suite':24} {'Result':18} {'Time':>7}  Tests")
+    print()
+    print_row("Suite", "Result", ["Time", "CPU", "Builds"], "Tests")
+    totals_s = [0, 0, 0]
     for name, status, result, is_new in rows:
-        if result:
-            print_row(name, status, result.seconds, result.tests + ("" if is_new else " (earlier)"))
-        else:
-            print_row(name, status, None, "")
+        if not result:
+            print_row(name, status, [], "")
+            continue
+        times_s = [result.seconds, result.cpu_seconds, result.build_cpu_seconds]
+        tests = result.tests + ("" if is_new else " (earlier)")
+        print_row(name, status, map(format_duration, times_s), tests)
+        totals_s = [total + (time or 0) for total, time in zip(totals_s, times_s, strict=True)]
+
     passed = sum(status == PASSED for _, status, _, _ in rows)
-    total_s = sum(result.seconds for _, _, result, _ in rows if result)
-    print_row("Total", f"{passed} of {len(rows)} passed", total_s, "")
+    print_row("Total", f"{passed} of {len(rows)} passed", map(format_duration, totals_s), "")
+
+
+def format_duration(seconds):
+    return "?" if seconds is None else "{}:{:02}".format(*divmod(seconds, 60))
 
 
 def run(runner, pending, options):
@@ -66,7 +75,10 @@ def run(runner, pending, options):
         # nohup ignores SIGHUP so that the run outlives its terminal.
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda *_: runner.interrupted.set())
-    runner.run_all(pending, options.jobs)
+    started = time.monotonic()
+    runner.run_all(pending, options.cores)
+    if pending:
+        print(f"\nThe run took {format_duration(round(time.monotonic() - started))}.")
     if any(suite.is_kubernetes for suite in pending) and os.environ.get("KEEP") != "1":
         # An idle kind cluster still uses CPU time.
         subprocess.run([options.root / "e2e" / "kubernetes" / "cluster.sh", "stop"])

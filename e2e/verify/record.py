@@ -4,7 +4,11 @@ import fcntl
 import os
 from typing import NamedTuple
 
-HEADER = "# Written by `make verify`: suite, length, hash of its inputs, outcome, seconds, tests.\n"
+HEADER = """\
+# Written by `make verify`: suite, length, hash of its inputs, outcome, seconds, CPU seconds without
+# builds, CPU seconds of builds, tests. A question mark stands for a time that was not measured.
+"""
+UNKNOWN = "?"
 PASSED, FAILED, FLAKY = "passed", "failed", "flaky"
 
 
@@ -15,6 +19,8 @@ class Result(NamedTuple):
     digest: str
     outcome: str
     seconds: int
+    cpu_seconds: int | None
+    build_cpu_seconds: int | None
     # The test runner's counts, such as "12 passed, 1 failed".
     tests: str
 
@@ -49,15 +55,25 @@ class Record:
         for line in lines:
             if line.strip() and not line.startswith("#"):
                 try:
-                    suite, length, digest, outcome, seconds, tests = line.split(maxsplit=5)
-                    result = Result(suite, length, digest, outcome, int(seconds), tests)
+                    result = _parse(line)
                 except ValueError:
                     raise ValueError(f"{self._path}: delete the invalid line `{line}`") from None
-                results[suite, length] = result
+                results[result.suite, result.length] = result
         return results
 
     def _write(self, results):
-        lines = ["{:24} {:5} {:16} {:6} {:5} {}\n".format(*result) for result in sorted(results)]
+        lines = [_format(result) for result in sorted(results)]
         staged = self._path.with_suffix(".new")
         staged.write_text(HEADER + "".join(lines))
         staged.replace(self._path)
+
+
+def _parse(line):
+    suite, length, digest, outcome, seconds, cpu, build_cpu, tests = line.split(maxsplit=7)
+    cpu_times = [None if text == UNKNOWN else int(text) for text in (cpu, build_cpu)]
+    return Result(suite, length, digest, outcome, int(seconds), *cpu_times, tests)
+
+
+def _format(result):
+    fields = [UNKNOWN if field is None else field for field in result]
+    return "{:24} {:5} {:16} {:6} {:5} {:>5} {:>5} {}\n".format(*fields)

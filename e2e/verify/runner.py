@@ -9,16 +9,18 @@ import sys
 import tempfile
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from contextlib import suppress
 from pathlib import Path
 
 from .record import FAILED, PASSED, Result
+from .usage import Meter
 
 # The limits include what a suite builds and installs on first use.
 TIMEOUTS_S = {"brief": 2 * 3600, "long": 24 * 3600}
 CLEANUP_TIMEOUT_S = 120
 POLL_INTERVAL_S = 0.1
+SAMPLE_INTERVAL_S = 1
 FAILURE_LINES_SHOWN = 20
 # The counts in the summary lines of pytest and nextest.
 COUNT = re.compile(r"\b[1-9]\d* (?:subtests )?(?:passed|failed|errors?|skipped|xfailed)\b")
@@ -32,17 +34,38 @@ class Runner:
     def __init__(self, suites, digests, record, length, log_directory):
         self._suites, self._digests, self._record = suites, digests, record
         self._length, self._log_directory = length, log_directory
+        self._meter = Meter()
         self.interrupted = threading.Event()
         # The names of the suites whose results this runner has recorded.
         self.finished = set()
         log_directory.mkdir(parents=True, exist_ok=True)
 
-    def run_all(self, selected, jobs):
-        alone = [suite for suite in selected if suite.alone or suite.is_kubernetes]
-        with ThreadPoolExecutor(jobs) as pool:
-            list(pool.map(self._run, [suite for suite in selected if suite not in alone]))
-        for suite in alone:
-            self._run(suite)
+    def run_all(self, selected, cores):
+        """Runs the suites in phases, so that only suites that tolerate each other overlap."""
+        local = [suite for suite in selected if not suite.is_kubernetes]
+        kubernetes = [suite for suite in selected if suite.is_kubernetes]
+
+        self._overlap([suite for suite in local if not suite.alone], cores)
+        self._overlap([suite for suite in local if suite.alone], cores=0)
+        self._overlap([suite for suite in kubernetes if suite.shares_operator], cores)
+        self._overlap([suite for suite in kubernetes if not suite.shares_operator], cores=0)
+
+    def _overlap(self, waiting, cores):
+        """Starts each suite as soon as it fits into the idle cores, or nothing else is running."""
+        running = {}
+        with ThreadPoolExecutor(max(1, len(waiting))) as pool:
+            while waiting or running:
+                for suite in list(waiting):
+                    busy_cores = sum(other.cores for other in running.values())
+                    if not running or busy_cores + suite.cores <= cores:
+                        waiting.remove(suite)
+                        running[pool.submit(self._run, suite)] = suite
+
+                finished, _ = wait(running, SAMPLE_INTERVAL_S, FIRST_COMPLETED)
+                self._meter.sample()
+                for future in finished:
+                    future.result()
+                    del running[future]
 
     def _run(self, suite):
         if self.interrupted.is_set():
@@ -52,7 +75,8 @@ class Runner:
         started = time.monotonic()
         # pytest's default directory would lose the servers' logs when three more suites have run.
         scratch = tempfile.mkdtemp(prefix=f"verify-{suite.name}-")
-        exit_code = self._execute(suite, log_path, scratch, started + TIMEOUTS_S[self._length])
+        deadline = started + TIMEOUTS_S[self._length]
+        exit_code, usage = self._execute(suite, log_path, scratch, deadline)
         seconds = round(time.monotonic() - started)
         lines = log_path.read_text(errors="replace").splitlines()
         counts = _test_counts(lines)
@@ -67,7 +91,7 @@ class Runner:
         if has_passed and self._suites.digest(suite) != digest:
             digest = "changed-midway"
         outcome = PASSED if has_passed else FAILED
-        result = Result(suite.name, self._length, digest, outcome, seconds, counts)
+        result = Result(suite.name, self._length, digest, outcome, seconds, *usage, counts)
         result = self._record.add(result)
         self.finished.add(suite.name)
         details = [] if has_passed else lines[-FAILURE_LINES_SHOWN:]
@@ -75,7 +99,7 @@ class Runner:
         print("\n    ".join([heading, *details]), flush=True)
 
     def _execute(self, suite, log_path, scratch, deadline):
-        """Returns the suite's exit code, or None after an interruption or a timeout."""
+        """Returns the suite's exit code, or None after an interruption or a timeout, and its usage."""
         is_long = self._length == "long"
         if suite.tests:
             command = [sys.executable, "-m", "pytest", "--verbose", "--color=no", "--durations=10"]
@@ -83,27 +107,41 @@ class Runner:
             command += [*suite.options.split(), *suite.tests]
         else:
             command = ["bash", "-ec", (is_long and suite.long_command) or suite.command]
+        environment = os.environ | {"LONG": str(int(is_long))}
+        if suite.shares_operator:
+            environment["SHARED_SUITE"] = suite.name.removeprefix("kubernetes-")
+
         with log_path.open("w") as log:
             process = subprocess.Popen(
                 command,
                 cwd=self._suites.root / ("e2e" if suite.tests else "."),
-                env=os.environ | {"LONG": str(int(is_long))},
+                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
-        while (exit_code := process.poll()) is None and time.monotonic() < deadline:
-            if self.interrupted.wait(POLL_INTERVAL_S):
-                break
-        if exit_code is None:
+        self._meter.start(process.pid, suite.has_containers)
+
+        has_ended = _await_end(process, deadline, self.interrupted)
+        if not has_ended:
             # pytest alone gets the signal, because its fixtures stop the servers in order.
             (os.kill if suite.tests else os.killpg)(process.pid, signal.SIGINT)
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(CLEANUP_TIMEOUT_S)
+            _await_end(process, time.monotonic() + CLEANUP_TIMEOUT_S, threading.Event())
         _kill_session(process.pid)
-        process.wait()
-        return exit_code
+
+        _, status, resources = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        usage = self._meter.finish(process.pid, resources.ru_utime + resources.ru_stime)
+        return process.returncode if has_ended else None, usage
+
+
+def _await_end(process, deadline, interrupted):
+    """Returns whether the process has ended. It is not reaped, which would discard its CPU time."""
+    while not os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+        if time.monotonic() >= deadline or interrupted.wait(POLL_INTERVAL_S):
+            return False
+    return True
 
 
 def _kill_session(session):

@@ -19,6 +19,8 @@ PARAMETERS = (
 SUBJECTS = ("broker", "compatibility", "delivery", "services")
 # A crate's own tests are not part of its programs.
 CRATE_TESTS = ("*/tests/*", "*tests.rs", "*/benches/*")
+# Most suites keep two cores busy. More load than that saves no time, and makes tests time out.
+DEFAULT_CORES = 2
 
 
 @dataclass
@@ -32,11 +34,17 @@ class Suite:
     programs: list = field(default_factory=list)
     inputs: list = field(default_factory=list)
     options: str = ""
+    cores: float = DEFAULT_CORES
     alone: bool = False
+    shares_operator: bool = False
 
     @property
     def is_kubernetes(self):
         return self.name.startswith("kubernetes-")
+
+    @property
+    def has_containers(self):
+        return "images" in self.programs
 
     @property
     def packages(self):

@@ -1,6 +1,7 @@
 """Runs the command on a small repository whose suites pass, fail or hang on demand."""
 
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import pytest
 from harness import wait_until
 from harness.installed import E2E
 
+from .record import Record
 from .suites import parameters
 
 pytestmark = pytest.mark.quick
@@ -46,7 +48,7 @@ class Repository:
 
     def start(self, *arguments):
         self.write("runs", "")
-        command = [sys.executable, "-m", "verify", "--root", self.root, "--jobs=1", *arguments]
+        command = [sys.executable, "-m", "verify", "--root", self.root, "--cores=2", *arguments]
         return subprocess.Popen(command, cwd=E2E, stdout=subprocess.PIPE, text=True)
 
     def verify(self, *arguments):
@@ -153,6 +155,36 @@ def test_hangup_does_not_interrupt_a_run_under_nohup(repository):
         assert repository.verify("second") == (0, ["passed"])
     finally:
         signal.signal(signal.SIGHUP, handler)
+
+
+def test_suites_overlap_only_if_their_cores_fit(repository):
+    # Each of the light suites ends only once the other has started.
+    meet = "touch {0}; until [ -e {1} ]; do sleep 0.05; done; sleep 0.2; echo {0} >>runs"
+    repository.write(
+        "e2e/suites.toml",
+        f"""
+        common = {{ programs = [], inputs = [] }}
+        programs = {{}}
+        [suites]
+        first = {{ command = "{meet.format("first", "third")}", cores = 1 }}
+        second = {{ command = "echo second >>runs" }}
+        third = {{ command = "{meet.format("third", "first")}", cores = 1 }}
+        """,
+    )
+    assert repository.verify() == (0, ["passed"] * 3)
+    assert repository.runs()[-1] == "second"
+
+
+def test_cpu_time_of_a_build_is_recorded_apart(repository):
+    # The limit ends each loop after that many seconds of CPU time.
+    (repository.root / "cargo").symlink_to(shutil.which("bash"))
+    spin = "-c 'ulimit -t {}; while :; do :; done' || true"
+    repository.write("behavior", f"./cargo {spin.format(3)}; bash {spin.format(1)}")
+    repository.verify("second")
+
+    result = Record(repository.root / "e2e/verified.txt").get("second", "brief")
+    assert result.build_cpu_seconds in (2, 3)
+    assert result.cpu_seconds + result.build_cpu_seconds == 4
 
 
 def test_shard_runs_its_part(repository):

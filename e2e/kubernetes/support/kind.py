@@ -15,6 +15,7 @@ from harness.http_api import HttpApi
 from harness.installed import REPOSITORY, execute
 
 from .commands import CLUSTER_SCRIPT, CommandError, docker, kubectl
+from .sharing import require_whole_cluster
 from .wait import wait_for, wait_for_value
 
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
@@ -36,18 +37,23 @@ class KindCluster:
     def start(self):
         """Starts the nodes unless they run, and undoes the faults of an interrupted run."""
         execute(CLUSTER_SCRIPT, "up")
-        self.api = _connect()
-        nodes = [node["metadata"] for node in self.api.get("/api/v1/nodes")["items"]]
-        self.zones = {node["name"]: node["labels"][ZONE_LABEL] for node in nodes}
-        self.nodes = list(self.zones)
-        self.workers = [node["name"] for node in nodes if CONTROL_PLANE_LABEL not in node["labels"]]
-        (self.control_plane,) = set(self.nodes) - set(self.workers)
+        self.connect()
+
         kubectl("uncordon", *self.nodes)
         # An APIService without its server blocks the deletion of every namespace.
         kubectl("delete", "apiservice", METRICS_API_SERVICE, "--ignore-not-found")
         for node in self.nodes:
             self.wait_until_usable(node)
             self.shell(node, KEEP_LOGS, Path(__file__).with_name("keep-logs.service").read_text())
+
+    def connect(self):
+        """Finds the nodes of a cluster that is running."""
+        self.api = _connect()
+        nodes = [node["metadata"] for node in self.api.get("/api/v1/nodes")["items"]]
+        self.zones = {node["name"]: node["labels"][ZONE_LABEL] for node in nodes}
+        self.nodes = list(self.zones)
+        self.workers = [node["name"] for node in nodes if CONTROL_PLANE_LABEL not in node["labels"]]
+        (self.control_plane,) = set(self.nodes) - set(self.workers)
 
     def read(self, path, **query):
         """Returns the API server's response to a GET request, as text."""
@@ -72,6 +78,7 @@ class KindCluster:
 
     @contextmanager
     def stopped(self, node):
+        require_whole_cluster("stop a node")
         try:
             docker("stop", node)
             yield
@@ -81,6 +88,7 @@ class KindCluster:
 
     @contextmanager
     def cordoned(self, node):
+        require_whole_cluster("cordon a node")
         try:
             kubectl("cordon", node)
             yield

@@ -3,9 +3,11 @@
 import base64
 import json
 import time
+from contextlib import ExitStack
 
 from harness import logs
 
+from . import sharing
 from .commands import kubectl, kubectl_listener
 from .pod_logs import PodLogs
 from .wait import EVENT_TIMEOUT_S, wait_for, wait_for_value
@@ -45,8 +47,11 @@ class Namespace:
 
     def __init__(self, kind, name):
         self.kind, self.name, self.log = kind, name, None
+        self._ownership = ExitStack()
 
     def __enter__(self):
+        self._ownership.enter_context(sharing.owning(self.name))
+
         # All pods must satisfy the strictest Pod Security Standard.
         labels = {TEST_LABEL: "true", "pod-security.kubernetes.io/enforce": "restricted"}
         metadata = {"name": self.name, "labels": labels}
@@ -56,7 +61,8 @@ class Namespace:
         return self
 
     def __exit__(self, *_):
-        self.delete()
+        with self._ownership:
+            self.delete()
 
     def delete(self, is_graceful=False):
         """Deletes the namespace if it exists, and waits until it is gone."""

@@ -11,6 +11,7 @@ from .commands import CHART, CommandError, helm
 from .images import TAG
 from .kind import CONTROL_PLANE_LABEL
 from .namespace import Namespace, is_ready
+from .sharing import require_whole_cluster
 from .wait import wait_for
 
 RELEASE = "millrace"
@@ -76,6 +77,7 @@ class Operator:
     @contextmanager
     def configured(self, **values):
         """Sets values of the chart during the block."""
+        require_whole_cluster("configure the operator")
         try:
             self.install(**values)
             yield
@@ -84,6 +86,7 @@ class Operator:
 
     @contextmanager
     def uninstalled(self):
+        require_whole_cluster("uninstall the operator")
         try:
             with logs.expecting(*ACCESS_REVOKED):
                 self._helm("uninstall", "--wait")
@@ -102,6 +105,7 @@ class Operator:
             wait_for("a running operator holds the lease", lambda: self.leader() in self.pods())
 
     def force_delete_pod(self):
+        require_whole_cluster("kill the operator")
         self.namespace.kubectl("delete", "pods", "--selector", PODS, "--grace-period=0", "--force")
 
     def pods(self):
@@ -110,10 +114,16 @@ class Operator:
     def leader(self):
         return self.namespace.get("leases", RELEASE)["spec"].get("holderIdentity")
 
-    def metric(self, name, pod=None):
-        """Returns the sum of a metric's series, by default those of the leader."""
+    def metric(self, name, pod=None, namespace=None):
+        """Returns the sum of a metric's series, by default the leader's for all namespaces."""
+        if namespace:
+            labels = f'{{.*namespace="{namespace.name}".*}}'
+        else:
+            require_whole_cluster("read a metric of all namespaces")
+            labels = "(?:{.*})?"
+
         page = self.namespace.fetch(pod or self.leader(), 8080, "/metrics")
-        return sum(map(int, re.findall(rf"(?m)^millrace_operator_{name}(?:{{.*}})? (\d+)$", page)))
+        return sum(map(int, re.findall(rf"(?m)^millrace_operator_{name}{labels} (\d+)$", page)))
 
     def writes(self, pod=None):
         """Returns the number of write requests to the API server, except those for the lease."""

@@ -10,6 +10,8 @@ from http import HTTPStatus
 
 from harness.logs import Log
 
+from . import sharing
+
 FILE_LINK = re.compile(r'href="(([^_"]+)_([^_"]+)_([^_"]+)-\w{64}\.log)"')
 # Matches POD/CONTAINER. The other containers run tools and JVMs, whose output is not JSON.
 MILLRACE_CONTAINERS = re.compile(r"/(broker|format|operator|release)$|-(gateway|connector)-")
@@ -58,3 +60,16 @@ class PodLogs(Log):
         complete = response.content[: response.content.rfind(b"\n") + 1]
         self._positions[path] += len(complete)
         return RECORD.sub(r"\1", complete.decode(errors="replace")).splitlines()
+
+
+class OperatorLogs(PodLogs):
+    """The lines that the operator logs from now on, except those about other suites' namespaces."""
+
+    def include_running_pods(self):
+        """Also follows the containers that have already started."""
+        self._earlier_files = set()
+        self.read_new_lines()
+
+    def read_new_lines(self):
+        lines = super().read_new_lines()
+        return [line for line in lines if not sharing.concerns_another_suite(line)]
