@@ -2,7 +2,7 @@
 //! certificate from its internal CA, which exists only in memory.
 
 use crate::api::KafkaCluster;
-use crate::api::security::AuthorityRole;
+use crate::api::security::{AuthorityRole, generated_authority_secret};
 use crate::api_client::FencedError;
 use crate::lease::Fence;
 use crate::object_key::ObjectKey;
@@ -322,7 +322,7 @@ impl KafkaClients {
     /// Issues a certificate that lasts as long as the CA. The CA is rotated before it expires, and
     /// that replaces the client.
     async fn security(&self, cluster: &ObjectKey) -> anyhow::Result<Security> {
-        let name = names::authority_secret(&cluster.name, AuthorityRole::Internal.name());
+        let name = generated_authority_secret(&cluster.name, AuthorityRole::Internal);
         let data = secrets::read(&self.kubernetes, &cluster.namespace, &name)
             .await?
             .with_context(|| format!("Secret {name} does not exist"))?;

@@ -16,12 +16,7 @@
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
 //! - [`run`]: startup and shutdown.
 
-// Two `kubectl get` printer columns can have the same type, which Clippy reports as a duplicated
-// attribute.
-#![allow(clippy::duplicated_attributes)]
-
 pub mod admin;
-pub mod api;
 pub mod api_client;
 pub mod apply;
 pub mod clients;
@@ -37,11 +32,9 @@ pub mod kafka_settings;
 pub mod lease;
 pub mod metrics;
 pub mod mirror;
-pub mod object_key;
 pub mod objects;
 pub mod observed;
 pub mod pacing;
-pub mod pki;
 pub mod preconditions;
 pub mod quantity;
 pub mod report;
@@ -62,3 +55,7 @@ pub mod user;
 pub mod validation_cache;
 pub mod watch_errors;
 pub mod workload;
+
+// These are crates of their own, so that an edit of a reconciler does not compile them again.
+pub use millrace_operator_api::{self as api, object_key};
+pub use millrace_operator_pki as pki;

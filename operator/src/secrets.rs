@@ -21,11 +21,10 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::core::{ApiResource, PartialObjectMeta};
 use kube::runtime::watcher::{self, Event};
 use kube::{Client, Resource, ResourceExt as _};
-use millrace_client::uuid;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
-pub type SecretData = BTreeMap<String, Vec<u8>>;
+pub use crate::pki::{SecretData, random_password};
 
 /// Holds a hash of the names of the applied keys, labels and annotations, so that the removal of
 /// one causes a write.
@@ -277,12 +276,6 @@ pub fn watch(runtime: &ControllerRuntime, component: &str, triggers: TriggerQueu
         }
         std::future::ready(())
     }));
-}
-
-/// Returns 64 hexadecimal digits with 244 random bits, which need no quoting in any format.
-pub fn random_password() -> String {
-    let parts = [uuid::random(), uuid::random()];
-    parts.map(|part| part.simple().to_string()).concat()
 }
 
 pub fn short_hash(text: &str) -> String {

@@ -11,7 +11,7 @@ CRDS = Path(__file__).resolve().parents[2] / "crds"
 INTRODUCTION = """\
 # Kubernetes resources
 
-<!-- Generated from crds/ by `make docs`. Edit the types in operator/src/api instead. -->
+<!-- Generated from crds/ by `make docs`. Edit the types in operator/api instead. -->
 
 This page lists the fields of the operator's custom resources, as `kubectl explain` does. The
 [Kubernetes guide](../kubernetes/README.md) and the [examples](../../manifests/examples) show them in use.

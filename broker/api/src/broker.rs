@@ -1,35 +1,32 @@
 //! Broker state shared by all request handlers.
 
-use super::api_error::ApiError;
-use super::fetch::FetchSessions;
-use super::init_producer_id::ProducerIds;
-use super::memory::MemoryPools;
-use super::metadata_barrier;
-use super::metadata_changes;
-use super::net::ConnectionLimits;
-use super::pools;
-use super::raft_commands::MAX_RAFT_COMMANDS;
-use super::share::ShareService;
-use super::throttle::Quotas;
-use super::work::WorkPools;
+use crate::handlers::records::fetch::FetchSessions;
+use crate::handlers::transactions::init_producer_id::ProducerIds;
+use crate::net::ConnectionLimits;
+use crate::request::memory::MemoryPools;
+use crate::request::throttle::Quotas;
+use crate::request::work::WorkPools;
+use crate::request::{metadata_barrier, metadata_changes};
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
+use millrace_delivery::{ShareParts, ShareService};
 use millrace_limits::{AllowanceRule, KeyedLocks, Pool};
 use millrace_metadata as metadata;
 use millrace_partition::producers::active::ActiveProducers;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
-use millrace_remote::{RemoteReader, RemoteStorage};
+use millrace_remote::RemoteStorage;
 use millrace_security::ListenerSecurity;
+use millrace_serving::{ApiError, ReplicaAccess};
 use millrace_tls::Certificates;
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio_util::sync::CancellationToken;
 
 /// Telemetry and each kind of quota track as many clients as may connect, and at least this many.
@@ -72,13 +69,12 @@ pub struct Broker {
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
     pub connections: Arc<ConnectionLimits>,
-    /// The blocking threads that read from disk for requests.
-    pub(super) disk_reads: Pool,
+    pub replica_access: ReplicaAccess,
     pub quotas: Quotas,
     /// Rate-limits log lines about slow requests, rejected names and failed auto-creation of topics.
-    pub(super) log_limiter: LogLimiter,
+    pub(super) log_limiter: Arc<LogLimiter>,
     pub sessions: FetchSessions,
-    pub share: ShareService,
+    pub share: Arc<ShareService>,
     pub(super) producer_ids: ProducerIds,
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
@@ -88,14 +84,16 @@ pub struct Broker {
     pub(super) metadata_commands: Pool,
     /// The metadata read barriers of clients that are in flight.
     pub metadata_barriers: Pool,
-    /// The commands of tenants that wait for the partitions' raft workers.
-    pub raft_commands: Pool,
     pub(super) active_producers: Arc<ActiveProducers>,
     pub stopping: CancellationToken,
 }
 
 impl Broker {
-    pub fn new(parts: BrokerParts) -> Broker {
+    pub fn new(parts: BrokerParts) -> Arc<Broker> {
+        Arc::new_cyclic(|broker| Broker::assemble(parts, broker.clone()))
+    }
+
+    fn assemble(parts: BrokerParts, broker: Weak<Broker>) -> Broker {
         let slots = parts.config.max_incremental_fetch_session_cache_slots;
         let config = &parts.config;
         let windows = QuotaWindows::new(config.quota_window_num, config.quota_window_size_seconds);
@@ -108,6 +106,24 @@ impl Broker {
         let refusals = parts.metrics.refusals.clone();
         let max_clients = plan.max_connections().max(MIN_TRACKED_CLIENTS);
 
+        // Share groups draw on the same pools as requests.
+        let replica_access =
+            ReplicaAccess::new(rule, parts.remote_storage.clone(), refusals.clone());
+        let work = WorkPools::default();
+        let log_limiter = Arc::new(LogLimiter::default());
+        let share_parts = ShareParts {
+            config: config.clone(),
+            metadata: parts.metadata.clone(),
+            replicas: parts.replicas.clone(),
+            replica_access: replica_access.clone(),
+            fetched_records: parts.memory.fetched_records.clone(),
+            lookups: work.lookups.clone(),
+            refusals: refusals.clone(),
+            log_limiter: log_limiter.clone(),
+            host: broker,
+            stopping: parts.stopping.clone(),
+        };
+
         Broker {
             quotas: Quotas::new(QuotaLimiter::new(
                 windows,
@@ -118,8 +134,7 @@ impl Broker {
             active_producers: Arc::new(ActiveProducers::new(plan.max_producers(), rule, refusals)),
             metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),
             metadata_barriers: Pool::new(metadata_barrier::MAX_BARRIERS, rule),
-            raft_commands: Pool::new(MAX_RAFT_COMMANDS, rule),
-            share: ShareService::new(config, plan, rule),
+            share: Arc::new(ShareService::new(share_parts, plan, rule)),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,
@@ -132,7 +147,7 @@ impl Broker {
             listeners: parts.listeners,
             metrics: parts.metrics,
             stopping: parts.stopping,
-            log_limiter: LogLimiter::default(),
+            log_limiter,
             sessions: FetchSessions::new(
                 usize::try_from(slots).unwrap_or(0),
                 plan.share(MemoryHolder::FetchSessions),
@@ -140,11 +155,11 @@ impl Broker {
             ),
             producer_ids: ProducerIds::default(),
             telemetry: Telemetry::new(max_clients, rule),
-            work: WorkPools::default(),
+            work,
             config_locks: KeyedLocks::default(),
             memory: parts.memory,
             connections: parts.connections,
-            disk_reads: Pool::new(pools::MAX_DISK_READS, rule),
+            replica_access,
         }
     }
 
@@ -195,14 +210,6 @@ impl Broker {
             return Err(ErrorCode::UnsupportedVersion);
         }
         Ok(())
-    }
-
-    pub(crate) fn remote_reader(&self) -> Result<&Arc<RemoteReader>, ApiError> {
-        let reader = self.remote_storage.as_deref().map(RemoteStorage::reader);
-        reader.ok_or_else(|| {
-            let reason = "the records are in tiered storage, which is not enabled on this broker";
-            ApiError::new(ErrorCode::KafkaStorageError, reason)
-        })
     }
 
     /// Returns the effective config, including dynamic overrides.

@@ -1,4 +1,4 @@
-//! Recognizes internal topics, and estimates a topic's traffic.
+//! Finds a topic, recognizes internal topics, and estimates a topic's traffic.
 //!
 //! Traffic is the distance from the first offset of a recent time to the end of each partition. It
 //! needs no metrics and only the right to describe the topic. It relies on the records' timestamps,
@@ -9,12 +9,45 @@ use crate::offsets::Offsets;
 use futures_util::future::join_all;
 use millrace_client::admin::OffsetSpec;
 use millrace_client::health::Health;
+use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, Topic, TopicPartition, TopicSelection};
 use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::time::Instant;
 
 const WINDOWS_MINUTES: [i64; 3] = [1, 15, 60];
+
+/// The reason why [`find`] returned no topic.
+#[derive(Debug, thiserror::Error)]
+pub enum FindTopicError {
+    #[error("topic {0} does not exist")]
+    Missing(String),
+    #[error("not authorized to access topic {0}")]
+    NotAuthorized(String),
+    #[error("{0}")]
+    Failed(Error),
+}
+
+/// Fetches a topic's current metadata, with its partitions in order. Never creates the topic.
+pub async fn find(kafka: &Client, name: &str) -> Result<Topic, FindTopicError> {
+    let mut topic = kafka
+        .topics(TopicSelection::Named(&[name]))
+        .await
+        .map_err(FindTopicError::Failed)?
+        .pop()
+        .ok_or_else(|| FindTopicError::Missing(name.to_owned()))?;
+    match topic.error {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => {
+            return Err(FindTopicError::Missing(name.to_owned()));
+        }
+        ErrorCode::TopicAuthorizationFailed => {
+            return Err(FindTopicError::NotAuthorized(name.to_owned()));
+        }
+        _ => topic.check().map_err(FindTopicError::Failed)?,
+    }
+    topic.partitions.sort_by_key(|partition| partition.id);
+    Ok(topic)
+}
 
 /// Returns whether lists hide the topic by default. Brokers flag only their own topics, and
 /// services such as the schema registry mark theirs with a leading underscore.

@@ -78,12 +78,6 @@ pub fn peers_secret(cluster: &str) -> String {
 /// The key within the shared Secret, which is also the name of the mounted file.
 pub const PEERS_FILE: &str = "secret";
 
-/// Returns the name of the Secret with a generated CA. `role` is `cluster`, `clients` or
-/// `internal`.
-pub fn authority_secret(cluster: &str, role: &str) -> String {
-    format!("{cluster}-{role}-ca")
-}
-
 /// Returns the name of the Secret with the brokers' environment variables for tiered storage.
 pub fn environment_secret(cluster: &str) -> String {
     format!("{cluster}-broker-env")

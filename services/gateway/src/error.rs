@@ -8,7 +8,9 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use millrace_admin::topics::FindTopicError;
 use millrace_client::wire::ErrorCode;
+use millrace_registry::{ErrorKind, RegistryError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
@@ -173,6 +175,44 @@ impl IntoResponse for ApiError {
 impl From<tokio::task::JoinError> for ApiError {
     fn from(error: tokio::task::JoinError) -> ApiError {
         ApiError::Internal(error.to_string())
+    }
+}
+
+impl From<RegistryError> for ApiError {
+    fn from(error: RegistryError) -> ApiError {
+        let variant = match error.kind {
+            ErrorKind::SubjectNotFound => ApiError::SubjectNotFound,
+            ErrorKind::VersionNotFound => ApiError::VersionNotFound,
+            ErrorKind::SchemaNotFound => ApiError::SchemaNotFound,
+            ErrorKind::SubjectSoftDeleted => ApiError::SubjectSoftDeleted,
+            ErrorKind::SubjectNotSoftDeleted => ApiError::SubjectNotSoftDeleted,
+            ErrorKind::VersionSoftDeleted => ApiError::VersionSoftDeleted,
+            ErrorKind::VersionNotSoftDeleted => ApiError::VersionNotSoftDeleted,
+            ErrorKind::IncompatibleSchema => ApiError::IncompatibleSchema,
+            ErrorKind::InvalidSchema => ApiError::InvalidSchema,
+            ErrorKind::InvalidVersion => ApiError::InvalidVersion,
+            ErrorKind::InvalidCompatibilityLevel => ApiError::InvalidCompatibilityLevel,
+            ErrorKind::OperationNotPermitted => ApiError::OperationNotPermitted,
+            ErrorKind::VersionReferenced => ApiError::VersionReferenced,
+            ErrorKind::InvalidSubject => ApiError::InvalidSubject,
+            ErrorKind::ContextNotEmpty => ApiError::ContextNotEmpty,
+            ErrorKind::NotFound => ApiError::NotFound,
+            ErrorKind::NotAuthorized => ApiError::NotAuthorized,
+            ErrorKind::TooLarge => ApiError::TooLarge,
+            ErrorKind::Unavailable => ApiError::Unavailable,
+            ErrorKind::Internal => ApiError::Internal,
+        };
+        variant(error.message)
+    }
+}
+
+impl From<FindTopicError> for ApiError {
+    fn from(error: FindTopicError) -> ApiError {
+        match error {
+            FindTopicError::Missing(topic) => ApiError::unknown_topic(&topic),
+            FindTopicError::NotAuthorized(_) => ApiError::NotAuthorized(error.to_string()),
+            FindTopicError::Failed(error) => error.into(),
+        }
     }
 }
 

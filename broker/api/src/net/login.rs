@@ -4,8 +4,9 @@
 //! pools and is charged to no quota. Its frames are small, and all steps share one deadline.
 
 use super::frame::{self, ReadFrameError};
-use crate::sasl_handshake::FIRST_VERSION_WITH_SASL_AUTHENTICATE;
-use crate::{Broker, Caller, api_versions};
+use crate::handlers::clients::api_versions;
+use crate::handlers::security::sasl_handshake::FIRST_VERSION_WITH_SASL_AUTHENTICATE;
+use crate::{Broker, Caller};
 use bytes::Bytes;
 use millrace_limits::Holder;
 use millrace_security::{Access, AuditLog, ListenerSecurity, Principal, SaslSession};

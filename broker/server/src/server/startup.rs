@@ -200,7 +200,7 @@ impl Server {
         }
 
         let limits = Arc::new(connection_limits(&config, total_plan));
-        let broker = Arc::new(Broker::new(BrokerParts {
+        let broker = Broker::new(BrokerParts {
             config,
             log_filter: filter,
             cluster_id: identity.cluster_id,
@@ -214,9 +214,9 @@ impl Server {
             memory,
             connections: limits.clone(),
             stopping: stop.clone(),
-        }));
+        });
         tasks.spawn(api::watch_quotas(broker.clone(), stop.clone()));
-        tasks.spawn(api::run_share_delivery(broker.clone()));
+        tasks.spawn(millrace_delivery::run_share_delivery(broker.share.clone()));
         tasks.spawn(api::remove_expired_tokens(broker.clone()));
         tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
 

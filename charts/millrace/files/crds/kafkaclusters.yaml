@@ -1,4 +1,4 @@
-# Written by `millrace-operator crds`, from the types in operator/src/api.
+# Written by `millrace-operator crds`, from the types in operator/api.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

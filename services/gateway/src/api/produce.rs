@@ -16,6 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use millrace_client::wire::record::Headers;
 use millrace_limits::{Reservation, WorkBudget};
+use millrace_registry::ErrorKind;
 use millrace_schema::framing;
 use schemars::JsonSchema;
 use serde::de::IgnoredAny;
@@ -158,7 +159,9 @@ async fn find_subject(
     // Each context has its own ids, so the default context's schema would be an unrelated one.
     match state.by_id_in_any_context(&topic_subject, id) {
         Ok(stored) if require_default_context(&stored.subject).is_ok() => {}
-        Err(ApiError::SchemaNotFound(_)) => return Err(rejected("does not exist")),
+        Err(error) if error.kind == ErrorKind::SchemaNotFound => {
+            return Err(rejected("does not exist"));
+        }
         _ => {
             return Err(rejected(
                 "belongs to a context, with which producing is not supported",

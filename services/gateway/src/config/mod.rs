@@ -11,12 +11,14 @@ pub(crate) use console::{ConsoleIdentity, ConsoleLink};
 pub use table::SETTINGS;
 pub(crate) use table::Settings;
 
-use crate::registry::{Level, StoreConfig};
+use crate::records::consumer_config;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use millrace_client::ClientConfig;
 use millrace_client::properties::Properties;
 use millrace_client::security::{ScramMechanism, parse_tls_settings};
 use millrace_limits::AllowanceRule;
+use millrace_registry::StoreConfig;
+use millrace_registry::model::Level;
 use millrace_settings::service::split_list;
 use millrace_tls::{ClientTlsSettings, Password};
 use reqwest::Url;
@@ -200,6 +202,7 @@ fn store_config(settings: &Settings) -> anyhow::Result<StoreConfig> {
     let level = Level::parse(values.text("schema.compatibility.level"));
     Ok(StoreConfig {
         kafka,
+        consumer: consumer_config(),
         topic: values.text("kafkastore.topic").to_owned(),
         replication_factor: values.count("kafkastore.topic.replication.factor"),
         max_bytes: values.number("schema.registry.max.bytes"),

@@ -24,31 +24,13 @@ pub use start::ScanQuery;
 use crate::error::{ApiError, Result};
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::{ConsumerConfig, Isolation};
-use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Partition, Topic, TopicPartition, TopicSelection};
+use millrace_client::{Client, Partition, Topic, TopicPartition};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Fetches a topic's current metadata. Never creates the topic.
 pub async fn find_topic(kafka: &Client, name: &str) -> Result<Topic> {
-    let mut topic = kafka
-        .topics(TopicSelection::Named(&[name]))
-        .await?
-        .pop()
-        .ok_or_else(|| ApiError::unknown_topic(name))?;
-    match topic.error {
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => {
-            return Err(ApiError::unknown_topic(name));
-        }
-        ErrorCode::TopicAuthorizationFailed => {
-            return Err(ApiError::NotAuthorized(format!(
-                "not authorized to access topic {name}"
-            )));
-        }
-        _ => topic.check()?,
-    }
-    topic.partitions.sort_by_key(|partition| partition.id);
-    Ok(topic)
+    Ok(millrace_admin::topics::find(kafka, name).await?)
 }
 
 pub fn find_partition(topic: &Topic, id: i32) -> Result<&Partition> {

@@ -7,13 +7,14 @@
 use super::find_topic;
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use crate::registry::{Definition, RecordSchemas, Registry};
+use crate::registry::{RecordSchemas, Registry};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use millrace_client::producer::{Delivery, Producer, ProducerRecord, RecordMetadata};
 use millrace_client::wire::ErrorCode;
 use millrace_limits::WorkBudget;
+use millrace_registry::model::Definition;
 use millrace_schema::cost::MAX_OPERATION_UNITS;
 use millrace_schema::{Format, framing};
 use std::borrow::Cow;

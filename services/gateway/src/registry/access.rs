@@ -11,11 +11,11 @@
 //!
 //! Alter on the cluster allows everything, since it allows creating any ACL.
 
-use super::model::{Command, Mode, Registration, context};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use millrace_client::admin::AclOperation;
 use millrace_client::wire::ErrorCode;
+use millrace_registry::model::{Command, Mode, Registration, context};
 use std::collections::BTreeSet;
 
 const MAX_TOPIC_NAME_BYTES: usize = 249;

@@ -1,40 +1,29 @@
-//! A schema registry with Confluent's API. `docs/design/schema-registry.md` explains the design.
+//! Serves the schema registry, `millrace_registry`, to the gateway's callers. This module adds
+//! everything that depends on the caller or on the other replicas.
 //!
-//! A *subject*, such as `orders-value`, is a named sequence of schema *versions*. Each schema also
-//! has an *id*, which serializers put in front of every key or value. A *context* is a namespace
-//! for subjects and ids. All data is stored in one compacted topic, which every replica reads into
-//! memory. Any replica serves reads, and one replica at a time, the *writer*, appends changes.
-//!
-//! - `model`: the state, the topic's records, and the decision for each change. It has no I/O.
-//! - `topic`: creates the topic, and protects it from the gateway's other APIs.
-//! - `store`: follows the topic, and publishes snapshots of the state.
-//! - `writer`: commits a change in a transaction, or forwards it to the writer.
 //! - `access`: the permissions for reading and writing a subject.
-//! - `http`: the routes.
-//!
-//! **Invariant:** a change is decided on a state that includes every committed change, and it is
-//! committed only if no other replica has become the writer since. Ids are therefore unique.
+//! - `changes`: authorizes a change, and submits it here or forwards it to the writer.
+//! - `http`: the routes of Confluent's API.
+//! - `protection`: protects the registry's topic from the gateway's other APIs.
 
 mod access;
+mod changes;
 mod http;
-mod model;
-mod store;
-mod topic;
-mod writer;
+mod protection;
 
+pub use changes::execute_forwarded;
 pub use http::add_routes;
-pub use model::{Definition, Level};
-pub use store::StoreConfig;
-pub use topic::{protect_settings, protect_topic, stores_schemas};
-pub use writer::execute_forwarded;
+pub use protection::{protect_settings, protect_topic, stores_schemas};
 
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use millrace_limits::{AllowanceRule, Ledger, Pool, WorkBudget};
+use millrace_registry::model::{
+    Command, Definition, Registration, SchemaCache, SchemaParser, State, VersionRef, context,
+};
+use millrace_registry::{ErrorKind, Store, StoreConfig, Writer};
 use millrace_schema::{Format, Schema};
-use model::{Command, Registration, SchemaCache, SchemaParser, State, VersionRef, context};
 use std::sync::{Arc, LazyLock};
-use store::Store;
 
 const CACHE_BYTES: usize = 40 << 20;
 
@@ -65,7 +54,8 @@ impl RecordSchemas {
     /// does not know the id.
     pub fn get(&self, id: i32) -> Option<Result<Arc<Schema>>> {
         let (state, parser) = self.0.as_ref()?;
-        Some(parser.get_or_parse(state, state.by_id(context::DEFAULT, id).ok()?))
+        let stored = state.by_id(context::DEFAULT, id).ok()?;
+        Some(parser.get_or_parse(state, stored).map_err(ApiError::from))
     }
 
     /// Like [`RecordSchemas::get`], for decoding only. A JSON record is not validated when it is
@@ -83,9 +73,9 @@ impl RecordSchemas {
         let (state, parser) = self.0.as_ref()?;
         match state.by_id_in_any_context(&format!("{topic}-{part}"), id) {
             Ok(stored) if stored.definition.format == Format::Json => Some(Ok(ANY_JSON.clone())),
-            Ok(stored) => Some(parser.get_or_parse(state, stored)),
-            Err(ApiError::SchemaNotFound(_)) => None,
-            Err(error) => Some(Err(error)),
+            Ok(stored) => Some(parser.get_or_parse(state, stored).map_err(ApiError::from)),
+            Err(error) if error.kind == ErrorKind::SchemaNotFound => None,
+            Err(error) => Some(Err(error.into())),
         }
     }
 }
@@ -106,17 +96,19 @@ pub fn require_default_context(subject: &str) -> Result<()> {
 pub struct Registry {
     store: Arc<Store>,
     cache: Arc<SchemaCache>,
-    writer: writer::Writer,
+    writer: Arc<Writer>,
     pending_changes: Pool,
     rule: AllowanceRule,
 }
 
 impl Registry {
     pub fn start(config: StoreConfig, rule: AllowanceRule) -> Arc<Registry> {
+        let store = Store::start(config);
+        let cache = Arc::new(SchemaCache::new(CACHE_BYTES, rule));
         Arc::new(Registry {
-            store: Store::start(config),
-            cache: Arc::new(SchemaCache::new(CACHE_BYTES, rule)),
-            writer: writer::Writer::default(),
+            writer: Arc::new(Writer::new(store.clone(), cache.clone(), rule)),
+            store,
+            cache,
             pending_changes: Pool::new(MAX_PENDING_CHANGES, rule),
             rule,
         })
@@ -134,12 +126,12 @@ impl Registry {
 
     /// Returns the state as far as this replica has read it.
     pub fn local_state(&self) -> Result<Arc<State>> {
-        self.store.state()
+        Ok(self.store.state()?)
     }
 
     /// Returns a state that includes every acknowledged change, on whichever replica it was made.
     pub async fn current_state(&self) -> Result<Arc<State>> {
-        self.store.catch_up(0).await
+        Ok(self.store.catch_up(0).await?)
     }
 
     /// Like [`Registry::current_state`], but falls back to the local state during an outage.
@@ -216,9 +208,8 @@ impl Registry {
             .filter(|number| *number != -1)
             .map_or(VersionRef::Latest, VersionRef::Number);
         self.read(|state| {
-            state
-                .version(subject, wanted, false)
-                .map(|stored| (stored.id, stored.version))
+            let stored = state.version(subject, wanted, false)?;
+            Ok((stored.id, stored.version))
         })
         .await
     }

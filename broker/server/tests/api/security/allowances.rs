@@ -406,7 +406,7 @@ async fn commands_for_a_partition_wait_for_the_tenants_allowance_and_delay_no_ot
         admin.allow(user, All, Topic, "t").await;
     }
     let mut alice = connect_as(&broker, "alice").await;
-    let commands = &broker.server.broker.raft_commands;
+    let commands = &broker.server.broker.replica_access.raft_commands;
     let holder = Holder::tenant("User:bob");
     let produce = produce_request("t", 0, batch(&["v"]), -1);
     let delete = DeleteRecordsTopic::default()

@@ -13,13 +13,13 @@ mod settings;
 mod subjects;
 
 use super::Registry;
-use super::model::{Definition, State, SubjectVersion, VersionRef, context};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use crate::http::{Operation, Output, Routes};
 use axum::Json;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use millrace_registry::model::{Definition, State, SubjectVersion, VersionRef, context};
 use millrace_schema::{Format, Schema};
 use request::{OtherFields, RegistryPath};
 use schemars::JsonSchema;

@@ -6,10 +6,10 @@
 
 use crate::error::{ApiError, Result};
 use crate::http::{Input, PathParams};
-use crate::registry::model::{VersionRef, context};
 use axum::extract::{FromRequestParts, MatchedPath};
 use axum::http::Method;
 use axum::http::request::Parts;
+use millrace_registry::model::{VersionRef, context};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ impl RegistryPath {
 
     pub fn version(&self) -> Result<Option<VersionRef>> {
         let version = self.params.optional("version");
-        version.map(VersionRef::parse).transpose()
+        Ok(version.map(VersionRef::parse).transpose()?)
     }
 
     pub fn id(&self) -> Result<i32> {

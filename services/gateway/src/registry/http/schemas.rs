@@ -10,9 +10,9 @@ use super::{
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use crate::http::{Operation, Output, Query, Routes};
-use crate::registry::model::{Definition, State, SubjectVersion, context};
 use crate::registry::{Registry, access};
 use axum::response::{IntoResponse, Response};
+use millrace_registry::model::{Definition, State, SubjectVersion, context};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -149,8 +149,8 @@ impl IdQuery {
 
     fn find<'a>(&self, state: &'a State, path: &RegistryPath) -> Result<&'a SubjectVersion> {
         match self.context(path) {
-            Some(context) => state.by_id(context, path.id()?),
-            None => state.by_id_in_any_context(&self.subject, path.id()?),
+            Some(context) => Ok(state.by_id(context, path.id()?)?),
+            None => Ok(state.by_id_in_any_context(&self.subject, path.id()?)?),
         }
     }
 

@@ -5,8 +5,8 @@ use super::{ListQuery, RegistryPath, V1, snapshot};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use crate::http::{NoContent, Query, Routes};
-use crate::registry::model::{Command, context};
 use crate::registry::{Registry, access};
+use millrace_registry::model::{Command, context};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

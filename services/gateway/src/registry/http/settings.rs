@@ -7,8 +7,8 @@ use super::{Flag, OtherFields, RegistryPath, V1};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use crate::http::{Body, Query, Routes};
-use crate::registry::model::{Command, Level, Mode, SubjectConfig, context};
 use crate::registry::{Registry, access};
+use millrace_registry::model::{Command, Level, Mode, SubjectConfig, context};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

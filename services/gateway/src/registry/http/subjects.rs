@@ -10,10 +10,10 @@ use super::{
 use crate::auth::{Caller, ReadOnlyCaller};
 use crate::error::{ApiError, Result};
 use crate::http::{Body, Query, Routes};
-use crate::registry::model::{
+use crate::registry::{Registry, access};
+use millrace_registry::model::{
     Command, Definition, Registration, SubjectVersion, VersionRef, context, violations,
 };
-use crate::registry::{Registry, access};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -174,9 +174,8 @@ async fn get_version(
     let wanted = path.version()?.unwrap_or(VersionRef::Latest);
     let state = registry
         .read(|state| {
-            state
-                .version(&subject, wanted, query.deleted.0)
-                .map(|_| state.clone())
+            state.version(&subject, wanted, query.deleted.0)?;
+            Ok(state.clone())
         })
         .await?;
     let stored = state.version(&subject, wanted, query.deleted.0)?;
@@ -230,7 +229,9 @@ async fn look_up(
         parser.budget.spend(1)?;
         found.cloned()
     });
-    let found = found.await.map_err(|error| outage.unwrap_or(error))?;
+    let found = found
+        .await
+        .map_err(|error| outage.unwrap_or(error.into()))?;
     formatted(&caller, &state, &found, &query).await.map(V1)
 }
 
