@@ -171,7 +171,7 @@ fn target_replicas(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::RaftGroupId;
+    use millrace_common::ports::{PeerId, RaftGroupId};
     use millrace_metadata::Broker;
 
     #[test]
@@ -185,8 +185,8 @@ mod tests {
             image.brokers.insert(id, broker.into());
         }
         let partition = Partition {
-            peers: vec![1],
-            last_peer: 1,
+            peers: vec![PeerId(1)],
+            last_peer: PeerId(1),
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,

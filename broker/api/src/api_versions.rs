@@ -117,7 +117,7 @@ fn features(response: &mut ApiVersionsResponse, image: &MetadataImage, version: 
     });
     response.finalized_features = finalized.collect();
     // As in Kafka, the epoch advances with every metadata change, not only with feature changes.
-    response.finalized_features_epoch = i64::try_from(image.version).unwrap_or(i64::MAX);
+    response.finalized_features_epoch = i64::try_from(image.version.0).unwrap_or(i64::MAX);
 }
 
 /// Builds the response to an unsupported ApiVersions version. It is encoded as version 0 and lists

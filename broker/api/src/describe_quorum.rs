@@ -7,6 +7,7 @@
 
 use super::{Broker, Reply, RequestContext, code, text};
 use millrace_cluster::{QuorumDescription, QuorumReplica};
+use millrace_common::ports::Index;
 use millrace_metadata::{self as metadata, MetadataImage};
 use millrace_process::clock;
 use millrace_wire::ErrorCode;
@@ -93,7 +94,7 @@ fn partition(broker: &Broker, status: &QuorumDescription, version: i16) -> Parti
         status.replicas.iter().partition(|entry| entry.is_voter);
     let mut partition = PartitionData::default();
     partition.leader_id = BrokerId(status.leader);
-    partition.leader_epoch = i32::try_from(status.term).unwrap_or(i32::MAX);
+    partition.leader_epoch = i32::try_from(status.term.0).unwrap_or(i32::MAX);
     partition.high_watermark = end_offset(status.commit);
     partition.current_voters = voters.into_iter().map(state).collect();
     partition.observers = observers.into_iter().map(state).collect();
@@ -101,8 +102,8 @@ fn partition(broker: &Broker, status: &QuorumDescription, version: i16) -> Parti
 }
 
 /// Returns the end offset of a log whose last entry is `index`.
-fn end_offset(index: u64) -> i64 {
-    i64::try_from(index).unwrap_or(i64::MAX).saturating_add(1)
+fn end_offset(index: Index) -> i64 {
+    i64::try_from(index.0).unwrap_or(i64::MAX).saturating_add(1)
 }
 
 fn replica(

@@ -86,7 +86,7 @@ async fn update(
 }
 
 fn epoch(status: &QuorumDescription) -> i32 {
-    i32::try_from(status.term).unwrap_or(i32::MAX)
+    i32::try_from(status.term.0).unwrap_or(i32::MAX)
 }
 
 fn leader(broker: &Broker, status: &QuorumDescription) -> CurrentLeader {

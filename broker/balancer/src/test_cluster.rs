@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::{BrokerStatus, Move, PartitionLoad, PartitionStatus, Plan, PlannerInput};
-use millrace_common::ports::{PreparedCommand, RaftGroupId, StateMachine as _};
+use millrace_common::ports::{
+    Index, PeerId, PreparedCommand, RaftGroupId, StateMachine as _, Term,
+};
 use millrace_metadata::{
     Broker, BrokerId, BrokerState, MetadataCommand, MetadataImage, MetadataStateMachine, NewTopic,
     Partition, Placement, features,
@@ -19,13 +21,13 @@ pub const GIB: u64 = 1 << 30;
 pub const TOLERANCE_PERCENT: u32 = 5;
 
 const DEFAULT_CAPACITY_BYTES: u64 = 16_384 * GIB;
-const TERM: u64 = 1;
+const TERM: Term = Term(1);
 /// A cluster that needs more plans than this is assumed to oscillate.
 const MAX_PLANS: usize = 20;
 
 pub struct TestCluster {
     pub machine: MetadataStateMachine,
-    last_index: u64,
+    last_index: Index,
     /// Brokers that are not listed are up.
     pub statuses: BTreeMap<BrokerId, BrokerStatus>,
     pub capacity_bytes: BTreeMap<BrokerId, u64>,
@@ -41,7 +43,7 @@ impl TestCluster {
     pub fn new(brokers: usize) -> TestCluster {
         let mut cluster = TestCluster {
             machine: MetadataStateMachine::new(),
-            last_index: 0,
+            last_index: Index::ZERO,
             statuses: BTreeMap::new(),
             capacity_bytes: BTreeMap::new(),
             max_replicas: BTreeMap::new(),
@@ -68,8 +70,8 @@ impl TestCluster {
         if let PreparedCommand::Entry { data, .. } = self.machine.prepare(TERM, command).unwrap() {
             self.last_index += 1;
             let mut entry = Entry::default();
-            (entry.index, entry.data) = (self.last_index, data);
-            self.machine.proposed(TERM, entry.index);
+            (entry.index, entry.data) = (self.last_index.0, data);
+            self.machine.proposed(TERM, Index(entry.index));
             self.machine.apply(&entry).unwrap();
         }
     }
@@ -96,7 +98,7 @@ impl TestCluster {
         let id = self.image().brokers.len() as BrokerId;
         self.submit(MetadataCommand::RegisterBroker(Broker {
             id,
-            metadata_replica: id as u64 + 1,
+            metadata_replica: PeerId(id as u64 + 1),
             features: features::supported(),
             ..node
         }));

@@ -56,7 +56,7 @@ use futures_util::future::join_all;
 use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, PeerId};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{Engine, Network};
@@ -256,7 +256,7 @@ impl Cluster {
             None
         };
         quorum.load_history(status.as_ref(), &metadata.image())?;
-        let startup_last_index = status.map_or(0, |status| status.last_index);
+        let startup_last_index = status.map_or(Index::ZERO, |status| status.last_index);
         let _ = quorum.startup_last_index.set(startup_last_index);
         context.peers().listen(listeners);
         discovery.dial_known_brokers();

@@ -6,11 +6,11 @@ use std::ops::Range;
 
 /// Returns an image with one topic, which has a partition on `replicas` for each of `groups`.
 pub(crate) fn image_with_groups(groups: Range<u64>, replicas: &[BrokerId]) -> MetadataImage {
-    let last_peer = replicas.len() as PeerId;
+    let last_peer = PeerId(replicas.len() as u64);
     let partition = |group| Partition {
         group: RaftGroupId(group),
         replicas: replicas.to_vec(),
-        peers: (1..=last_peer).collect(),
+        peers: PeerId(1).through(last_peer).collect(),
         last_peer,
         adding: Vec::new(),
         removing: Vec::new(),

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Message, Snapshot};
 use serde::{Deserialize, Serialize};
 
+pub use crate::ids::{Index, PeerId, Term};
+
 /// Identifies a raft group: one partition, or the cluster metadata. IDs are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RaftGroupId(pub u64);
@@ -18,17 +20,6 @@ impl std::fmt::Display for RaftGroupId {
     }
 }
 
-/// Identifies one incarnation of a replica. It is allocated by the metadata quorum, is distinct
-/// from the broker ID, is never zero and is never reused.
-pub type PeerId = u64;
-
-/// A raft term. Each election starts a higher term, and a term has at most one leader.
-pub type Term = u64;
-
-/// The position of an entry in a raft log, starting at 1. It is not a Kafka offset: an entry holds
-/// any number of records.
-pub type Index = u64;
-
 /// Identifies an entry of a raft group's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryId {
@@ -36,8 +27,75 @@ pub struct EntryId {
     pub index: Index,
 }
 
-/// Returns all voters and learners of a membership. A peer may appear twice in a joint
-/// configuration.
+impl EntryId {
+    pub fn of(entry: &Entry) -> EntryId {
+        EntryId {
+            term: Term(entry.term),
+            index: Index(entry.index),
+        }
+    }
+
+    /// Returns the ID of the last entry that `snapshot` covers.
+    pub fn of_snapshot(snapshot: &Snapshot) -> EntryId {
+        let metadata = snapshot.get_metadata();
+        EntryId {
+            term: Term(metadata.term),
+            index: Index(metadata.index),
+        }
+    }
+}
+
+/// The membership of a raft group. It has the fields of the `raft` crate's [`ConfState`], which is
+/// its stored form, and converts to and from it without loss.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Members {
+    pub voters: Vec<PeerId>,
+    pub learners: Vec<PeerId>,
+    /// The voters of the old membership. Empty unless the configuration is joint.
+    pub voters_outgoing: Vec<PeerId>,
+    /// The outgoing voters that become learners when the joint configuration ends.
+    pub learners_next: Vec<PeerId>,
+    /// Whether raft ends the joint configuration by itself.
+    pub auto_leave: bool,
+}
+
+impl Members {
+    /// Returns all voters and learners. A peer may appear twice in a joint configuration.
+    pub fn all(&self) -> impl Iterator<Item = PeerId> {
+        // `learners_next` is a subset of the outgoing voters.
+        let all = [&self.voters, &self.voters_outgoing, &self.learners];
+        all.into_iter().flatten().copied()
+    }
+}
+
+impl From<ConfState> for Members {
+    fn from(state: ConfState) -> Members {
+        let peers = |ids: Vec<u64>| ids.into_iter().map(PeerId).collect();
+        Members {
+            voters: peers(state.voters),
+            learners: peers(state.learners),
+            voters_outgoing: peers(state.voters_outgoing),
+            learners_next: peers(state.learners_next),
+            auto_leave: state.auto_leave,
+        }
+    }
+}
+
+impl From<Members> for ConfState {
+    fn from(members: Members) -> ConfState {
+        let ids = |peers: Vec<PeerId>| peers.into_iter().map(|peer| peer.0).collect();
+        ConfState {
+            voters: ids(members.voters),
+            learners: ids(members.learners),
+            voters_outgoing: ids(members.voters_outgoing),
+            learners_next: ids(members.learners_next),
+            auto_leave: members.auto_leave,
+            ..ConfState::default()
+        }
+    }
+}
+
+/// Returns the same peers as [`Members::all`], for a membership in its stored form.
 pub fn all_members(membership: &ConfState) -> impl Iterator<Item = PeerId> {
     // `learners_next` is a subset of the outgoing voters.
     let all = [
@@ -45,12 +103,12 @@ pub fn all_members(membership: &ConfState) -> impl Iterator<Item = PeerId> {
         &membership.voters_outgoing,
         &membership.learners,
     ];
-    all.into_iter().flatten().copied()
+    all.into_iter().flatten().copied().map(PeerId)
 }
 
 /// The term in which a bootstrapped group starts, without a leader. The first election raises it,
 /// so every leader has a higher term.
-pub const BOOTSTRAP_TERM: Term = 1;
+pub const BOOTSTRAP_TERM: Term = Term(1);
 
 /// The data that one group needs to persist, in the order in which raft produced it.
 #[derive(Clone, Debug, Default)]
@@ -187,7 +245,7 @@ pub trait StateMachine {
     /// Returns the index of the last entry that the latest rejection by `prepare` may depend on.
     /// The rejection is returned once that entry is committed, or immediately if this is 0.
     fn rejection_depends_on(&self) -> Index {
-        0
+        Index::ZERO
     }
     /// Returns whether more commands may be merged into the last prepared entry before it is
     /// proposed.
@@ -212,8 +270,8 @@ pub trait StateMachine {
     /// applied index. Do not collect them, because they can exceed the broker's memory. After a
     /// read error the iterator stops, and the replica goes offline before it prepares a command.
     fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>);
-    /// Called when this replica becomes a follower or its leader changes. `leader` is 0 if there is
-    /// none.
+    /// Called when this replica becomes a follower or its leader changes. `leader` is
+    /// [`PeerId::NONE`] if there is none.
     fn become_follower(&mut self, term: Term, leader: PeerId);
     /// Follower only: returns whether anything waits for entries to be applied here. Otherwise the
     /// leader sends a new commit index only with its next append or heartbeat.
@@ -223,7 +281,7 @@ pub trait StateMachine {
     /// Returns the lowest term in which a replica may stay the leader, as of the applied entries. A
     /// leader of an earlier term steps down and campaigns in this one.
     fn min_leader_term(&self) -> Term {
-        0
+        Term::ZERO
     }
     /// Applies a committed entry that this replica has persisted.
     fn apply(&mut self, entry: &Entry) -> Result<(), Self::Fault>;

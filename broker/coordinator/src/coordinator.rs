@@ -3,7 +3,7 @@
 
 use super::log;
 use super::machine::CoordinatorMachine;
-use millrace_common::ports::Ack;
+use millrace_common::ports::{Ack, Term};
 use millrace_group::Now;
 use millrace_group::effects::{DeferredResponse, Ticket};
 use millrace_partition::{Append, AppendOrigin, PartitionRejection};
@@ -75,7 +75,7 @@ impl SharedTimer {
 pub struct Coordinator<M> {
     pub(crate) handle: replica::PartitionHandle,
     /// The raft term in which this broker was leader when it loaded the state machine.
-    pub term: u64,
+    pub term: Term,
     timer: Arc<SharedTimer>,
     /// How long a request waits for its records to commit (`offsets.commit.timeout.ms`).
     pub(crate) commit_timeout: Duration,
@@ -102,7 +102,7 @@ pub(crate) struct CommitBarrier(Option<watch::Receiver<AppendOutcome>>);
 
 pub struct CoordinatorParts<M> {
     pub handle: replica::PartitionHandle,
-    pub term: u64,
+    pub term: Term,
     pub state_machine: M,
     pub timer: Arc<SharedTimer>,
     pub commit_timeout: Duration,

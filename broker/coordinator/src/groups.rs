@@ -10,6 +10,7 @@ use super::slots::CoordinatorSlots;
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_common::metrics::Refusals;
+use millrace_common::ports::Index;
 use millrace_config::BrokerConfig;
 use millrace_group::catalog::TopicCatalog;
 use millrace_group::effects::Effects;
@@ -159,7 +160,7 @@ impl GroupCoordinators {
         let mut expiry = tokio::time::interval(self.expiry_interval);
         expiry.reset();
         let mut topics = HashMap::new();
-        let mut topics_version = 0;
+        let mut topics_version = Index::ZERO;
         loop {
             let due = self
                 .slots

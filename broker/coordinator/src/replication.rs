@@ -103,7 +103,7 @@ fn plan_missing_replicas(
     let mut plan = Vec::new();
     for (index, partition) in partitions() {
         // The replica count is deliberate once an administrator has reassigned partitions.
-        let was_reassigned = partition.last_peer as usize != partition.replicas.len();
+        let was_reassigned = partition.last_peer != partition.replicas.len() as u64;
         let is_deliberate = was_reassigned && topic.is_pinned;
         if is_deliberate || partition.is_reassigning() || !partition.can_be_reassigned() {
             continue;
@@ -144,7 +144,7 @@ fn plan_missing_replicas(
 mod tests {
     use super::*;
     use crate::OFFSETS_TOPIC;
-    use millrace_common::ports::RaftGroupId;
+    use millrace_common::ports::{PeerId, RaftGroupId};
     use millrace_metadata::{Broker, Topic};
     use std::sync::Arc;
 
@@ -152,8 +152,8 @@ mod tests {
         let partition = |(group, replicas): (u64, &&[BrokerId])| Partition {
             group: RaftGroupId(group),
             replicas: replicas.to_vec(),
-            peers: (1..=replicas.len() as u64).collect(),
-            last_peer: replicas.len() as u64,
+            peers: (1..=replicas.len() as u64).map(PeerId).collect(),
+            last_peer: PeerId(replicas.len() as u64),
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,

@@ -6,6 +6,7 @@ use super::log;
 use super::machine::CoordinatorMachine;
 use millrace_cluster::reconcile::{HostedTopic, Replicas};
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use millrace_group::placement::partition_of;
 use millrace_partition::FetchIsolation;
 use millrace_replica as replica;
@@ -39,7 +40,7 @@ pub(crate) struct CoordinatorSlots<M> {
 struct CoordinatorSlot<M> {
     /// The topic ID. The topic can be deleted and recreated, which restarts its terms.
     topic: Uuid,
-    term: u64,
+    term: Term,
     started_at: Instant,
     state: watch::Receiver<LoadState<M>>,
     /// Canceled when the slot is unloaded, whether or not loading has finished.
@@ -54,7 +55,7 @@ enum LoadState<M> {
 
 impl<M: CoordinatorMachine> CoordinatorSlot<M> {
     /// Returns true if the slot must be reloaded, given the current topic ID and term.
-    fn is_stale(&self, topic: Uuid, term: u64) -> bool {
+    fn is_stale(&self, topic: Uuid, term: Term) -> bool {
         match &*self.state.borrow() {
             _ if self.topic != topic || self.term != term => true,
             LoadState::Loading => false,
@@ -275,7 +276,7 @@ fn partitions(topic: &HostedTopic) -> std::ops::Range<i32> {
 struct CoordinatorLoader<M> {
     partition: i32,
     handle: replica::PartitionHandle,
-    term: u64,
+    term: Term,
     state_machine: M,
     timer: Arc<SharedTimer>,
     commit_timeout: Duration,

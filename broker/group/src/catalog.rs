@@ -44,7 +44,7 @@ impl TopicCatalog {
     /// Builds the catalog from a metadata image.
     pub fn from_image(image: &MetadataImage) -> TopicCatalog {
         TopicCatalog {
-            version: image.version,
+            version: image.version.0,
             ..image
                 .topics
                 .values()
@@ -90,7 +90,7 @@ impl TopicCatalog {
         }
 
         let mut catalog = TopicCatalog {
-            version: image.version,
+            version: image.version.0,
             ..self.clone()
         };
         for old in changed.iter().filter_map(|id| self.by_id.get(id)) {
@@ -172,15 +172,15 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use metadata::{Broker, MetadataCommand, MetadataStateMachine, NewTopic, Placement};
-    use millrace_common::ports::{PreparedCommand, StateMachine as _};
+    use millrace_common::ports::{PreparedCommand, StateMachine as _, Term};
 
     fn apply(machine: &mut MetadataStateMachine, command: MetadataCommand) {
-        machine.become_leader(1, []);
-        let PreparedCommand::Entry { data, .. } = machine.prepare(1, command).unwrap() else {
+        machine.become_leader(Term(1), []);
+        let PreparedCommand::Entry { data, .. } = machine.prepare(Term(1), command).unwrap() else {
             panic!("the command changes nothing");
         };
         let mut entry = raft::eraftpb::Entry::default();
-        (entry.index, entry.data) = (machine.image().version + 1, data);
+        (entry.index, entry.data) = (machine.image().version.next().0, data);
         machine.apply(&entry).unwrap();
     }
 

@@ -7,7 +7,7 @@
 use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecord};
 use super::rewind::IDS_PER_INDEX;
 use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -29,7 +29,7 @@ pub struct Adoption {
     /// The partition whose replicas were compared with the stray, if it existed.
     pub surveyed: Option<Partition>,
     /// A term above those of the stray and of all other replicas.
-    pub term: u64,
+    pub term: Term,
 }
 
 /// Returns the record of the adoption, or `None` if the adoption has already happened.
@@ -115,7 +115,7 @@ fn add_partitions(
     }
 
     // The groups' earlier peer IDs are unknown, but they belong to lower log indexes.
-    let peer = (image.version + 1) * IDS_PER_INDEX;
+    let peer = PeerId(image.version.next().0 * IDS_PER_INDEX);
     let mut partitions = Vec::new();
     for group in missing.iter().copied() {
         let mut partition = Partition {

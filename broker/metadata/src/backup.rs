@@ -164,8 +164,15 @@ mod tests {
     use proptest::prelude::*;
 
     fn backup(cluster_id: String, body: Vec<u8>) -> Backup {
-        let mut header =
-            BackupHeader::new(cluster_id, 3, EntryId { term: 4, index: 50 }, 1_700_000_000);
+        let mut header = BackupHeader::new(
+            cluster_id,
+            3,
+            EntryId {
+                term: Term(4),
+                index: Index(50),
+            },
+            1_700_000_000,
+        );
         header.bytes = body.len() as u64;
         header.crc32c = crc32c::crc32c(&body);
         Backup {

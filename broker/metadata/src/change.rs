@@ -9,8 +9,8 @@ use super::quotas::{EntityQuotas, QuotasChanged};
 use super::remote::{self, RemoteChanged, RemoteStorageState, RemoteTopic};
 use super::scram::ScramChanged;
 use super::tokens::{DelegationToken, TokensChanged};
-use super::{BrokerId, PromotionRecord, Requester, Rewind, UncleanElection};
-use millrace_common::ports::PeerId;
+use super::{BrokerId, PromotionRecord, Requester, RewindRecord, UncleanElectionRecord};
+use millrace_common::ports::{Index, PeerId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -206,20 +206,48 @@ pub struct VotingExclusionChanged {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ProgressRecorded {
     #[prost(message, repeated, tag = "1")]
-    pub progress: Vec<ObservedProgress>,
+    pub progress: Vec<ProgressRecord>,
 }
 
 /// How much of the metadata log a replica was observed to have on disk.
-#[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedProgress {
-    #[prost(uint64, tag = "1")]
     pub replica: PeerId,
     /// The random incarnation ID of the broker process that was observed.
-    #[prost(uint64, tag = "2")]
     pub incarnation: u64,
     /// The index of the last committed entry that the replica had.
+    pub index: Index,
+}
+
+/// The stored form of an [`ObservedProgress`].
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize)]
+pub struct ProgressRecord {
+    #[prost(uint64, tag = "1")]
+    pub replica: u64,
+    #[prost(uint64, tag = "2")]
+    pub incarnation: u64,
     #[prost(uint64, tag = "3")]
     pub index: u64,
+}
+
+impl From<&ObservedProgress> for ProgressRecord {
+    fn from(progress: &ObservedProgress) -> Self {
+        ProgressRecord {
+            replica: progress.replica.0,
+            incarnation: progress.incarnation,
+            index: progress.index.0,
+        }
+    }
+}
+
+impl From<&ProgressRecord> for ObservedProgress {
+    fn from(record: &ProgressRecord) -> Self {
+        ObservedProgress {
+            replica: PeerId(record.replica),
+            incarnation: record.incarnation,
+            index: Index(record.index),
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -274,7 +302,7 @@ pub struct PartitionRecord {
     #[prost(bool, tag = "8")]
     pub is_original: bool,
     #[prost(message, optional, tag = "9")]
-    pub unclean_election: Option<UncleanElection>,
+    pub unclean_election: Option<UncleanElectionRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -407,12 +435,12 @@ pub struct MetadataSnapshot {
     #[prost(int32, repeated, tag = "41")]
     pub excluded_from_voting: Vec<BrokerId>,
     #[prost(message, repeated, tag = "42")]
-    pub replica_progress: Vec<ObservedProgress>,
+    pub replica_progress: Vec<ProgressRecord>,
     /// The brokers that are not active.
     #[prost(message, repeated, tag = "43")]
     pub broker_states: Vec<BrokerStateRecord>,
     #[prost(message, optional, tag = "50")]
-    pub last_rewind: Option<Rewind>,
+    pub last_rewind: Option<RewindRecord>,
     #[prost(message, optional, tag = "51")]
     pub remote: Option<RemoteStorageState>,
 }

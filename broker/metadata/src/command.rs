@@ -9,7 +9,7 @@ use super::remote::{RemoteChange, RemoteTopic};
 use super::scram::ScramChanged;
 use super::tokens::TokenCommand;
 use super::{Adoption, BrokerId, BrokerState, Requester, placement};
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{PeerId, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -113,7 +113,7 @@ pub enum MetadataCommand {
         partition: u32,
         surveyed: Box<Partition>,
         survivor: BrokerId,
-        term: u64,
+        term: Term,
     },
     /// Replaces all replicas of a mirror's partition with empty ones, whose terms exceed `term`.
     /// Rejected unless `leader`, the peer that has frozen the log, is still one of them.
@@ -121,7 +121,7 @@ pub enum MetadataCommand {
         id: Uuid,
         partition: u32,
         leader: PeerId,
-        term: u64,
+        term: Term,
     },
     /// Makes a stray replica the only voter of its partition, and replaces all other replicas.
     AdoptStray(Box<Adoption>),
@@ -212,7 +212,7 @@ pub enum MetadataOutput {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum MetadataRejection {
     #[error("this replica is not the leader in term {term}")]
-    NotLeader { term: u64 },
+    NotLeader { term: Term },
     #[error("Topic '{0}' already exists.")]
     TopicExists(String),
     #[error(

@@ -6,7 +6,7 @@ use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
 use super::controller_settings::ControllerSettings;
 use super::image::{ConfigResource, MetadataImage};
 use super::limits;
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{Index, PeerId};
 use millrace_raft::{RaftError, RaftStatus, Reply};
 use serde::{Deserialize, Serialize};
 use std::future::Future;
@@ -49,7 +49,7 @@ pub type ForwardFn = Box<
 pub struct CommandResponse {
     pub output: MetadataOutput,
     /// The version of an image that includes the change.
-    pub version: u64,
+    pub version: Index,
     pub settings: Arc<ControllerSettings>,
 }
 
@@ -184,7 +184,7 @@ impl MetadataHandle {
                     RaftError::Transferring { .. }
                     | RaftError::UnknownGroup
                     | RaftError::Rejected(MetadataRejection::NotLeader { .. }),
-                ) => 0,
+                ) => PeerId::NONE,
                 Err(error) => return self.resolve_rejection(&command, error, maybe_applied).await,
             };
 
@@ -213,7 +213,9 @@ impl MetadataHandle {
 
             tokio::time::sleep(RETRY_INTERVAL).await;
             if Instant::now() >= deadline.min(last_retry.unwrap_or(deadline)) {
-                return Err(RaftError::NotLeader { leader: 0 });
+                return Err(RaftError::NotLeader {
+                    leader: PeerId::NONE,
+                });
             }
         }
     }
@@ -273,7 +275,7 @@ impl MetadataHandle {
     }
 
     /// Waits until the local image has reached `version`. Returns false if `deadline` passes first.
-    async fn wait_for_version(&self, version: u64, deadline: Instant) -> bool {
+    async fn wait_for_version(&self, version: Index, deadline: Instant) -> bool {
         let mut images = self.image.clone();
         let seen = images.wait_for(|image| image.version >= version);
         matches!(tokio::time::timeout_at(deadline, seen).await, Ok(Ok(_)))

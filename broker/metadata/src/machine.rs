@@ -8,7 +8,7 @@ use super::{CommitObserver, CommittedChange, MetadataImage, MetadataLimits};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{PeerId, PreparedCommand, StateMachine};
+use millrace_common::ports::{Index, PeerId, PreparedCommand, StateMachine, Term};
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
 use std::ops::Range;
@@ -30,12 +30,12 @@ pub struct MetadataStateMachine {
     observer: Option<CommitObserver>,
     /// The entries that the observer may have received before the last restart. It has received all
     /// earlier ones.
-    replayed: Range<u64>,
+    replayed: Range<Index>,
 }
 
 #[derive(Debug)]
 struct UncommittedState {
-    term: u64,
+    term: Term,
     image: MetadataImage,
 }
 
@@ -57,7 +57,7 @@ impl MetadataStateMachine {
             pending: None,
             limits: MetadataLimits::UNLIMITED,
             observer: None,
-            replayed: 0..0,
+            replayed: Index::ZERO..Index::ZERO,
         }
     }
 
@@ -67,7 +67,7 @@ impl MetadataStateMachine {
     }
 
     /// Passes each committed change from the start of `replayed` on to `observer`.
-    pub fn observe(&mut self, observer: CommitObserver, replayed: Range<u64>) {
+    pub fn observe(&mut self, observer: CommitObserver, replayed: Range<Index>) {
         self.observer = Some(observer);
         self.replayed = replayed;
     }
@@ -125,7 +125,7 @@ impl StateMachine for MetadataStateMachine {
 
     fn prepare(
         &mut self,
-        term: u64,
+        term: Term,
         command: MetadataCommand,
     ) -> Result<PreparedCommand<MetadataOutput>, MetadataRejection> {
         self.pending = None;
@@ -149,13 +149,13 @@ impl StateMachine for MetadataStateMachine {
         })
     }
 
-    fn rejection_depends_on(&self) -> u64 {
+    fn rejection_depends_on(&self) -> Index {
         self.uncommitted
             .as_ref()
-            .map_or(0, |uncommitted| uncommitted.image.version)
+            .map_or(Index::ZERO, |uncommitted| uncommitted.image.version)
     }
 
-    fn proposed(&mut self, _term: u64, index: u64) {
+    fn proposed(&mut self, _term: Term, index: Index) {
         let (Some(uncommitted), Some(change)) = (&mut self.uncommitted, self.pending.take()) else {
             debug_assert!(false, "entry {index} was proposed without being prepared");
             return;
@@ -165,11 +165,11 @@ impl StateMachine for MetadataStateMachine {
         debug_assert!(applied.is_ok(), "{applied:?}");
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
+    fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>) {
         let mut image = (**self.image.borrow()).clone();
         for entry in unapplied {
             let applied = decode_change(&entry).and_then(|change| match change {
-                Some(change) => image.apply(entry.index, &change),
+                Some(change) => image.apply(Index(entry.index), &change),
                 None => Ok(()),
             });
             if applied.is_err() {
@@ -182,7 +182,7 @@ impl StateMachine for MetadataStateMachine {
         self.uncommitted = Some(UncommittedState { term, image });
     }
 
-    fn become_follower(&mut self, _term: u64, _leader: PeerId) {
+    fn become_follower(&mut self, _term: Term, _leader: PeerId) {
         self.uncommitted = None;
         self.pending = None;
     }
@@ -195,7 +195,7 @@ impl StateMachine for MetadataStateMachine {
             && entry.index >= self.replayed.start
         {
             observer(CommittedChange {
-                index: entry.index,
+                index: Index(entry.index),
                 change: &change,
                 image: &self.image(),
                 is_replayed: self.replayed.contains(&entry.index),
@@ -204,11 +204,11 @@ impl StateMachine for MetadataStateMachine {
         let mut applied = Ok(());
         // The image's maps are only copied if a reader currently holds it.
         self.image
-            .send_modify(|image| applied = Arc::make_mut(image).apply(entry.index, &change));
+            .send_modify(|image| applied = Arc::make_mut(image).apply(Index(entry.index), &change));
         applied
     }
 
-    fn persisted(&mut self, _index: u64) {}
+    fn persisted(&mut self, _index: Index) {}
 
     fn snapshot(&mut self) -> Result<Bytes, MetadataFault> {
         Ok(encode(&self.image.borrow()))

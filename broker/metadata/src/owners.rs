@@ -13,6 +13,7 @@ use crate::image::decode_uuid;
 use crate::{
     BrokerId, ConfigResource, EntityQuotas, MetadataFault, MetadataImage, QuotaEntity, usage,
 };
+use millrace_common::ports::Index;
 use rpds::RedBlackTreeMapSync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -180,7 +181,7 @@ impl MetadataImage {
     /// Applies a committed or proposed change, and updates the owners of the objects it affects.
     pub(crate) fn apply(
         &mut self,
-        index: u64,
+        index: Index,
         change: &MetadataChange,
     ) -> Result<(), MetadataFault> {
         let kind = change.kind.as_ref().ok_or_else(|| {

@@ -198,6 +198,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::Broker;
+    use millrace_common::ports::PeerId;
 
     fn image(brokers: &[(BrokerId, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
@@ -207,7 +208,7 @@ mod tests {
                 endpoints: Vec::new(),
                 rack: (!rack.is_empty()).then(|| (*rack).to_owned()),
                 peer: None,
-                metadata_replica: 1,
+                metadata_replica: PeerId(1),
                 metadata_directory: uuid::Uuid::nil(),
                 ..Default::default()
             };

@@ -5,6 +5,7 @@
 
 use crate::image::decode_uuid;
 use crate::{MetadataFault, MetadataImage};
+use millrace_common::ports::Index;
 use rpds::RedBlackTreeMapSync;
 use uuid::Uuid;
 
@@ -28,7 +29,7 @@ pub struct PromotionRecord {
 #[derive(Clone, Copy, Debug)]
 struct Promotion {
     source_id: Uuid,
-    version: u64,
+    version: Index,
 }
 
 /// The latest promotion of each topic name.
@@ -57,7 +58,7 @@ impl Promotions {
         };
         let promotion = Promotion {
             source_id: decode_uuid(source_id)?,
-            version: record.version,
+            version: Index(record.version),
         };
         self.0.insert_mut(record.topic.clone(), promotion);
 
@@ -74,7 +75,7 @@ impl Promotions {
         let records = self.0.iter().map(|(topic, promotion)| PromotionRecord {
             topic: topic.clone(),
             source_id: Some(promotion.source_id.as_bytes().to_vec()),
-            version: promotion.version,
+            version: promotion.version.0,
         });
         records.collect()
     }
@@ -89,7 +90,7 @@ pub(crate) fn decide(
     is_change.then(|| PromotionRecord {
         topic,
         source_id: source_id.map(|id| id.as_bytes().to_vec()),
-        version: image.version,
+        version: image.version.0,
     })
 }
 

@@ -6,6 +6,7 @@
 use crate::change::ChangeKind;
 use crate::image::decode_uuid;
 use crate::{MetadataFault, MetadataImage, MetadataRejection, Topic};
+use millrace_common::ports::{Index, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -154,8 +155,10 @@ impl Topic {
     }
 
     /// See [`RemoteTopic::first_term`].
-    pub fn first_term(&self) -> u64 {
-        self.remote.as_ref().map_or(0, |remote| remote.first_term)
+    pub fn first_term(&self) -> Term {
+        self.remote
+            .as_ref()
+            .map_or(Term::ZERO, |remote| Term(remote.first_term))
     }
 
     /// Returns the configs without the lists of throttled replicas, which can be long, and name
@@ -235,7 +238,7 @@ pub(crate) fn check_tenant(
 impl MetadataImage {
     pub(crate) fn change_remote(
         &mut self,
-        index: u64,
+        index: Index,
         record: &RemoteChanged,
     ) -> Result<(), MetadataFault> {
         let unknown = || MetadataFault(format!("metadata entry {index} has an unknown type"));

@@ -6,6 +6,7 @@
 
 use crate::MetadataImage;
 use crate::change::MetadataChange;
+use millrace_common::ports::Index;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
@@ -28,7 +29,7 @@ pub struct Requester {
 
 /// A committed change that a replica is about to apply.
 pub struct CommittedChange<'a> {
-    pub index: u64,
+    pub index: Index,
     pub change: &'a MetadataChange,
     /// The metadata before the change.
     pub image: &'a MetadataImage,

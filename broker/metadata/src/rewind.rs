@@ -7,7 +7,7 @@
 
 use super::{BrokerId, MetadataImage, PRODUCER_ID_BLOCK, Partition};
 use millrace_common::clock_ids::{clock_ms, clock_term};
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 
 /// The number of group, peer and producer IDs that are reserved for each log index.
 pub(super) const IDS_PER_INDEX: u64 = PRODUCER_ID_BLOCK as u64;
@@ -16,20 +16,51 @@ pub(super) const IDS_PER_INDEX: u64 = PRODUCER_ID_BLOCK as u64;
 const FALLBACK_SKIP: u64 = 1_000_000;
 
 /// The values from which the latest rewind continued. All are 0 if there has been none.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rewind {
     /// The metadata log index. What a broker learned at a lower index may be missing from the image.
-    #[prost(uint64, tag = "1")]
-    pub index: u64,
+    pub index: Index,
     /// The lowest term in which any raft group runs.
-    #[prost(uint64, tag = "2")]
-    pub term: u64,
+    pub term: Term,
     /// The first producer ID. Lower IDs may have been used with epochs that are no longer known.
-    #[prost(int64, tag = "3")]
     pub producer_id: i64,
     /// Whether the fenced brokers are expected to return with their records, as after a restore.
+    pub expects_fenced_brokers: bool,
+}
+
+/// The stored form of a [`Rewind`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct RewindRecord {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    #[prost(int64, tag = "3")]
+    pub producer_id: i64,
     #[prost(bool, tag = "4")]
     pub expects_fenced_brokers: bool,
+}
+
+impl From<Rewind> for RewindRecord {
+    fn from(rewind: Rewind) -> Self {
+        RewindRecord {
+            index: rewind.index.0,
+            term: rewind.term.0,
+            producer_id: rewind.producer_id,
+            expects_fenced_brokers: rewind.expects_fenced_brokers,
+        }
+    }
+}
+
+impl From<RewindRecord> for Rewind {
+    fn from(record: RewindRecord) -> Self {
+        Rewind {
+            index: Index(record.index),
+            term: Term(record.term),
+            producer_id: record.producer_id,
+            expects_fenced_brokers: record.expects_fenced_brokers,
+        }
+    }
 }
 
 /// How a rewind treats the partitions.
@@ -57,20 +88,17 @@ impl MetadataImage {
 
     /// Prepares this image, whose log ends at `last_index`, to continue with `survivor` as its only
     /// replica. The caller must restart the log at the index and term of `self.last_rewind`.
-    pub fn rewind(&mut self, mode: RewindMode, survivor: PeerId, last_index: u64, now_ms: u64) {
-        let index = skip(
-            last_index.max(self.version),
-            clock_ms(now_ms),
-            FALLBACK_SKIP,
-        );
-        let skip_ids = |used| skip(used, index * IDS_PER_INDEX, FALLBACK_SKIP * IDS_PER_INDEX);
+    pub fn rewind(&mut self, mode: RewindMode, survivor: PeerId, last_index: Index, now_ms: u64) {
+        let known_index = last_index.max(self.version);
+        let index = Index(skip(known_index.0, clock_ms(now_ms), FALLBACK_SKIP));
+        let skip_ids = |used| skip(used, index.0 * IDS_PER_INDEX, FALLBACK_SKIP * IDS_PER_INDEX);
         let known_term = self
             .topics
             .values()
             .flat_map(|topic| &topic.partitions)
             .filter_map(|partition| partition.unclean_election)
             .map(|election| election.term)
-            .fold(self.last_rewind.term, u64::max);
+            .fold(self.last_rewind.term, Term::max);
         let producer_id = skip_ids(self.next_producer_id.unsigned_abs());
         self.next_producer_id = i64::try_from(producer_id).unwrap_or(i64::MAX);
         self.next_group = skip_ids(self.next_group);
@@ -91,7 +119,7 @@ impl MetadataImage {
         let mut next_group = self.next_group;
         self.amend_partitions(|partition| match mode {
             RewindMode::KeepRecords => {
-                partition.last_peer = skip_ids(partition.last_peer);
+                partition.last_peer = PeerId(skip_ids(partition.last_peer.0));
                 // Any replica may have been created and may have voted since, so a missing replica
                 // is lost.
                 partition.created.clone_from(&partition.replicas);
@@ -105,8 +133,8 @@ impl MetadataImage {
 }
 
 /// Returns a term above those of a raft group that is known to have reached `term`.
-pub fn first_term_after(term: u64, now_ms: u64) -> u64 {
-    skip(term, clock_term(now_ms), FALLBACK_SKIP)
+pub fn first_term_after(term: Term, now_ms: u64) -> Term {
+    Term(skip(term.0, clock_term(now_ms).0, FALLBACK_SKIP))
 }
 
 /// Returns a producer ID above those of a cluster that is known to have reached `producer_id`.
@@ -134,8 +162,8 @@ fn recreate(partition: &mut Partition, group: RaftGroupId) {
         .collect();
     *partition = Partition {
         group,
-        peers: (1..=replicas.len() as u64).collect(),
-        last_peer: replicas.len() as u64,
+        peers: (1..=replicas.len() as u64).map(PeerId).collect(),
+        last_peer: PeerId(replicas.len() as u64),
         replicas,
         adding: Vec::new(),
         removing: Vec::new(),

@@ -3,7 +3,7 @@ use super::*;
 use crate::change::*;
 use crate::features::MILLRACE_VERSION;
 use crate::*;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -39,7 +39,7 @@ struct TestController {
 impl TestController {
     fn without_brokers() -> TestController {
         let mut machine = MetadataStateMachine::new();
-        machine.become_leader(1, []);
+        machine.become_leader(Term(1), []);
         TestController {
             machine,
             log: Vec::new(),
@@ -92,12 +92,12 @@ impl TestController {
     }
 
     fn propose(&mut self, command: MetadataCommand) -> Result<MetadataOutput, MetadataRejection> {
-        match self.machine.prepare(1, command)? {
+        match self.machine.prepare(Term(1), command)? {
             PreparedCommand::Entry { data, output, .. } => {
                 let mut entry = Entry::default();
                 entry.index = self.log.len() as u64 + 1;
                 entry.data = data;
-                self.machine.proposed(1, entry.index);
+                self.machine.proposed(Term(1), Index(entry.index));
                 self.log.push(entry);
                 Ok(output)
             }
@@ -134,7 +134,7 @@ fn broker(id: BrokerId) -> Broker {
         }],
         rack: Some("a".to_owned()),
         peer: None,
-        metadata_replica: 1,
+        metadata_replica: PeerId(1),
         metadata_directory: Uuid::nil(),
         features: features::supported(),
         ..Default::default()
@@ -143,7 +143,7 @@ fn broker(id: BrokerId) -> Broker {
 
 fn upgraded_broker(id: BrokerId) -> Broker {
     Broker {
-        metadata_replica: id as PeerId + 1,
+        metadata_replica: PeerId(id as u64 + 1),
         ..broker(id)
     }
 }
@@ -430,11 +430,11 @@ fn blocks_of_producer_ids_do_not_overlap_and_survive_a_new_leader() {
         .unwrap();
     // A new term begins before the second allocation is committed.
     let unapplied = controller.log[controller.applied..].to_vec();
-    controller.machine.become_follower(1, 0);
-    controller.machine.become_leader(2, unapplied);
+    controller.machine.become_follower(Term(1), PeerId::NONE);
+    controller.machine.become_leader(Term(2), unapplied);
     let Ok(PreparedCommand::Entry { output: third, .. }) = controller
         .machine
-        .prepare(2, MetadataCommand::AllocateProducerIds)
+        .prepare(Term(2), MetadataCommand::AllocateProducerIds)
     else {
         panic!("an allocation must produce an entry");
     };
@@ -448,10 +448,10 @@ fn blocks_of_producer_ids_do_not_overlap_and_survive_a_new_leader() {
 #[test]
 fn deposed_leader_rejects_commands() {
     let mut controller = TestController::new();
-    controller.machine.become_follower(2, 3);
+    controller.machine.become_follower(Term(2), PeerId(3));
     assert_eq!(
         controller.propose(create("a", 1)).unwrap_err(),
-        MetadataRejection::NotLeader { term: 1 }
+        MetadataRejection::NotLeader { term: Term(1) }
     );
 }
 
@@ -505,7 +505,7 @@ fn a_partition_is_found_by_its_group() {
 fn recorded_replica_progress_never_decreases() {
     let mut controller = TestController::new();
     let progress = |incarnation, index| ObservedProgress {
-        replica: 1,
+        replica: PeerId(1),
         incarnation,
         index,
     };
@@ -514,20 +514,24 @@ fn recorded_replica_progress_never_decreases() {
         controller
             .submit(MetadataCommand::RecordProgress(progress))
             .unwrap();
-        controller.image().replica_progress.get(&1).cloned()
+        controller.image().replica_progress.get(&PeerId(1)).cloned()
     };
-    assert_eq!(record(1, 40), Some(progress(1, 40)));
-    assert_eq!(record(1, 30), Some(progress(1, 40)));
-    assert_eq!(record(2, 0), Some(progress(2, 40)), "a new incarnation");
+    assert_eq!(record(1, Index(40)), Some(progress(1, Index(40))));
+    assert_eq!(record(1, Index(30)), Some(progress(1, Index(40))));
+    assert_eq!(
+        record(2, Index::ZERO),
+        Some(progress(2, Index(40))),
+        "a new incarnation"
+    );
     // A new disk means a new replica.
     let renewed = Broker {
-        metadata_replica: 9,
+        metadata_replica: PeerId(9),
         ..broker(0)
     };
     controller
         .submit(MetadataCommand::RegisterBroker(renewed))
         .unwrap();
-    assert_eq!(controller.image().replica_progress.get(&1), None);
+    assert_eq!(controller.image().replica_progress.get(&PeerId(1)), None);
 }
 
 #[test]

@@ -5,7 +5,7 @@
 
 use super::image::{Partition, Topic};
 use super::usage::ImageUsage;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_config::topic_name::collision_key;
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 use std::collections::BTreeSet;
@@ -26,9 +26,9 @@ pub struct Topics {
     by_collision_key: HashTrieMapSync<String, Uuid>,
     reassigning: RedBlackTreeSetSync<RaftGroupId>,
     /// The log index and the topic of each recent change.
-    journal: RedBlackTreeSetSync<(u64, Uuid)>,
+    journal: RedBlackTreeSetSync<(Index, Uuid)>,
     /// The journal has all changes after this log index.
-    journal_start: u64,
+    journal_start: Index,
 }
 
 impl Topics {
@@ -86,7 +86,7 @@ impl Topics {
 
     /// Returns the IDs of the topics that were created, changed or deleted after log index
     /// `version`, or `None` if that is too long ago.
-    pub fn changed_since(&self, version: u64) -> Option<BTreeSet<Uuid>> {
+    pub fn changed_since(&self, version: Index) -> Option<BTreeSet<Uuid>> {
         let changes = self
             .journal
             .range((version.saturating_add(1), Uuid::nil())..);
@@ -94,7 +94,7 @@ impl Topics {
     }
 
     /// Adds a topic or replaces it with a later state. `index` is the log index of the change.
-    pub(super) fn insert(&mut self, index: u64, topic: Topic, usage: &mut ImageUsage) {
+    pub(super) fn insert(&mut self, index: Index, topic: Topic, usage: &mut ImageUsage) {
         let before = self.by_id(&topic.id).cloned();
         let none = Default::default();
         let known = before.as_ref().map_or(&none, |before| &before.partitions);
@@ -125,7 +125,7 @@ impl Topics {
 
     pub(super) fn remove(
         &mut self,
-        index: u64,
+        index: Index,
         id: &Uuid,
         usage: &mut ImageUsage,
     ) -> Option<Arc<Topic>> {
@@ -146,7 +146,7 @@ impl Topics {
     }
 
     /// Declares the changes up to `version` unknown, as they are after loading a snapshot.
-    pub(super) fn restart_journal(&mut self, version: u64) {
+    pub(super) fn restart_journal(&mut self, version: Index) {
         self.journal = Default::default();
         self.journal_start = version;
     }
@@ -158,7 +158,7 @@ impl Topics {
         }
     }
 
-    fn record_change(&mut self, index: u64, id: Uuid) {
+    fn record_change(&mut self, index: Index, id: Uuid) {
         self.journal.insert_mut((index, id));
         if self.journal.size() > MAX_JOURNAL_ENTRIES
             && let Some(oldest) = self.journal.first().copied()

@@ -10,7 +10,7 @@
 
 use super::image::{Partition, Topic};
 use super::{BrokerId, MetadataRejection};
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{PeerId, Term};
 use serde::{Deserialize, Serialize};
 
 /// How far an emptied partition's term skips, past any election since its log was frozen. A mirror's
@@ -18,19 +18,47 @@ use serde::{Deserialize, Serialize};
 const SKIPPED_TERMS: u64 = 1_000;
 
 /// A partition's latest unclean election.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UncleanElection {
     /// The survivor's new peer ID. All replicas from before the election have lower IDs, and all
     /// later ones have higher IDs. No replica has this ID if the partition was emptied.
-    #[prost(uint64, tag = "1")]
     pub peer: PeerId,
     /// A term above all terms of the old group, and below those of the new group's leaders.
+    pub term: Term,
+    /// The survivor's peer ID before the election, which distinguishes it from other copies that its
+    /// broker may have. It is `NONE` for an adopted stray that had no label.
+    pub previous_peer: PeerId,
+}
+
+/// The stored form of an [`UncleanElection`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct UncleanElectionRecord {
+    #[prost(uint64, tag = "1")]
+    pub peer: u64,
     #[prost(uint64, tag = "2")]
     pub term: u64,
-    /// The survivor's peer ID before the election, which distinguishes it from other copies that its
-    /// broker may have. It is 0 for an adopted stray that had no label.
     #[prost(uint64, tag = "3")]
-    pub previous_peer: PeerId,
+    pub previous_peer: u64,
+}
+
+impl From<UncleanElection> for UncleanElectionRecord {
+    fn from(election: UncleanElection) -> Self {
+        UncleanElectionRecord {
+            peer: election.peer.0,
+            term: election.term.0,
+            previous_peer: election.previous_peer.0,
+        }
+    }
+}
+
+impl From<UncleanElectionRecord> for UncleanElection {
+    fn from(record: UncleanElectionRecord) -> Self {
+        UncleanElection {
+            peer: PeerId(record.peer),
+            term: Term(record.term),
+            previous_peer: PeerId(record.previous_peer),
+        }
+    }
 }
 
 impl Partition {
@@ -42,9 +70,9 @@ impl Partition {
 
     /// Returns the term in which the initial replicas start. It is 0 unless the partition was
     /// emptied, because any other election leaves no initial replica.
-    pub fn first_term(&self) -> u64 {
+    pub fn first_term(&self) -> Term {
         let election = self.unclean_election.filter(|_| self.is_original);
-        election.map_or(0, |election| election.term)
+        election.map_or(Term::ZERO, |election| election.term)
     }
 }
 
@@ -63,15 +91,15 @@ impl Topic {
 }
 
 /// Returns the partition as a new raft group on the same brokers, after one that reached `term`.
-pub(super) fn without_survivor(current: &Partition, term: u64) -> Partition {
+pub(super) fn without_survivor(current: &Partition, term: Term) -> Partition {
     let election = UncleanElection {
         peer: current.last_peer + 1,
         term: term + SKIPPED_TERMS,
-        previous_peer: 0,
+        previous_peer: PeerId::NONE,
     };
-    let last_peer = election.peer + current.replicas.len() as PeerId;
+    let last_peer = election.peer + current.replicas.len() as u64;
     Partition {
-        peers: (election.peer + 1..=last_peer).collect(),
+        peers: election.peer.next().through(last_peer).collect(),
         last_peer,
         is_original: true,
         created: Vec::new(),
@@ -87,7 +115,7 @@ pub(super) fn decide(
     surveyed: &Partition,
     survivor: BrokerId,
     previous_peer: PeerId,
-    term: u64,
+    term: Term,
 ) -> Result<Option<Partition>, MetadataRejection> {
     let election = UncleanElection {
         peer: surveyed.last_peer + 1,

@@ -7,6 +7,7 @@ use super::producers::active::ActiveProducers;
 use super::restored::RestoredLog;
 use super::verification::TransactionGuard;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use millrace_limits::Holder;
 use millrace_share::{ShareChange, ShareCommand, ShareRejection};
 use millrace_tiered::Manifest;
@@ -146,7 +147,7 @@ pub enum AppendOrigin {
     Client,
     /// This broker's group or transaction coordinator, which writes without sequence numbers. It
     /// has loaded everything written before `term` and has not seen writes from later terms.
-    Coordinator { term: u64 },
+    Coordinator { term: Term },
     /// Control batches with which the transaction coordinator ends transactions.
     TransactionMarkers { transaction_version: u8 },
 }
@@ -183,11 +184,11 @@ pub struct AppendInfo {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionRejection {
     #[error("this replica is not the leader in term {term}")]
-    NotLeader { term: u64 },
+    NotLeader { term: Term },
     #[error("the sender canceled the append before it was proposed")]
     Canceled,
     #[error("term {term} cannot be represented as a leader epoch")]
-    TermTooLarge { term: u64 },
+    TermTooLarge { term: Term },
     /// The batch is not in format v2, or its CRC does not match.
     #[error("batch at byte {position} is corrupt: {error}")]
     CorruptBatch {

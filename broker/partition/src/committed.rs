@@ -18,6 +18,7 @@ use millrace_common::append_times::AppendTimes;
 use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_common::injected::{self, InjectedBug};
+use millrace_common::ports::{EntryId, Index, Term};
 use millrace_share::{MalformedState, ShareCommand, ShareStates};
 use millrace_tiered::Manifest;
 use millrace_wire::batch::{self, split};
@@ -28,18 +29,18 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionFault {
     #[error("entry {index}: {error}")]
-    UnknownEntry { index: u64, error: HeaderError },
+    UnknownEntry { index: Index, error: HeaderError },
     #[error("entry {index} has term {term}, which cannot be represented as a leader epoch")]
-    NoLeaderEpoch { index: u64, term: u64 },
+    NoLeaderEpoch { index: Index, term: Term },
     #[error("entry {index} begins at offset {found}, expected {expected}")]
     OffsetGap {
-        index: u64,
+        index: Index,
         expected: Offset,
         found: Offset,
     },
     #[error("the header of entry {index} ends at offset {claimed}, but its batches end at {found}")]
     LengthMismatch {
-        index: u64,
+        index: Index,
         claimed: Offset,
         found: Offset,
     },
@@ -47,26 +48,26 @@ pub enum PartitionFault {
         "entry {index} moves the log start to {found}, above the high watermark {high_watermark}"
     )]
     LogStart {
-        index: u64,
+        index: Index,
         found: Offset,
         high_watermark: Offset,
     },
     #[error("entry {index} at byte {position}: {error}")]
     Batch {
-        index: u64,
+        index: Index,
         position: usize,
         error: batch::Error,
     },
     #[error("entry {index}, batch at offset {offset}: {error}")]
     Control {
-        index: u64,
+        index: Index,
         offset: Offset,
         error: ControlBatchError,
     },
     #[error("entry {index}: {error}")]
-    Data { index: u64, error: DecodeError },
+    Data { index: Index, error: DecodeError },
     #[error("entry {index}: {error}")]
-    Share { index: u64, error: MalformedState },
+    Share { index: Index, error: MalformedState },
     #[error("invalid partition snapshot: {0}")]
     Snapshot(#[from] DecodeError),
 }
@@ -91,7 +92,7 @@ pub(super) enum EntryContent {
 
 impl EntryContent {
     pub(super) fn read(entry: &Entry) -> Result<EntryContent, PartitionFault> {
-        let index = entry.index;
+        let index = Index(entry.index);
         if entry.entry_type != EntryType::EntryNormal {
             return Ok(EntryContent::Empty);
         }
@@ -128,7 +129,7 @@ impl EntryContent {
 }
 
 fn read_batches(
-    index: u64,
+    index: Index,
     header: &EntryHeader,
     data: &Bytes,
 ) -> Result<Vec<BatchEffect>, PartitionFault> {
@@ -168,10 +169,8 @@ fn read_batches(
 }
 
 pub(super) fn leader_epoch(entry: &Entry) -> Result<i32, PartitionFault> {
-    leader_epoch_of(entry.term).ok_or(PartitionFault::NoLeaderEpoch {
-        index: entry.index,
-        term: entry.term,
-    })
+    let EntryId { term, index } = EntryId::of(entry);
+    leader_epoch_of(term).ok_or(PartitionFault::NoLeaderEpoch { index, term })
 }
 
 /// The changes made by `apply`, other than advancing the high watermark.
@@ -274,7 +273,7 @@ impl CommittedState {
     pub(super) fn apply(&mut self, entry: &Entry) -> Result<AppliedChanges, PartitionFault> {
         let epoch = leader_epoch(entry)?;
         let content = EntryContent::read(entry)?;
-        self.check(entry.index, &content)?;
+        self.check(Index(entry.index), &content)?;
 
         let mut changes = AppliedChanges {
             is_new_epoch: self.epochs.assign(epoch, self.high_watermark),
@@ -320,7 +319,7 @@ impl CommittedState {
         Ok(changes)
     }
 
-    fn check(&self, index: u64, content: &EntryContent) -> Result<(), PartitionFault> {
+    fn check(&self, index: Index, content: &EntryContent) -> Result<(), PartitionFault> {
         let high_watermark = self.high_watermark;
         match content {
             EntryContent::Batches { header, .. } if header.base_offset != high_watermark => {

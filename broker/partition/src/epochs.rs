@@ -4,23 +4,23 @@
 use super::codec::{DecodeError, Reader, encoded_count};
 use bytes::{BufMut, BytesMut};
 use millrace_common::ids::Offset;
-use millrace_common::ports::BOOTSTRAP_TERM;
+use millrace_common::ports::{BOOTSTRAP_TERM, Term};
 
 /// The term of a raft group's first possible leader.
-const FIRST_LEADER_TERM: u64 = BOOTSTRAP_TERM + 1;
+const FIRST_LEADER_TERM: Term = BOOTSTRAP_TERM.next();
 
 /// Converts a raft term to the leader epoch that clients see. This is the only place that does so.
 /// As in Kafka, the first leader has epoch 0. An election without a winner leaves a gap, which the
 /// protocol allows. Epochs increase with each new leader because terms do.
 ///
 /// Returns `None` for terms before the first leader and for terms too large for an epoch.
-pub fn leader_epoch_of(term: u64) -> Option<i32> {
-    let epoch = term.checked_sub(FIRST_LEADER_TERM)?;
+pub fn leader_epoch_of(term: Term) -> Option<i32> {
+    let epoch = term.0.checked_sub(FIRST_LEADER_TERM.0)?;
     i32::try_from(epoch).ok()
 }
 
 /// The inverse of [`leader_epoch_of`].
-pub(crate) fn term_of(leader_epoch: i32) -> u64 {
+pub(crate) fn term_of(leader_epoch: i32) -> Term {
     FIRST_LEADER_TERM + u64::from(leader_epoch.unsigned_abs())
 }
 
@@ -171,13 +171,13 @@ mod tests {
     #[test]
     fn the_first_leader_has_epoch_0_and_each_later_term_its_own() {
         assert_eq!(
-            [0, 1, 2, 3, 9].map(leader_epoch_of),
+            [0, 1, 2, 3, 9].map(Term).map(leader_epoch_of),
             [None, None, Some(0), Some(1), Some(7)]
         );
         let last = FIRST_LEADER_TERM + i32::MAX as u64;
         assert_eq!(leader_epoch_of(last), Some(i32::MAX));
         assert_eq!(leader_epoch_of(last + 1), None);
-        assert_eq!(leader_epoch_of(u64::MAX), None);
+        assert_eq!(leader_epoch_of(Term(u64::MAX)), None);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::mirror::MirrorState;
 use super::producer::Producer;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Index, Term};
 use millrace_share::{ShareCommand, ShareStates};
 use raft::eraftpb::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -15,7 +16,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 /// An entry in the log that is not applied yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct InFlightEntry {
-    index: u64,
+    index: Index,
     next_offset: Offset,
     log_start: Offset,
 }
@@ -47,7 +48,7 @@ pub(super) enum PendingEntry {
 
 #[derive(Debug)]
 pub(super) struct UncommittedTail {
-    pub term: u64,
+    pub term: Term,
     pub leader_epoch: i32,
     pub log_end: Offset,
     /// The log start offset once all in-flight entries are applied.
@@ -59,7 +60,7 @@ pub(super) struct UncommittedTail {
     /// The mirror state once all in-flight entries are applied.
     pub mirror: Option<Box<MirrorState>>,
     /// The index of the last in-flight entry that discards the state of all producers.
-    producers_cleared_at: Option<u64>,
+    producers_cleared_at: Option<Index>,
     /// The state of each producer with in-flight batches, including those batches.
     producers: HashMap<i64, Producer>,
     /// Ascending in every field. Bounded by raft's limit on uncommitted entries.
@@ -69,7 +70,7 @@ pub(super) struct UncommittedTail {
 impl UncommittedTail {
     /// Builds the tail for the new leader of `term` from the `unapplied` entries in its log.
     pub(super) fn new(
-        term: u64,
+        term: Term,
         leader_epoch: i32,
         committed: &CommittedState,
         unapplied: impl IntoIterator<Item = Entry>,
@@ -114,7 +115,7 @@ impl UncommittedTail {
             EntryContent::Batches { header, batches } => {
                 if header.base_offset != self.log_end {
                     return Err(PartitionFault::OffsetGap {
-                        index: entry.index,
+                        index: Index(entry.index),
                         expected: self.log_end,
                         found: header.base_offset,
                     });
@@ -122,7 +123,7 @@ impl UncommittedTail {
                 PendingEntry::Effects { header, batches }
             }
         };
-        self.push(entry.index, pending, committed);
+        self.push(Index(entry.index), pending, committed);
         Ok(())
     }
 
@@ -130,7 +131,7 @@ impl UncommittedTail {
     fn apply_batches(
         &mut self,
         committed: &CommittedState,
-        index: u64,
+        index: Index,
         header: &EntryHeader,
         batches: &[BatchEffect],
     ) {
@@ -152,7 +153,7 @@ impl UncommittedTail {
         }
     }
 
-    fn clear_producers(&mut self, index: u64) {
+    fn clear_producers(&mut self, index: Index) {
         self.producers.clear();
         self.producers_cleared_at = Some(index);
     }
@@ -209,7 +210,7 @@ impl UncommittedTail {
     }
 
     /// Adds the entry that raft accepted at `index`.
-    pub(super) fn push(&mut self, index: u64, pending: PendingEntry, committed: &CommittedState) {
+    pub(super) fn push(&mut self, index: Index, pending: PendingEntry, committed: &CommittedState) {
         match pending {
             PendingEntry::Batches {
                 header, producers, ..
@@ -233,14 +234,14 @@ impl UncommittedTail {
     }
 
     /// Returns the index of the in-flight entry that contains `offset`.
-    pub(super) fn index_of(&self, offset: Offset) -> Option<u64> {
+    pub(super) fn index_of(&self, offset: Offset) -> Option<Index> {
         let at = self.in_flight.partition_point(|e| e.next_offset <= offset);
         self.in_flight.get(at).map(|entry| entry.index)
     }
 
     /// Returns the index and new log start of the first in-flight entry that advances the log start
     /// to at least `offset`.
-    pub(super) fn in_flight_log_start(&self, offset: Offset) -> Option<(u64, Offset)> {
+    pub(super) fn in_flight_log_start(&self, offset: Offset) -> Option<(Index, Offset)> {
         let at = self.in_flight.partition_point(|e| e.log_start < offset);
         let entry = self.in_flight.get(at)?;
         Some((entry.index, entry.log_start))
@@ -264,7 +265,7 @@ impl UncommittedTail {
     /// `producer_ids` are the producers with batches in that entry.
     pub(super) fn on_applied(
         &mut self,
-        index: u64,
+        index: Index,
         producer_ids: &[i64],
         committed: &CommittedState,
     ) {

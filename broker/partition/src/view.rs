@@ -11,7 +11,7 @@ use super::producers::active::PartitionProducers;
 use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_limits::{Holder, Ledger};
 use millrace_raft::RaftError;
 use millrace_share::{ShareCommand, ShareState, ShareStates};
@@ -139,7 +139,7 @@ pub struct Positions {
     /// The end of this replica's log. On the leader it includes proposed entries.
     pub log_end: Offset,
     pub role: Role,
-    pub term: u64,
+    pub term: Term,
     /// True if this replica is the leader and has committed an entry in its own term, so it knows
     /// that every acknowledged record is committed. Until then, a new leader's high watermark may
     /// be below offsets that consumers have already read.
@@ -749,7 +749,7 @@ mod tests {
         let mut context = Context::from_waker(Waker::noop());
         let mut wait = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
         assert!(wait.as_mut().poll(&mut context).is_pending());
-        view.publish(|p| p.role = Role::Follower { leader: 2 });
+        view.publish(|p| p.role = Role::Follower { leader: PeerId(2) });
         assert_eq!(
             wait.as_mut().poll(&mut context),
             Poll::Ready(Err(WaitError::LeaderChanged))

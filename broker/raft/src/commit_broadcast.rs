@@ -37,9 +37,9 @@ impl WaitingFollowers {
     /// Must be called before the leader steps `response`, which may commit an entry.
     pub(super) fn observe(&mut self, node: &mut Node<impl GroupLog>, response: &Message) {
         let is_waiting = response.context != NOT_WAITING_MARKER;
-        match (self.0.binary_search(&response.from), is_waiting) {
+        match (self.0.binary_search(&PeerId(response.from)), is_waiting) {
             (Err(at), true) if node.raft.prs().get(response.from).is_some() => {
-                self.0.insert(at, response.from);
+                self.0.insert(at, PeerId(response.from));
             }
             (Ok(_), false) => self.0.retain(|peer| *peer != response.from),
             _ => {}

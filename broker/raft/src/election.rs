@@ -69,7 +69,7 @@ impl ElectionTimer {
         let ticks = if node.raft.election_elapsed == 0 {
             // The timer was reset at an unknown time since the previous call.
             1
-        } else if node.raft.leader_id == raft::INVALID_ID {
+        } else if node.leader() == PeerId::NONE {
             elapsed
         } else {
             // The leader gets time to answer a probe before its lease ends.
@@ -104,8 +104,8 @@ impl ElectionTimer {
         let raft = &node.raft;
         let leadership = LeadershipState {
             state: raft.state,
-            term: raft.term,
-            leader: raft.leader_id,
+            term: Term(raft.term),
+            leader: PeerId(raft.leader_id),
         };
         if self.leadership == Some(leadership) {
             return false;

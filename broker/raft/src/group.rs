@@ -27,7 +27,7 @@ use super::settings::RaftSettings;
 use super::status::RaftStatus;
 use super::tick_schedule::TickMode;
 use super::worker::GroupConfig;
-use millrace_common::ports::{Ack, GroupLog, PeerId, StateMachine, Term, Transport};
+use millrace_common::ports::{Ack, GroupLog, Index, PeerId, StateMachine, Term, Transport};
 
 /// The local replica of one raft group.
 pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
@@ -215,7 +215,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         match self.election.requested.take() {
             Some(LeaderChange::Campaign) => self.campaign(),
             Some(LeaderChange::TransferTo(peer)) => {
-                self.node.transfer_leader(peer);
+                self.node.transfer_leader(peer.0);
                 self.check_state_change()
             }
             None => Ok(()),
@@ -237,8 +237,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     }
 
     pub(super) fn leader_lost(&mut self, leader: PeerId) -> Result<(), ReplicaFault> {
-        let raft = &self.node.raft;
-        if raft.leader_id == leader && raft.state == StateRole::Follower {
+        if self.node.leader() == leader && self.node.raft.state == StateRole::Follower {
             self.node.forget_leader();
         }
         self.check_state_change()
@@ -246,8 +245,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
 
     /// Forgets the leader, which may be this replica, unless it was elected after `term`.
     pub(super) fn leadership_ended(&mut self, term: Term) -> Result<(), ReplicaFault> {
-        let raft = &self.node.raft;
-        if raft.term <= term && raft.leader_id != raft::INVALID_ID {
+        if self.node.term() <= term && self.node.leader() != PeerId::NONE {
             self.node.forget_leader();
         }
         self.check_state_change()
@@ -318,7 +316,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             return Ok(false);
         }
 
-        let sender = message.from;
+        let sender = PeerId(message.from);
         let kind = message.get_msg_type();
         if kind == liveness::UNAVAILABLE {
             return self.peer_unavailable(&message).map(|()| true);
@@ -343,7 +341,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if kind == MessageType::MsgAppendResponse {
             self.waiting_followers.observe(&mut self.node, &message);
         }
-        let followed_sender = self.node.raft.leader_id == sender;
+        let followed_sender = self.node.leader() == sender;
         // `step` only fails for proposals and for responses from non-members.
         let _ = self.node.step(message);
         self.check_state_change()?;
@@ -352,7 +350,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if kind == MessageType::MsgRequestPreVote {
             // The sender does not know this leader, which may not get another tick for a while.
             self.node.send_heartbeat(sender);
-        } else if sender == self.node.raft.leader_id {
+        } else if sender == self.node.leader() {
             self.election.requested = None;
             if !followed_sender {
                 liveness::relay_term(&self.node, transport);
@@ -384,18 +382,19 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         }
         // Quiescing has already sent a heartbeat to every follower.
         if was_quiesced == self.node.quiescence.is_quiesced() {
-            self.node.send_heartbeat(probe.from);
+            self.node.send_heartbeat(PeerId(probe.from));
         }
     }
 
     fn peer_unavailable(&mut self, notice: &Message) -> Result<(), ReplicaFault> {
-        if notice.term != self.node.raft.term {
-            return self.leadership_ended(notice.term - 1);
+        if notice.term != self.node.term() {
+            return self.leadership_ended(Term(notice.term - 1));
         }
-        if notice.from == self.node.raft.leader_id {
-            self.leader_lost(notice.from)?;
+        let sender = PeerId(notice.from);
+        if sender == self.node.leader() {
+            self.leader_lost(sender)?;
             self.request_campaign();
-        } else if self.node.is_leader() && self.liveness.mark_offline(&mut self.node, notice.from) {
+        } else if self.node.is_leader() && self.liveness.mark_offline(&mut self.node, sender) {
             self.node.quiescence.wake();
         }
         Ok(())
@@ -463,13 +462,13 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     /// skip terms at any time, because a message from a peer could have the same effect.
     fn step_down_below_min_term(&mut self) -> Result<(), ReplicaFault> {
         let min_term = self.machine.min_leader_term();
-        if !self.node.is_leader() || self.node.raft.term >= min_term {
+        if !self.node.is_leader() || self.node.term() >= min_term {
             return Ok(());
         }
 
         self.node
             .raft
-            .become_follower(min_term - 1, raft::INVALID_ID);
+            .become_follower(min_term.0 - 1, raft::INVALID_ID);
         self.check_state_change()?;
         self.election.requested = Some(LeaderChange::Campaign);
         Ok(())
@@ -481,7 +480,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         token: u64,
         transport: &mut impl Transport,
     ) -> Result<(), ReplicaFault> {
-        let before = self.node.raft.raft_log.persisted;
+        let before = self.node.persisted();
         while let Some((snapshot, messages)) = self.writes.pop_durable(&mut self.node, token)? {
             if let Some(snapshot) = &snapshot {
                 self.restore(snapshot)?;
@@ -490,7 +489,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 transport.send(self.node.group(), messages);
             }
         }
-        let persisted = self.node.raft.raft_log.persisted;
+        let persisted = self.node.persisted();
         if persisted != before {
             self.machine.persisted(persisted);
         }
@@ -511,8 +510,11 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 metadata.index
             ))
         })?;
-        self.membership
-            .store(&mut self.node, metadata.index, metadata.get_conf_state());
+        self.membership.store(
+            &mut self.node,
+            Index(metadata.index),
+            metadata.get_conf_state(),
+        );
         self.node.advance_apply_to(metadata.index);
         Ok(())
     }
@@ -526,7 +528,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         let raft = &self.node.raft;
         let index = raft.raft_log.applied;
         // While a restarted replica replays its log, its membership is ahead of the applied index.
-        if index < min_index.max(1)
+        if index < min_index.max(Index(1))
             || index < self.membership.index()
             || self.writes.awaits_snapshot(&self.node)
         {
@@ -560,8 +562,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if !self.election.observe(&mut self.node) {
             return Ok(());
         }
-        let term = self.node.raft.term;
-        let leader = self.node.raft.leader_id;
+        let term = self.node.term();
+        let leader = self.node.leader();
         self.liveness = PeerLiveness::default();
         self.waiting_followers = WaitingFollowers::default();
         // Waiters also fail if this replica is the leader again in a later term, because entries
@@ -582,7 +584,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     /// entries. They are read in chunks to bound the memory.
     fn become_leader(&mut self, term: Term) -> Result<(), ReplicaFault> {
         let log = &self.node.raft.raft_log;
-        self.membership.become_leader(log.last_index());
+        self.membership.become_leader(self.node.last_index());
 
         let mut next_index = log.applied + 1;
         let mut read_error = None;
@@ -625,7 +627,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.writes.clear();
         self.inbox = Inbox::default();
         self.fault = Some(fault.0);
-        self.machine.become_follower(self.node.raft.term, 0);
+        self.machine.become_follower(self.node.term(), PeerId::NONE);
     }
 
     /// Releases unused memory. Called when the group quiesces.

@@ -18,7 +18,7 @@ use std::cell::{Cell, RefCell};
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{GroupLog, Index, PeerId, Term, all_members};
+use millrace_common::ports::{GroupLog, Index, Term, all_members};
 
 /// The size of one read while scanning the unapplied entries. After a restart, every entry that is
 /// not yet sealed into RocksDB is unapplied, so reading them all at once could exhaust the memory.
@@ -53,8 +53,8 @@ pub(super) struct GuardedLog<L> {
     pub(super) log: L,
     /// The hard state that `raft` starts with.
     start: HardState,
-    first: Cell<Index>,
-    last: Cell<Index>,
+    first: Cell<u64>,
+    last: Cell<u64>,
     fault: RefCell<Option<String>>,
     requested_snapshot: Cell<Option<Index>>,
 }
@@ -63,7 +63,8 @@ impl<L: GroupLog> GuardedLog<L> {
     /// Opens the log, checking everything that `raft` would otherwise assert at startup.
     pub(super) fn open(log: L, applied: Index, membership: Index) -> Result<Self, OpenError> {
         let mut start = log.initial_state()?.hard_state;
-        let (first, last) = (log.first_index()?, log.last_index()?);
+        let first = Index(log.first_index()?);
+        let last = Index(log.last_index()?);
         if applied + 1 < first || applied > last {
             return Err(OpenError::Gap {
                 applied,
@@ -72,7 +73,7 @@ impl<L: GroupLog> GuardedLog<L> {
             });
         }
 
-        let last_term = log.term(last)?;
+        let last_term = log.term(last.0)?;
         let hard_state = &mut start;
         if *hard_state == HardState::default() {
             // The log was just bootstrapped at an index above 0, so no vote was cast in its term.
@@ -83,25 +84,25 @@ impl<L: GroupLog> GuardedLog<L> {
         // may be ahead of it. Anything applied was committed. Without this, a replica demoted by a
         // change that it no longer knows to be committed would neither campaign nor tell the others
         // the commit index.
-        hard_state.commit = hard_state.commit.max(applied).max(membership);
+        hard_state.commit = hard_state.commit.max(applied.0).max(membership.0);
         if hard_state.commit > last {
             return Err(OpenError::CommitMissing {
-                commit: hard_state.commit,
+                commit: Index(hard_state.commit),
                 last,
             });
         }
         if hard_state.term < last_term {
             return Err(OpenError::TermMissing {
-                term: hard_state.term,
-                last_term,
+                term: Term(hard_state.term),
+                last_term: Term(last_term),
             });
         }
 
         Ok(GuardedLog {
             log,
             start,
-            first: Cell::new(first),
-            last: Cell::new(last),
+            first: Cell::new(first.0),
+            last: Cell::new(last.0),
             fault: RefCell::new(None),
             requested_snapshot: Cell::new(None),
         })
@@ -120,7 +121,7 @@ impl<L: GroupLog> GuardedLog<L> {
 
     /// Returns the entries in `low..high` without their payloads. After a read error, it records
     /// the fault and returns only the entries that it has read so far.
-    fn entry_headers(&self, low: Index, high: Index) -> raft::Result<Vec<Entry>> {
+    fn entry_headers(&self, low: u64, high: u64) -> raft::Result<Vec<Entry>> {
         let mut headers = Vec::new();
         let mut next_index = low;
         while next_index < high {
@@ -157,8 +158,8 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
 
     fn entries(
         &self,
-        low: Index,
-        high: Index,
+        low: u64,
+        high: u64,
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
@@ -194,7 +195,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         }
     }
 
-    fn term(&self, index: Index) -> raft::Result<Term> {
+    fn term(&self, index: u64) -> raft::Result<u64> {
         match self.log.term(index) {
             Ok(term) => Ok(term),
             Err(
@@ -210,7 +211,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         }
     }
 
-    fn first_index(&self) -> raft::Result<Index> {
+    fn first_index(&self) -> raft::Result<u64> {
         match self.log.first_index() {
             Ok(first) => self.first.set(first),
             Err(error) => self.record_fault(format_args!("cannot read the first index"), &error),
@@ -218,7 +219,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         Ok(self.first.get())
     }
 
-    fn last_index(&self) -> raft::Result<Index> {
+    fn last_index(&self) -> raft::Result<u64> {
         match self.log.last_index() {
             Ok(last) => self.last.set(last),
             Err(error) => self.record_fault(format_args!("cannot read the last index"), &error),
@@ -226,7 +227,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
         Ok(self.last.get())
     }
 
-    fn snapshot(&self, request_index: Index, to: PeerId) -> raft::Result<Snapshot> {
+    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let unavailable = raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable);
         match self.log.snapshot(request_index, to) {
             Ok(snapshot) if snapshot.is_empty() => {
@@ -240,7 +241,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
             // ends before the log starts would have to be followed by another. `raft` would resend
             // either one forever, so request a new snapshot.
             Ok(snapshot) if !is_useful(&snapshot, request_index, self.first_index()?, to) => {
-                self.requested_snapshot.set(Some(request_index));
+                self.requested_snapshot.set(Some(Index(request_index)));
                 Err(unavailable)
             }
             Ok(snapshot) => Ok(snapshot),
@@ -253,7 +254,7 @@ impl<L: GroupLog> Storage for GuardedLog<L> {
     }
 }
 
-fn is_useful(snapshot: &Snapshot, min_index: Index, first: Index, to: PeerId) -> bool {
+fn is_useful(snapshot: &Snapshot, min_index: u64, first: u64, to: u64) -> bool {
     let metadata = snapshot.get_metadata();
     let is_member = all_members(metadata.get_conf_state()).any(|peer| peer == to);
     is_member && metadata.index >= min_index && metadata.index + 1 >= first

@@ -36,7 +36,7 @@ pub(super) fn tick_leader(node: &mut Node<impl GroupLog>) {
     }
     let mut messages = node.raft.msgs.split_off(earlier);
     let members = node.raft.prs();
-    let last = node.raft.raft_log.last_index();
+    let last = node.last_index();
     let is_idle_heartbeat = |message: &Message| {
         let progress = members.get(message.to);
         message.get_msg_type() == MessageType::MsgHeartbeat

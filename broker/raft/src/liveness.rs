@@ -73,7 +73,7 @@ impl PeerLiveness {
         transport: &mut impl Transport,
     ) -> bool {
         let raft = &node.raft;
-        let leader = node.raft.leader_id;
+        let leader = node.leader();
         if raft.election_elapsed == 0 {
             self.silent_ticks = 0;
         }
@@ -85,7 +85,7 @@ impl PeerLiveness {
             // A voter finds a quiesced leader by campaigning. A learner has to ask the voters.
             if is_probe_due && !node.is_voter() {
                 let voters = raft.prs().conf().to_conf_state().voters;
-                send_to(node, PROBE, voters, transport);
+                send_to(node, PROBE, voters.into_iter().map(PeerId), transport);
             }
             return false;
         }
@@ -123,7 +123,7 @@ impl PeerLiveness {
 
     /// Records a follower's unavailability notice on the leader. Returns whether it is new.
     pub(super) fn mark_offline(&mut self, node: &mut Node<impl GroupLog>, peer: PeerId) -> bool {
-        let Some(progress) = node.raft.mut_prs().get_mut(peer) else {
+        let Some(progress) = node.raft.mut_prs().get_mut(peer.0) else {
             return false;
         };
         progress.recent_active = false;
@@ -145,7 +145,7 @@ impl PeerLiveness {
         transport: &mut impl Transport,
     ) {
         self.is_resigning = node.is_leader() && !node.is_sole_voter();
-        if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
+        if !node.is_leader() && node.leader() != PeerId::NONE {
             self.repeats_left = FOLLOWER_NOTICE_REPEATS;
         }
         self.send_notice(node, transport);
@@ -156,7 +156,7 @@ impl PeerLiveness {
         if self.is_resigning {
             send_to(node, UNAVAILABLE, node.other_peers(), transport);
         } else if self.repeats_left > 0 {
-            send_to(node, UNAVAILABLE, [node.raft.leader_id], transport);
+            send_to(node, UNAVAILABLE, [node.leader()], transport);
         }
     }
 
@@ -184,7 +184,7 @@ impl PeerLiveness {
         if message.to != node.peer() {
             return;
         }
-        self.is_resigning &= message.term <= node.raft.term;
+        self.is_resigning &= message.term <= node.term();
         if matches!(message.get_msg_type(), PROBE | MessageType::MsgHeartbeat) {
             respond_unavailable(node, message, transport);
         }
@@ -195,7 +195,7 @@ impl PeerLiveness {
 /// that the leader cannot reach may be quiesced in an earlier term, even as its leader.
 pub(super) fn relay_term(node: &Node<impl GroupLog>, transport: &mut impl Transport) {
     // This excludes the metadata group, which never quiesces and has a replica on every node.
-    let leader = node.raft.leader_id;
+    let leader = node.leader();
     if transport.is_up(node.group(), leader) {
         let notices = node
             .other_peers()
@@ -212,7 +212,7 @@ pub(super) fn respond_unavailable(
     request: &Message,
     transport: &mut impl Transport,
 ) {
-    let mut notice = node.new_message(UNAVAILABLE, request.from);
+    let mut notice = node.new_message(UNAVAILABLE, PeerId(request.from));
     notice.term = request.term;
     transport.send(node.group(), vec![notice]);
 }

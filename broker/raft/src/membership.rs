@@ -7,7 +7,7 @@ use raft::{Changer, Storage};
 
 use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::{GroupLog, Index, PeerId};
+use millrace_common::ports::{GroupLog, Index};
 
 /// The state of the empty entry with which a leader confirms the current membership.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,7 +19,7 @@ enum Confirmation {
 
 impl Default for Confirmation {
     fn default() -> Self {
-        Confirmation::Proposed(0)
+        Confirmation::Proposed(Index::ZERO)
     }
 }
 
@@ -77,7 +77,7 @@ impl Membership {
         let Confirmation::Proposed(index) = self.confirmation else {
             return false;
         };
-        !node.raft.has_pending_conf() && node.raft.raft_log.applied >= index
+        !node.raft.has_pending_conf() && node.applied() >= index
     }
 
     /// Uses the empty entry that a new leader has just appended as the confirmation entry.
@@ -157,7 +157,7 @@ impl Membership {
 
         match applied {
             Ok(conf_state) => {
-                self.store(node, entry.index, &conf_state);
+                self.store(node, Index(entry.index), &conf_state);
                 tracing::info!(
                     group = %node.group(),
                     index = entry.index,
@@ -166,7 +166,7 @@ impl Membership {
                 );
                 self.schedule_confirmation(node, &conf_state)?;
                 if !is_joint(&conf_state)
-                    && let Some(change) = self.take_change(entry.index)
+                    && let Some(change) = self.take_change(Index(entry.index))
                 {
                     change.reply.send(Ok(conf_state));
                 }
@@ -178,7 +178,7 @@ impl Membership {
                     %error,
                     "membership change skipped"
                 );
-                if let Some(change) = self.take_change(entry.index) {
+                if let Some(change) = self.take_change(Index(entry.index)) {
                     let rejection = MembershipChangeError::Invalid(error.to_string());
                     change.reply.send(Err(RaftError::Rejected(rejection)));
                 }
@@ -217,7 +217,7 @@ impl Membership {
         {
             return Ok(());
         }
-        self.confirmation = Confirmation::Proposed(raft.raft_log.last_index() + 1);
+        self.confirmation = Confirmation::Proposed(node.last_index().next());
         node.propose(Entry::default()).map(|_| ())
     }
 
@@ -250,7 +250,7 @@ fn validate_change(
     if change.changes.iter().any(|single| single.node_id == 0) {
         return invalid("peer ID must not be 0");
     }
-    let adds = |id: PeerId| raft.prs().get(id).is_none();
+    let adds = |id| raft.prs().get(id).is_none();
     let starts_at_one = raft.store().first_index().is_ok_and(|first| first <= 1);
     if starts_at_one && change.changes.iter().any(|single| adds(single.node_id)) {
         return invalid(

@@ -48,7 +48,7 @@ impl Inbox {
                 return Ok(None);
             }
             MessageType::MsgTimeoutNow
-                if log.applied < log.committed.min(writes.last_change_index()) =>
+                if node.applied() < node.committed().min(writes.last_change_index()) =>
             {
                 self.held_timeout_now = Some(Box::new(message));
                 return Ok(None);
@@ -56,7 +56,7 @@ impl Inbox {
             // A heartbeat's commit index never exceeds what this replica has acknowledged as
             // persisted. If it does, writes were lost, and raft would panic.
             MessageType::MsgHeartbeat
-                if message.term >= node.raft.term && message.commit > log.last_index() =>
+                if message.term >= node.term() && message.commit > log.last_index() =>
             {
                 return Err(ReplicaFault::new(format!(
                     "the log directories are stale (rolled back) or have lost writes: this replica \

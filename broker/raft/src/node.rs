@@ -13,7 +13,7 @@ use super::quiescence::Quiescence;
 use super::reply::RaftError;
 use super::settings::RaftSettings;
 use super::worker::GroupConfig;
-use millrace_common::ports::{GroupLog, Index, PeerId, RaftGroupId};
+use millrace_common::ports::{GroupLog, Index, PeerId, RaftGroupId, Term};
 
 /// An error after which this replica can no longer be trusted and must go offline.
 pub(super) struct ReplicaFault(pub(super) Arc<str>);
@@ -37,7 +37,7 @@ impl<L: GroupLog> Node<L> {
         settings: &RaftSettings,
         log: L,
     ) -> Result<Self, OpenError> {
-        if config.peer == 0 {
+        if config.peer == PeerId::NONE {
             return Err(OpenError::InvalidPeerId);
         }
         let log = GuardedLog::open(log, config.applied, config.membership_index)?;
@@ -58,11 +58,36 @@ impl<L: GroupLog> Node<L> {
     }
 
     pub(super) fn peer(&self) -> PeerId {
-        self.raft.id
+        PeerId(self.raft.id)
+    }
+
+    pub(super) fn term(&self) -> Term {
+        Term(self.raft.term)
+    }
+
+    /// Returns the current leader, or [`PeerId::NONE`] if it is unknown.
+    pub(super) fn leader(&self) -> PeerId {
+        PeerId(self.raft.leader_id)
+    }
+
+    pub(super) fn last_index(&self) -> Index {
+        Index(self.raft.raft_log.last_index())
+    }
+
+    pub(super) fn persisted(&self) -> Index {
+        Index(self.raft.raft_log.persisted)
+    }
+
+    pub(super) fn committed(&self) -> Index {
+        Index(self.raft.raft_log.committed)
+    }
+
+    pub(super) fn applied(&self) -> Index {
+        Index(self.raft.raft_log.applied)
     }
 
     pub(super) fn is_voter(&self) -> bool {
-        self.raft.prs().conf().voters().contains(self.peer())
+        self.raft.prs().conf().voters().contains(self.raft.id)
     }
 
     /// Returns whether this replica's own vote wins an election. This includes a joint membership
@@ -80,7 +105,7 @@ impl<L: GroupLog> Node<L> {
 
     /// Returns the other members of the group, in ascending order.
     pub(super) fn other_peers(&self) -> Vec<PeerId> {
-        let mut peers: Vec<PeerId> = self.raft.prs().iter().map(|(peer, _)| *peer).collect();
+        let mut peers: Vec<PeerId> = self.raft.prs().iter().map(|(id, _)| PeerId(*id)).collect();
         peers.retain(|peer| *peer != self.peer());
         peers.sort_unstable();
         peers
@@ -92,7 +117,7 @@ impl<L: GroupLog> Node<L> {
             .raft
             .prs()
             .iter()
-            .filter(|(peer, progress)| **peer == self.peer() || counts(**peer, progress))
+            .filter(|(peer, progress)| **peer == self.peer() || counts(PeerId(**peer), progress))
             .map(|(peer, _)| *peer)
             .collect();
         self.raft.prs().has_quorum(&counted)
@@ -102,7 +127,7 @@ impl<L: GroupLog> Node<L> {
     pub(super) fn new_message(&self, kind: MessageType, to: PeerId) -> Message {
         let mut message = Message::default();
         message.set_msg_type(kind);
-        (message.from, message.to, message.term) = (self.peer(), to, self.raft.term);
+        (message.from, message.to, message.term) = (self.raft.id, to.0, self.raft.term);
         message
     }
 
@@ -110,7 +135,7 @@ impl<L: GroupLog> Node<L> {
     /// heartbeats to all members, of which the metadata group has one on every node.
     pub(super) fn send_heartbeat(&mut self, to: PeerId) {
         if self.is_leader()
-            && let Some(progress) = self.raft.prs().get(to)
+            && let Some(progress) = self.raft.prs().get(to.0)
         {
             let mut heartbeat = self.new_message(MessageType::MsgHeartbeat, to);
             heartbeat.commit = progress.matched.min(self.raft.raft_log.committed);
@@ -133,11 +158,11 @@ impl<L: GroupLog> Node<L> {
 
     pub(super) fn may_propose<R>(&self) -> Result<(), RaftError<R>> {
         if !self.is_leader() {
-            let leader = self.raft.leader_id;
+            let leader = self.leader();
             return Err(RaftError::NotLeader { leader });
         }
         match self.raft.lead_transferee {
-            Some(to) => Err(RaftError::Transferring { to }),
+            Some(to) => Err(RaftError::Transferring { to: PeerId(to) }),
             None => Ok(()),
         }
     }
@@ -149,12 +174,12 @@ impl<L: GroupLog> Node<L> {
         // Step a message directly, because `RawNode::propose` takes vectors and would need a copy.
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.peer();
+        message.from = self.raft.id;
         message.set_entries(vec![entry].into());
         match self.step(message) {
             Ok(()) => {
                 self.check_log()?;
-                Ok(Some(self.raft.raft_log.last_index()))
+                Ok(Some(self.last_index()))
             }
             Err(raft::Error::ProposalDropped) => Ok(None),
             Err(error) => Err(ReplicaFault::new(format!(
@@ -172,7 +197,7 @@ impl<L: GroupLog> Node<L> {
         }
         let raft = &mut self.raft;
         let voters = raft.prs().conf().to_conf_state().voters;
-        let matched = |peer: &PeerId| raft.prs().get(*peer).map(|progress| progress.matched);
+        let matched = |peer: &u64| raft.prs().get(*peer).map(|progress| progress.matched);
         if let Some(successor) = voters
             .iter()
             .copied()

@@ -8,7 +8,7 @@ use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
 use super::waiters::Waiters;
-use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
+use millrace_common::ports::{Ack, GroupLog, Index, MergeResult, PreparedCommand, StateMachine};
 
 /// An entry that is prepared but not yet proposed, with the callers waiting for it.
 struct Proposal<O, R> {
@@ -104,7 +104,7 @@ impl<S: StateMachine> Proposals<S> {
             return Ok(());
         }
 
-        let term = node.raft.term;
+        let term = node.term();
         let command = match &mut self.prepared {
             None => command,
             Some(proposal) => match machine.merge(term, command) {
@@ -136,7 +136,7 @@ impl<S: StateMachine> Proposals<S> {
             Err(rejection) => {
                 // The rejection may depend on an uncommitted entry, which could still be lost.
                 match machine.rejection_depends_on() {
-                    0 => reply.send(Err(RaftError::Rejected(rejection))),
+                    Index::ZERO => reply.send(Err(RaftError::Rejected(rejection))),
                     index => {
                         let ack = Ack::Committed { voters: 1 };
                         self.waiters.wait(index, ack, Err(rejection), reply);
@@ -179,7 +179,7 @@ impl<S: StateMachine> Proposals<S> {
         let Some(mut proposal) = self.prepared.take() else {
             return Ok(());
         };
-        let term = node.raft.term;
+        let term = node.term();
         let entry = Entry {
             context: std::mem::take(&mut proposal.context),
             data: concatenated(std::mem::take(&mut proposal.data), &proposal.merged),

@@ -74,11 +74,11 @@ pub(super) fn tick_idle_leader(
 
 /// Returns whether a live follower has all committed entries but does not know that they are.
 fn lacks_commit_index(node: &Node<impl GroupLog>, transport: &impl Transport) -> bool {
-    let committed = node.raft.raft_log.committed;
+    let committed = node.committed();
     node.raft.prs().iter().any(|(peer, progress)| {
         (progress.committed_index + 1..=progress.matched).contains(&committed)
             && *peer != node.peer()
-            && transport.is_up(node.group(), *peer)
+            && transport.is_up(node.group(), PeerId(*peer))
     })
 }
 
@@ -88,7 +88,7 @@ fn mark_down_peers_inactive(node: &mut Node<impl GroupLog>, transport: &impl Tra
     let group = node.group();
     let leader = node.peer();
     for (peer, progress) in node.raft.mut_prs().iter_mut() {
-        progress.recent_active &= *peer == leader || transport.is_up(group, *peer);
+        progress.recent_active &= *peer == leader || transport.is_up(group, PeerId(*peer));
     }
 }
 
@@ -105,7 +105,7 @@ pub(super) fn recheck(
         mark_down_peers_inactive(node, transport);
         can_quiesce(node, liveness, transport)
     } else {
-        transport.is_responsive(node.group(), node.raft.leader_id)
+        transport.is_responsive(node.group(), node.leader())
     };
     if !stays_quiesced {
         node.quiescence.wake();
@@ -122,7 +122,7 @@ pub(super) fn wake_until_confirmed(node: &mut Node<impl GroupLog>, followers: &[
     node.quiescence.wake();
 
     for follower in followers {
-        if let Some(progress) = node.raft.mut_prs().get_mut(*follower) {
+        if let Some(progress) = node.raft.mut_prs().get_mut(follower.0) {
             progress.recent_active = false;
         }
     }
@@ -142,7 +142,7 @@ pub(super) fn take_marker(message: &mut Message) -> bool {
 /// not wake the group.
 pub(super) fn is_idle_response(node: &Node<impl GroupLog>, message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeatResponse
-        && message.commit >= node.raft.raft_log.committed
+        && message.commit >= node.committed()
 }
 
 /// Returns whether no transfer is pending, every replica on a live broker has the whole log and
@@ -165,7 +165,7 @@ fn can_quiesce(
     let mut members = raft.prs().iter();
     raft.lead_transferee.is_none()
         && [log.persisted, log.committed, log.applied] == [last; 3]
-        && !members.any(|(peer, progress)| needs_attention(*peer, progress))
+        && !members.any(|(peer, progress)| needs_attention(PeerId(*peer), progress))
         && node.has_majority(|peer, _| !liveness.is_offline(peer) && is_up(peer))
 }
 
@@ -174,7 +174,7 @@ pub(super) fn mark_heartbeats(node: &Node<impl GroupLog>, messages: &mut [Messag
     if !node.quiescence.is_quiesced {
         return;
     }
-    let committed = node.raft.raft_log.committed;
+    let committed = node.committed();
     for message in messages {
         if message.get_msg_type() == MessageType::MsgHeartbeat && message.commit == committed {
             message.context = QUIESCE_MARKER.into();

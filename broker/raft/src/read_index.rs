@@ -43,7 +43,7 @@ impl<R> ReadIndexWaiters<R> {
     /// Queues a caller for the next round.
     pub(super) fn wait(&mut self, node: &Node<impl GroupLog>, reply: Reply<(), R>) {
         if !node.is_leader() {
-            let leader = node.raft.leader_id;
+            let leader = node.leader();
             reply.send(Err(RaftError::NotLeader { leader }));
         } else if self.len() >= self.max_waiters {
             reply.send(Err(RaftError::Overloaded));

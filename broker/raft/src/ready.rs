@@ -50,9 +50,9 @@ impl WritePipeline {
                 commit: 0,
                 ..hard_state.clone()
             },
-            durable_term: hard_state.term,
+            durable_term: Term(hard_state.term),
             hard_state,
-            last_change_index: node.raft.raft_log.last_index(),
+            last_change_index: node.last_index(),
             ..Self::default()
         }
     }
@@ -120,7 +120,7 @@ impl WritePipeline {
             if let Some(last) =
                 changes.find(|entry| entry.get_entry_type() != EntryType::EntryNormal)
             {
-                self.last_change_index = last.index;
+                self.last_change_index = Index(last.index);
             }
             let is_newer = self.must_write_hard_state();
             let write = GroupWrite {
@@ -151,7 +151,7 @@ impl WritePipeline {
                 hold_messages(&mut last.messages, when_durable);
                 last.snapshot = snapshot.or(last.snapshot.take());
                 if must_write {
-                    last.hard_state_term = self.hard_state.term;
+                    last.hard_state_term = Term(self.hard_state.term);
                 }
             }
             _ if must_write => self.unsynced.push_back(UnsyncedReady {
@@ -159,7 +159,7 @@ impl WritePipeline {
                 number,
                 messages: when_durable,
                 snapshot,
-                hard_state_term: self.hard_state.term,
+                hard_state_term: Term(self.hard_state.term),
             }),
             _ => {
                 node.on_persist_ready(number);
@@ -222,7 +222,7 @@ impl WritePipeline {
         if !self.slow_write.tick() {
             return;
         }
-        let term = node.raft.term;
+        let term = node.term();
         let durable = self.durable_term;
         let is_due = |message: &mut Message| {
             is_heartbeat_response(message) && message.term == term && term <= durable

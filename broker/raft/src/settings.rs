@@ -80,8 +80,8 @@ impl Default for RaftSettings {
 impl RaftSettings {
     pub(super) fn raft_config(&self, peer: PeerId, applied: Index) -> Config {
         Config {
-            id: peer,
-            applied,
+            id: peer.0,
+            applied: applied.0,
             election_tick: self.election_ticks,
             heartbeat_tick: self.heartbeat_ticks,
             max_size_per_msg: self.max_append_bytes,

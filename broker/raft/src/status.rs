@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use raft::eraftpb::ConfState;
 use raft::{ProgressState, StateRole};
 
 use super::liveness::PeerLiveness;
 use super::membership::Membership;
 use super::node::Node;
-use millrace_common::ports::{GroupLog, Index, PeerId, Term};
+use millrace_common::ports::{GroupLog, Index, Members, PeerId, Term};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftRole {
@@ -39,14 +38,14 @@ pub struct RaftStatus {
     pub peer: PeerId,
     pub role: RaftRole,
     pub term: Term,
-    /// 0 when unknown.
+    /// [`PeerId::NONE`] when unknown.
     pub leader: PeerId,
     // applied <= commit <= last_index, applied <= persisted <= last_index
     pub commit: Index,
     pub applied: Index,
     pub persisted: Index,
     pub last_index: Index,
-    pub membership: ConfState,
+    pub membership: Members,
     /// Whether this replica is the leader, has no membership change in flight, and a majority has
     /// persisted that the current membership is committed. Former members are then not needed.
     pub is_membership_durable: bool,
@@ -74,29 +73,29 @@ impl RaftStatus {
         if is_leader {
             let voters = raft.prs().conf().voters();
             progress.extend(raft.prs().iter().map(|(peer, progress)| PeerProgress {
-                peer: *peer,
+                peer: PeerId(*peer),
                 is_voter: voters.contains(*peer),
-                matched: progress.matched,
+                matched: Index(progress.matched),
                 is_active: progress.recent_active || *peer == raft.id,
-                is_offline: liveness.is_offline(*peer),
+                is_offline: liveness.is_offline(PeerId(*peer)),
                 awaits_snapshot: progress.state == ProgressState::Snapshot,
             }));
             progress.sort_unstable_by_key(|progress| progress.peer);
         }
 
         RaftStatus {
-            peer: raft.id,
+            peer: node.peer(),
             leader: match role {
-                RaftRole::Offline(_) => 0,
-                _ => raft.leader_id,
+                RaftRole::Offline(_) => PeerId::NONE,
+                _ => node.leader(),
             },
             role,
-            term: raft.term,
-            commit: raft.raft_log.committed,
-            applied: raft.raft_log.applied,
-            persisted: raft.raft_log.persisted,
-            last_index: raft.raft_log.last_index(),
-            membership: raft.prs().conf().to_conf_state(),
+            term: node.term(),
+            commit: node.committed(),
+            applied: node.applied(),
+            persisted: node.persisted(),
+            last_index: node.last_index(),
+            membership: raft.prs().conf().to_conf_state().into(),
             is_membership_durable: is_leader && membership.is_confirmed(node),
             progress,
         }

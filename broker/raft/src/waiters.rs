@@ -80,12 +80,12 @@ impl<O, R> Waiters<O, R> {
         // A sole voter commits an entry by persisting it. Its callers also wait until the entry is
         // applied, which takes no further write, so that they can read what was acknowledged.
         if !self.persisted.is_empty() && node.is_sole_voter() {
-            self.on_persisted(raft.raft_log.persisted.min(raft.raft_log.applied));
+            self.on_persisted(node.persisted().min(node.applied()));
         } else {
-            self.on_persisted(raft.raft_log.persisted);
+            self.on_persisted(node.persisted());
         }
 
-        if !self.any_up_to(raft.raft_log.applied) {
+        if !self.any_up_to(node.applied()) {
             return;
         }
         let matched = || {
@@ -94,12 +94,12 @@ impl<O, R> Waiters<O, R> {
                 .prs()
                 .iter()
                 .filter(|(peer, _)| voters.contains(**peer))
-                .map(|(_, progress)| progress.matched)
+                .map(|(_, progress)| Index(progress.matched))
                 .collect();
             matched.sort_unstable_by(|a, b| b.cmp(a));
             matched
         };
-        self.on_committed(raft.raft_log.applied, matched);
+        self.on_committed(node.applied(), matched);
     }
 
     /// Completes the waiters for entries that this replica has persisted, up to `index`.

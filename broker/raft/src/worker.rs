@@ -485,7 +485,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// been elected while this request was waiting for the worker.
     pub fn campaign(&mut self, group: RaftGroupId) {
         self.with_id_without_waking(group, |group, transport| {
-            if !transport.is_responsive(group.node.group(), group.node.raft.leader_id) {
+            if !transport.is_responsive(group.node.group(), group.node.leader()) {
                 group.request_campaign();
             }
             Ok(())
@@ -497,7 +497,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// only applies while the group has no leader.
     pub fn prioritize(&mut self, group: RaftGroupId, priority: Priority) {
         self.with_id_without_waking(group, |group, _| {
-            if priority != Priority::Requested || group.node.raft.leader_id == raft::INVALID_ID {
+            if priority != Priority::Requested || group.node.leader() == PeerId::NONE {
                 group.election.priority = priority.min(group.election.priority);
             }
             Ok(())
@@ -532,7 +532,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
 
     pub fn report_unreachable(&mut self, group: RaftGroupId, peer: PeerId) {
         self.with_id(group, |group, _| {
-            group.node.report_unreachable(peer);
+            group.node.report_unreachable(peer.0);
             group.check_state_change()
         });
     }
@@ -541,7 +541,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// then.
     pub fn report_snapshot(&mut self, group: RaftGroupId, peer: PeerId, status: SnapshotStatus) {
         self.with_id(group, |group, _| {
-            group.node.report_snapshot(peer, status);
+            group.node.report_snapshot(peer.0, status);
             group.check_state_change()
         });
     }

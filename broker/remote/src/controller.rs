@@ -5,7 +5,7 @@ use crate::bucket::Bucket;
 use crate::error::TaskError;
 use crate::{RemoteStorage, StoreError, blocking, stats};
 use futures_util::TryStreamExt as _;
-use millrace_common::ports::EntryId;
+use millrace_common::ports::{EntryId, Index, Term};
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::remote::RemoteChange;
@@ -25,11 +25,11 @@ fn backups_directory(cluster_directory: &str) -> String {
     format!("{cluster_directory}/metadata")
 }
 
-fn backup_name(index: u64) -> String {
+fn backup_name(index: Index) -> String {
     format!("{index:020}")
 }
 
-pub(crate) fn backup_key(cluster_directory: &str, index: u64) -> String {
+pub(crate) fn backup_key(cluster_directory: &str, index: Index) -> String {
     let directory = backups_directory(cluster_directory);
     format!("{directory}/{}", backup_name(index))
 }
@@ -38,24 +38,24 @@ pub(crate) fn backup_key(cluster_directory: &str, index: u64) -> String {
 pub(crate) async fn list_backups(
     bucket: &Bucket,
     cluster_directory: &str,
-) -> Result<Vec<u64>, StoreError> {
+) -> Result<Vec<Index>, StoreError> {
     let listed = bucket
         .list_all(&backups_directory(cluster_directory))
         .await?;
-    let mut indexes = Vec::from_iter(listed.iter().flat_map(|it| it.name.parse::<u64>()));
+    let mut indexes = Vec::from_iter(listed.iter().flat_map(|it| it.name.parse().map(Index)));
     indexes.sort_unstable_by(|a, b| b.cmp(a));
     Ok(indexes)
 }
 
 impl RemoteStorage {
     /// Returns the raft term if this node is the active controller.
-    pub(crate) async fn controller_term(&self) -> Option<u64> {
+    pub(crate) async fn controller_term(&self) -> Option<Term> {
         let status = self.metadata.status().await?;
         (status.role == RaftRole::Leader).then_some(status.term)
     }
 
     /// Waits briefly, and returns the term if this node is the active controller and may write.
-    async fn next_turn(&self) -> Option<u64> {
+    async fn next_turn(&self) -> Option<Term> {
         tokio::time::sleep(POLL_INTERVAL.min(self.task_interval())).await;
         let owns_directory = self.access.lock().owns_directory;
         self.controller_term().await.filter(|_| owns_directory)
@@ -63,7 +63,7 @@ impl RemoteStorage {
 
     pub(crate) async fn back_up_metadata(self: Arc<Self>) {
         // The version of the last backup, and its time.
-        let mut last: Option<(u64, Instant)> = None;
+        let mut last: Option<(Index, Instant)> = None;
         loop {
             let Some(term) = self.next_turn().await else {
                 (last, self.access.lock().backup_problem) = (None, None);
@@ -116,7 +116,7 @@ impl RemoteStorage {
         result
     }
 
-    async fn upload_backup(&self, image: Arc<MetadataImage>, term: u64) -> Result<(), TaskError> {
+    async fn upload_backup(&self, image: Arc<MetadataImage>, term: Term) -> Result<(), TaskError> {
         self.check_is_same_store(&image).await?;
         let directory = image.remote.directory.clone();
         let index = image.version;

@@ -5,6 +5,7 @@ use crate::{RemoteStorage, StoreError, stats};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use millrace_limits::{Holder, Reservation};
 use millrace_process::clock::now_ms;
 use millrace_tiered::writer::BLOCK_BYTES;
@@ -55,8 +56,8 @@ impl RemoteStorage {
         &self,
         directory: &str,
         sequence: u64,
-        term: u64,
-        recovery_term: Option<u64>,
+        term: Term,
+        recovery_term: Option<Term>,
     ) -> Upload<'_> {
         let memory = self.reserve_for_upload(u64::MAX).await;
         let mut manifest = Manifest::default();

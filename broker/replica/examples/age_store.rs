@@ -165,7 +165,7 @@ fn stage_snapshot(log_dir: &LogDir, group: RaftGroupId, log_end: Offset) -> Resu
     snapshot.data = partition_state(log_end)?;
 
     let metadata = snapshot.mut_metadata();
-    metadata.index = log.last_index() + 1;
+    metadata.index = log.last_index().0 + 1;
     metadata.term = log.hard_state().term;
     metadata.set_conf_state(log.conf_state());
 

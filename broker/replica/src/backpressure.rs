@@ -103,11 +103,11 @@ mod tests {
             backpressure.resume_at(|| at(seconds))
         };
         assert_eq!(append(0, 1_000), None);
-        backpressure.limit(2, 1_000, at(20));
-        backpressure.limit(3, 2_000, at(20));
+        backpressure.limit(PeerId(2), 1_000, at(20));
+        backpressure.limit(PeerId(3), 2_000, at(20));
         assert_eq!(append(0, 1_000), Some(at(1)));
         assert_eq!(append(1, 1_000_000), Some(at(1) + MAX_DEBT));
-        backpressure.lift(2);
+        backpressure.lift(PeerId(2));
         assert_eq!(append(10, 2_000), Some(at(11)));
         backpressure.pause(at(16));
         assert_eq!(append(11, 1), Some(at(16)));

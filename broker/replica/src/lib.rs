@@ -80,7 +80,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The raft peer id of the replica in a standalone, single-replica group.
-pub const SOLE_PEER: PeerId = 1;
+pub const SOLE_PEER: PeerId = PeerId(1);
 
 #[derive(Clone, Debug)]
 pub struct EngineOptions {

@@ -12,7 +12,7 @@ use super::shared::{ReplicaLocation, SharedPartition};
 use super::unclean_election::prepare_survivor;
 use super::{EngineOptions, Error, LogDirStatus, ReplicaSpec};
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_metadata as metadata;
 use millrace_partition::signals::MaintenanceSignals;
 use millrace_partition::{Partition, RoleChanges, TopicConfig};
@@ -43,7 +43,7 @@ pub(super) type RaftWorker = Worker<Submitter, Partition, WorkerTransport>;
 pub(super) type RaftHandle = runtime::WorkerHandle<Submitter, Partition, WorkerTransport>;
 
 /// A replica's state machine, the index that it has applied, and its log.
-type LoadedReplica = (Partition, u64, storage::GroupLog);
+type LoadedReplica = (Partition, Index, storage::GroupLog);
 
 pub(super) struct LogDirHost {
     pub path: String,
@@ -70,7 +70,7 @@ pub(super) struct LogDirHost {
 /// A partition's state machine and raft state, borrowed on its worker's thread.
 pub(super) struct PartitionVisit<'a> {
     pub machine: &'a mut Partition,
-    pub applied: u64,
+    pub applied: Index,
     pub conf_state: &'a ConfState,
 }
 
@@ -489,7 +489,7 @@ impl LogDirHost {
         shared: &Arc<SharedPartition>,
         log: storage::GroupLog,
         machine: Partition,
-        applied: u64,
+        applied: Index,
     ) -> Result<(), Error> {
         let group = shared.group;
         let config = group_config(group, shared.peer, applied);
@@ -574,7 +574,7 @@ impl LogDirHost {
                             &mut PartitionVisit {
                                 machine,
                                 applied: status.applied,
-                                conf_state: &status.membership,
+                                conf_state: &status.membership.into(),
                             },
                         );
                     }
@@ -677,7 +677,7 @@ impl LogDirHost {
     }
 }
 
-fn group_config(group: RaftGroupId, peer: PeerId, applied: u64) -> GroupConfig {
+fn group_config(group: RaftGroupId, peer: PeerId, applied: Index) -> GroupConfig {
     GroupConfig {
         group,
         peer,

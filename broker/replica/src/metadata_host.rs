@@ -6,7 +6,7 @@ use super::network::WorkerTransport;
 use super::{EngineOptions, Error};
 use millrace_common::entry::StateBase;
 use millrace_common::liveness::StepTimer;
-use millrace_common::ports::{Ack, PeerId, StateMachine as _};
+use millrace_common::ports::{Ack, Index, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, GROUP, MetadataStateMachine};
 use millrace_raft::runtime::{RuntimeSettings, WorkerHandle, WorkerThread};
 use millrace_raft::{GroupConfig, Worker};
@@ -151,15 +151,15 @@ impl MetadataHost {
         // The worker applies committed entries before it stores the new commit index, so the
         // observer has received the entries up to the stored one. That index is rarely written, so
         // the observer may also have received any later entry in the log.
-        let commit = start.log.hard_state().commit;
+        let commit = Index(start.log.hard_state().commit);
         let last = start.log.last_index();
-        machine.observe(self.observer, commit + 1..last + 1);
+        machine.observe(self.observer, commit.next()..last.next());
         let config = GroupConfig {
             group: GROUP,
             peer: self.peer,
             applied: start.applied,
             membership_index: start.applied,
-            seed: GROUP.0 ^ self.peer,
+            seed: GROUP.0 ^ self.peer.0,
         };
         let (sender, added) = channel();
         let log = start.log;
@@ -222,7 +222,7 @@ impl MetadataHost {
                         aborted: Vec::new(),
                         group: GROUP,
                         applied: status.applied,
-                        conf_state: status.membership,
+                        conf_state: status.membership.into(),
                         state_machine: machine,
                         base: StateBase::None,
                     });

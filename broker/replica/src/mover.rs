@@ -17,7 +17,7 @@ use super::maintenance::MaintenanceRequest;
 use super::shared::SharedPartition;
 use super::throttle::IoThrottle;
 use millrace_common::entry::StateBase;
-use millrace_common::ports::{RaftGroupId, StateMachine as _};
+use millrace_common::ports::{PeerId, RaftGroupId, StateMachine as _};
 use millrace_storage as storage;
 use millrace_storage::moving::{self, CopyStep, TakeOverError};
 use millrace_storage::retention;
@@ -435,7 +435,7 @@ fn switch(
             &Checkpoint {
                 group,
                 applied,
-                conf_state: status.membership,
+                conf_state: status.membership.into(),
                 state_machine: snapshot,
                 base: StateBase::None,
                 aborted: machine.recent_aborted().to_vec(),
@@ -463,7 +463,7 @@ fn switch(
             Ok(true)
         }
         Err(TakeOverError::OutcomeUnknown(error)) => {
-            machine.become_follower(status.term, 0);
+            machine.become_follower(status.term, PeerId::NONE);
             let reason = TakeOverError::OutcomeUnknown(error.clone()).to_string();
             let _ = shared
                 .corruption

@@ -207,7 +207,9 @@ impl SharedPartition {
     ) {
         let location = self.location();
         if !location.accepts_commands {
-            return callback(Err(RaftError::NotLeader { leader: 0 }));
+            return callback(Err(RaftError::NotLeader {
+                leader: PeerId::NONE,
+            }));
         }
         location
             .raft
@@ -267,7 +269,7 @@ impl SharedPartition {
                     let _ = last_checkpoint.set(Box::new(Checkpoint {
                         group,
                         applied: status.applied,
-                        conf_state: status.membership,
+                        conf_state: status.membership.into(),
                         state_machine,
                         base: StateBase::None,
                         aborted: machine.recent_aborted().to_vec(),

@@ -3,25 +3,24 @@
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupLog as _, RaftGroupId, all_members};
+use millrace_common::ports::{GroupLog as _, Index, PeerId, RaftGroupId, Term, all_members};
 use millrace_storage::log_dir::ReplicaLabel;
 use millrace_storage::{import, retention};
-use raft::Storage as _;
 use raft::eraftpb::HardState;
 use std::sync::Arc;
 
 /// The extent of a stored log.
 #[derive(Clone, Copy, Debug)]
 pub struct StoredLog {
-    pub term: u64,
-    pub last_term: u64,
-    pub last_index: u64,
+    pub term: Term,
+    pub last_term: Term,
+    pub last_index: Index,
     /// The log start offset as of the last checkpoint.
     pub start_offset: i64,
     pub end_offset: i64,
     pub bytes: u64,
     /// The highest peer ID in the membership as of the last checkpoint, or 0.
-    pub last_peer: u64,
+    pub last_peer: PeerId,
     /// False if the replica was still being filled by its leader, and cannot become a leader.
     pub is_electable: bool,
 }
@@ -70,20 +69,20 @@ impl Engine {
         let last_index = start.log.last_index();
         let header = SnapshotHeader::decode(&start.state_machine);
         Some(StoredLog {
-            term: log.hard_state().term,
-            last_term: log.term(last_index).ok()?,
+            term: Term(log.hard_state().term),
+            last_term: log.term_of(last_index).ok()?,
             last_index,
             start_offset: header.map_or(0, |header| header.log_start.0),
             end_offset: log.log_end().0,
             bytes: retention::group_bytes(&host.log_dir, group).ok()?,
-            last_peer: all_members(&log.conf_state()).max().unwrap_or(0),
+            last_peer: all_members(&log.conf_state()).max().unwrap_or(PeerId::NONE),
             is_electable: last_index > 0 && !import::is_unfinished(&host.log_dir, group).ok()?,
         })
     }
 
     /// Raises the term of a dormant replica to at least `term`, as a message from that term would.
     /// This is not durable, so it must precede each start.
-    pub fn raise_term(&self, group: RaftGroupId, term: u64) {
+    pub fn raise_term(&self, group: RaftGroupId, term: Term) {
         let host = self.dormant.read().get(&group).cloned();
         let Some(mut start) = host.and_then(|host| host.log_dir.groups.start_state(group).ok())
         else {
@@ -91,9 +90,9 @@ impl Engine {
         };
         let state = start.log.hard_state();
         // A replica in term 0 is empty, and learns the term from its leader.
-        if (1..term).contains(&state.term) {
+        if (1..term.0).contains(&state.term) {
             start.log.note_commit(&HardState {
-                term,
+                term: term.0,
                 vote: 0,
                 ..state
             });

@@ -96,7 +96,7 @@ pub fn hang_worker(handle: &PartitionHandle) -> std::sync::mpsc::Sender<()> {
 pub fn add_learner(handle: &PartitionHandle, peer: PeerId) -> bool {
     let mut single = ConfChangeSingle::default();
     single.set_change_type(ConfChangeType::AddLearnerNode);
-    single.node_id = peer;
+    single.node_id = peer.0;
     let mut change = ConfChangeV2::default();
     change.set_changes(vec![single].into());
     let (sender, receiver) = std::sync::mpsc::channel();

@@ -6,12 +6,13 @@
 
 use super::{Engine, Error, ReplicaSpec};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupLog as _, Index, PeerId, RaftGroupId, Term, all_members};
+use millrace_common::ports::{
+    GroupLog as _, Index, Members, PeerId, RaftGroupId, Term, all_members,
+};
 use millrace_metadata::UncleanElection;
 use millrace_storage::GroupLog;
 use millrace_storage::import;
 use millrace_storage::log_dir::LogDir;
-use raft::Storage as _;
 use raft::eraftpb::{ConfState, HardState};
 
 /// The state of a running replica's log.
@@ -24,7 +25,7 @@ pub struct LogSummary {
     /// The offset up to which this replica knows the records to be committed.
     pub committed: Offset,
     pub log_end: Offset,
-    pub membership: ConfState,
+    pub membership: Members,
     /// See `import::is_unfinished`.
     pub has_unfinished_import: bool,
 }
@@ -45,12 +46,12 @@ impl Engine {
             let HardState { term, commit, .. } = log.hard_state();
             Some(LogSummary {
                 peer: handle.peer(),
-                term,
-                last_term: log.term(last_index).ok()?,
+                term: Term(term),
+                last_term: log.term_of(last_index).ok()?,
                 last_index,
-                committed: log.next_offset_at(commit.max(start.applied)),
+                committed: log.next_offset_at(Index(commit).max(start.applied)),
                 log_end: log.log_end(),
-                membership: log.conf_state(),
+                membership: log.conf_state().into(),
                 has_unfinished_import: import::is_unfinished(log_dir, group).ok()?,
             })
         })
@@ -67,7 +68,7 @@ impl Engine {
             // The replicas of an emptied partition are created in term 1, with the new voters.
             let is_new = all_members(&start.log.conf_state()).any(|peer| peer > election.peer);
             // A replica in term 0 has never heard from either group.
-            !is_new && (1..election.term).contains(&start.log.hard_state().term)
+            !is_new && (1..election.term.0).contains(&start.log.hard_state().term)
         })
     }
 
@@ -99,7 +100,7 @@ pub fn survivor_membership(stored: ConfState, election: UncleanElection) -> Conf
         return stored;
     }
     ConfState {
-        voters: vec![election.peer],
+        voters: vec![election.peer.0],
         ..ConfState::default()
     }
 }
@@ -113,9 +114,9 @@ pub(super) fn prepare_survivor(
 ) -> Result<Index, String> {
     let group = log.id();
     let mut last_old_index = log.first_index() - 1;
-    for index in log.first_index()..=log.last_index() {
+    for index in log.first_index().through(log.last_index()) {
         // An entry without a term was sealed meanwhile, so it is already applied.
-        if log.term(index).is_ok_and(|term| term >= election.term) {
+        if log.term_of(index).is_ok_and(|term| term >= election.term) {
             break;
         }
         last_old_index = index;
@@ -136,7 +137,7 @@ pub(super) fn prepare_survivor(
              acknowledged from this log's end on are lost"
         );
         log.note_commit(&HardState {
-            term: election.term,
+            term: election.term.0,
             vote: 0,
             ..state
         });

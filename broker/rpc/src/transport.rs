@@ -65,12 +65,12 @@ impl PeerTransport {
 
     fn send_on(&mut self, lane: Lane, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
-            match self.broker_of(group, message.to) {
+            match self.broker_of(group, PeerId(message.to)) {
                 Some(broker) => self.add_to_batch(broker, lane, group, &message),
                 None if message.get_msg_type() == MessageType::MsgSnapshot => {
                     self.context
                         .handler
-                        .on_snapshot_sent(group, message.to, false);
+                        .on_snapshot_sent(group, PeerId(message.to), false);
                 }
                 None => {}
             }
@@ -95,7 +95,7 @@ impl PeerTransport {
         messages::put(&mut batch.body, group, message);
         batch.messages += 1;
         if message.get_msg_type() == MessageType::MsgSnapshot {
-            batch.snapshots.push((group, message.to));
+            batch.snapshots.push((group, PeerId(message.to)));
         }
         if batch.messages as usize == messages::MAX_MESSAGES {
             let full = std::mem::take(batch);

@@ -183,7 +183,7 @@ pub fn audit_commit(committed: CommittedChange<'_>) {
                 requester,
                 change,
                 outcome = "ok",
-                metadata_index = committed.index,
+                metadata_index = committed.index.0,
                 replayed = committed.is_replayed.then_some(true),
                 "{CHANGE}"
             );

@@ -4,6 +4,7 @@
 //! **Invariant:** a broker whose settings name other controllers never bootstraps a cluster of its
 //! own. Its directories must be formatted first.
 
+use millrace_common::ports::PeerId;
 use millrace_config::{BrokerConfig, HostPort};
 use millrace_wire::meta_properties::{self, FILE, MetaProperties};
 use millrace_wire::uuid::{self, Uuid};
@@ -18,7 +19,7 @@ pub struct BrokerIdentity {
     pub metadata_directory_id: Uuid,
     /// The raft peer ID of the metadata replica in the first log directory. It is never 0, and
     /// changes each time the directory is formatted.
-    pub metadata_replica: u64,
+    pub metadata_replica: PeerId,
     /// The initial voters of the metadata quorum, with unique IDs. Empty if this node has to learn
     /// them from other brokers.
     pub initial_controllers: Vec<InitialController>,
@@ -202,7 +203,7 @@ fn format_all(config: &BrokerConfig, cluster_id: &str) -> Result<MetaProperties,
 fn identity(config: &BrokerConfig, first: MetaProperties) -> BrokerIdentity {
     BrokerIdentity {
         metadata_directory_id: uuid::parse(&first.directory_id).unwrap_or_default(),
-        metadata_replica: first.metadata_replica,
+        metadata_replica: PeerId(first.metadata_replica),
         initial_controllers: initial_controllers(config, &first),
         initial_features: first.initial_features,
         cluster_id: first.cluster_id,

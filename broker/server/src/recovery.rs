@@ -301,13 +301,13 @@ mod tests {
 
     fn recovery(stage: RecoveryStage) -> Recovery {
         let force = RecoveryAction::ForceSoleVoter {
-            peer: 3,
-            term: 1_007,
-            last_term: 7,
-            last_index: 90,
+            peer: PeerId(3),
+            term: Term(1_007),
+            last_term: Term(7),
+            last_index: Index(90),
             committed_offset: 50,
             end: 60,
-            lost: BTreeMap::from([(1, 10), (2, 20)]),
+            lost: BTreeMap::from([(PeerId(1), 10), (PeerId(2), 20)]),
             fenced_replicas: BTreeSet::new(),
         };
         let step = |group, name: &str, what| RecoveryStep {
@@ -325,7 +325,7 @@ mod tests {
                     0,
                     "metadata",
                     RecoveryAction::Rejoin {
-                        metadata_replica: u64::MAX,
+                        metadata_replica: PeerId(u64::MAX),
                     },
                 ),
             ],

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{
-    GroupWrite, LogStore, PeerId, RaftGroupId, StateMachine as _, Transport,
+    GroupWrite, Index, LogStore, PeerId, RaftGroupId, StateMachine as _, Transport,
 };
 use millrace_metadata as metadata;
 use millrace_partition::{Partition, PartitionView, Positions, TopicConfig};
@@ -428,7 +428,7 @@ impl RunningBroker {
     }
 
     /// Returns the applied index and the complete state as of that index.
-    pub fn snapshot(&mut self, group: RaftGroupId) -> Option<(u64, bytes::Bytes)> {
+    pub fn snapshot(&mut self, group: RaftGroupId) -> Option<(Index, bytes::Bytes)> {
         let applied = self.worker.status(group)?.applied;
         Some((applied, self.worker.machine_mut(group)?.snapshot().ok()?))
     }
@@ -446,7 +446,7 @@ impl RunningBroker {
         Some(Checkpoint {
             group,
             applied: status.applied + extra,
-            conf_state: status.membership,
+            conf_state: status.membership.into(),
             state_machine: machine,
             base,
             aborted: partition.map_or(Vec::new(), |it| it.recent_aborted().to_vec()),

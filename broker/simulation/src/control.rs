@@ -2,7 +2,7 @@
 
 use crate::oracle::CheckResult;
 use crate::world::World;
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, Members, PeerId, RaftGroupId};
 use millrace_raft::{RaftRole, RaftStatus, Reply};
 use millrace_storage::seal;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
@@ -15,13 +15,13 @@ impl World {
     }
 
     /// Returns the highest index that any replica has ever applied.
-    fn last_applied(&self, group: RaftGroupId) -> u64 {
+    fn last_applied(&self, group: RaftGroupId) -> Index {
         let live = (0..self.brokers.len())
             .filter_map(|broker| self.status(broker, group))
             .map(|status| status.applied)
             .max()
-            .unwrap_or(0);
-        let before = self.applied.get(&group).copied().unwrap_or(0);
+            .unwrap_or(Index::ZERO);
+        let before = self.applied.get(&group).copied().unwrap_or(Index::ZERO);
         live.max(before)
             .max(self.oracle.model(group).last_applied())
     }
@@ -30,7 +30,7 @@ impl World {
     pub fn record_applied(&mut self, broker: usize) {
         for group in self.configs.keys().copied() {
             if let Some(status) = self.status(broker, group) {
-                let applied = self.applied.entry(group).or_insert(0);
+                let applied = self.applied.entry(group).or_insert(Index::ZERO);
                 *applied = status.applied.max(*applied);
             }
         }
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// Returns the latest applied membership, if a fully caught-up replica is running.
-    pub fn members(&self, group: RaftGroupId) -> Option<ConfState> {
+    pub fn members(&self, group: RaftGroupId) -> Option<Members> {
         let last = self.last_applied(group);
         (0..self.brokers.len())
             .filter_map(|broker| self.status(broker, group))
@@ -100,12 +100,13 @@ impl World {
                 return Ok(false);
             }
             for group in &groups {
-                let expected = self.members(*group).map(|members| members.voters);
+                let expected = self.members(*group).map(ConfState::from);
                 let running = self.running(other);
                 let Some(checkpoint) = running.checkpoint(*group, false) else {
                     continue;
                 };
-                let is_same = Some(&checkpoint.conf_state.voters) == expected.as_ref()
+                let is_same = Some(&checkpoint.conf_state.voters)
+                    == expected.as_ref().map(|state| &state.voters)
                     && checkpoint.conf_state.voters_outgoing.is_empty();
                 let sealed = seal::committed(&running.log_dir, &[checkpoint]);
                 match sealed {
@@ -218,7 +219,7 @@ impl World {
             .map(|(kind, peer)| {
                 let mut single = ConfChangeSingle::default();
                 single.set_change_type(kind);
-                single.node_id = peer;
+                single.node_id = peer.0;
                 single
             })
             .collect();

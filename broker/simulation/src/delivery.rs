@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 impl World {
     pub fn send(&mut self, from: usize, group: RaftGroupId, message: Message) -> CheckResult {
-        if self.lost_peers.contains(&(group, message.from)) {
+        if self.lost_peers.contains(&(group, PeerId(message.from))) {
             return violation(format!(
                 "peer {} of group {group} was lost with its volume, but sent {:?}",
                 message.from,
@@ -20,10 +20,10 @@ impl World {
         }
 
         let destination = if self.plan.is_full_cluster {
-            self.locate_peer(from, group, message.to)
+            self.locate_peer(from, group, PeerId(message.to))
         } else {
             self.peer_locations
-                .get(&message.to)
+                .get(&PeerId(message.to))
                 .map(|(_, destination)| *destination)
         };
         let to = match destination {
@@ -76,7 +76,7 @@ impl World {
     ) -> CheckResult {
         if message.get_msg_type() == MessageType::MsgSnapshot {
             let worker = &mut self.running(from).worker;
-            worker.report_snapshot(group, message.to, SnapshotStatus::Failure);
+            worker.report_snapshot(group, PeerId(message.to), SnapshotStatus::Failure);
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl World {
             message,
             ..
         } = in_flight;
-        if self.brokers[from].local_replicas.get(&group) != Some(&message.from)
+        if self.brokers[from].local_replicas.get(&group) != Some(&PeerId(message.from))
             || !self.brokers[from].is_up()
         {
             return Ok(());
@@ -114,9 +114,9 @@ impl World {
         let notifies_sender = self.rng.random_bool(0.2);
         let worker = &mut self.running(from).worker;
         if message.get_msg_type() == MessageType::MsgSnapshot {
-            worker.report_snapshot(group, message.to, SnapshotStatus::Failure);
+            worker.report_snapshot(group, PeerId(message.to), SnapshotStatus::Failure);
         } else if notifies_sender {
-            worker.report_unreachable(group, message.to);
+            worker.report_unreachable(group, PeerId(message.to));
         }
         Ok(())
     }
@@ -128,7 +128,7 @@ impl World {
         let is_blocked =
             self.network.blocked.contains(&(from, to)) || self.network.blocked_group == Some(group);
         let target_is_alive = self.brokers[to].is_up()
-            && self.brokers[to].local_replicas.get(&group) == Some(&in_flight.message.to);
+            && self.brokers[to].local_replicas.get(&group) == Some(&PeerId(in_flight.message.to));
         if is_blocked || !target_is_alive {
             self.report_lost(in_flight)?;
             return self.drive_worker(from);
@@ -147,10 +147,10 @@ impl World {
         self.drive_worker(to)?;
         if is_snapshot
             && self.brokers[from].is_up()
-            && self.brokers[from].local_replicas.get(&group) == Some(&sender)
+            && self.brokers[from].local_replicas.get(&group) == Some(&PeerId(sender))
         {
             let worker = &mut self.running(from).worker;
-            worker.report_snapshot(group, target, SnapshotStatus::Finish);
+            worker.report_snapshot(group, PeerId(target), SnapshotStatus::Finish);
             self.drive_worker(from)?;
         }
         Ok(())

@@ -4,7 +4,7 @@
 use crate::oracle::{CheckResult, violation};
 use crate::state_machine::{self, Command as SimCommand, into_metadata_result};
 use crate::world::World;
-use millrace_common::ports::Ack;
+use millrace_common::ports::{Ack, PeerId};
 use millrace_metadata::{
     self as metadata, GROUP, MetadataCommand, MetadataOutput, MetadataRejection, NewTopic,
     Placement,
@@ -148,7 +148,7 @@ impl World {
                 endpoints: Vec::new(),
                 rack: None,
                 peer: None,
-                metadata_replica: self.rng.random_range(1..4),
+                metadata_replica: PeerId(self.rng.random_range(1..4)),
                 metadata_directory: Uuid::nil(),
                 ..Default::default()
             }),

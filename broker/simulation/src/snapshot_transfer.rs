@@ -6,7 +6,7 @@ use crate::oracle::{CheckResult, violation};
 use crate::world::World;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_replica::compaction;
 use millrace_replica::prune::{ReceivedBatch, prune_and_import};
 use millrace_storage::Error;
@@ -23,14 +23,17 @@ impl World {
         let to = in_flight.to;
         let group = in_flight.group;
         let sender_is_alive = self.brokers[from].is_up()
-            && self.brokers[from].local_replicas.get(&group) == Some(&in_flight.message.from);
+            && self.brokers[from].local_replicas.get(&group)
+                == Some(&PeerId(in_flight.message.from));
         let snapshot = in_flight.message.get_snapshot();
         let Some(header) = SnapshotHeader::decode(&snapshot.data) else {
             return violation("a snapshot has no header");
         };
         // A real transfer ends with its process. This message may have outlived a restart, after
         // which the sender knows the aborted transactions only as far as it has replayed its log.
-        let applied = self.status(from, group).map_or(0, |status| status.applied);
+        let applied = self
+            .status(from, group)
+            .map_or(Index::ZERO, |status| status.applied);
         if !sender_is_alive || applied < snapshot.get_metadata().index {
             return Ok(false);
         }
@@ -43,7 +46,10 @@ impl World {
         let target = self.brokers[to].running().log_dir.clone();
         let peer = in_flight.message.from;
         let leader = match purge::mark(&source, group) {
-            Ok(mark) => ImportSource { peer, mark },
+            Ok(mark) => ImportSource {
+                peer: PeerId(peer),
+                mark,
+            },
             Err(error) => {
                 return self
                     .handle_error(from, "look up purges", &error)

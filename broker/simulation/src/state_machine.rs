@@ -4,7 +4,9 @@
 use bytes::Bytes;
 use millrace_common::entry::StateBase;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, RaftGroupId, StateMachine};
+use millrace_common::ports::{
+    Index, MergeResult, PeerId, PreparedCommand, RaftGroupId, StateMachine, Term,
+};
 use millrace_metadata as metadata;
 use millrace_partition::{self as partition, Partition};
 use millrace_raft::RaftError;
@@ -22,7 +24,7 @@ pub enum Observation {
     BecameLeader {
         group: RaftGroupId,
         peer: PeerId,
-        term: u64,
+        term: Term,
         unapplied: Vec<Entry>,
     },
 }
@@ -150,7 +152,7 @@ impl StateMachine for ObservedStateMachine {
 
     fn prepare(
         &mut self,
-        term: u64,
+        term: Term,
         command: Command,
     ) -> Result<PreparedCommand<Output>, Rejection> {
         match (&mut self.state, command) {
@@ -170,7 +172,7 @@ impl StateMachine for ObservedStateMachine {
         }
     }
 
-    fn rejection_depends_on(&self) -> u64 {
+    fn rejection_depends_on(&self) -> Index {
         match &self.state {
             State::Partition(partition) => partition.rejection_depends_on(),
             State::Metadata(metadata) => metadata.rejection_depends_on(),
@@ -184,7 +186,7 @@ impl StateMachine for ObservedStateMachine {
         }
     }
 
-    fn merge(&mut self, term: u64, command: Command) -> MergeResult<Command, Output, Rejection> {
+    fn merge(&mut self, term: Term, command: Command) -> MergeResult<Command, Output, Rejection> {
         match (&mut self.state, command) {
             (State::Partition(partition), Command::Partition(command)) => {
                 match partition.merge(term, command) {
@@ -209,14 +211,14 @@ impl StateMachine for ObservedStateMachine {
         }
     }
 
-    fn proposed(&mut self, term: u64, index: u64) {
+    fn proposed(&mut self, term: Term, index: Index) {
         match &mut self.state {
             State::Partition(partition) => partition.proposed(term, index),
             State::Metadata(metadata) => metadata.proposed(term, index),
         }
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
+    fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>) {
         let unapplied: Vec<Entry> = unapplied.into_iter().collect();
         self.observations
             .borrow_mut()
@@ -232,11 +234,12 @@ impl StateMachine for ObservedStateMachine {
         }
     }
 
-    fn min_leader_term(&self) -> u64 {
-        self.partition().map_or(0, Partition::min_leader_term)
+    fn min_leader_term(&self) -> Term {
+        self.partition()
+            .map_or(Term::ZERO, Partition::min_leader_term)
     }
 
-    fn become_follower(&mut self, term: u64, leader: PeerId) {
+    fn become_follower(&mut self, term: Term, leader: PeerId) {
         match &mut self.state {
             State::Partition(partition) => partition.become_follower(term, leader),
             State::Metadata(metadata) => metadata.become_follower(term, leader),
@@ -261,7 +264,7 @@ impl StateMachine for ObservedStateMachine {
         matches!(self.state, State::Metadata(_)) || self.group.0.is_multiple_of(2)
     }
 
-    fn persisted(&mut self, index: u64) {
+    fn persisted(&mut self, index: Index) {
         match &mut self.state {
             State::Partition(partition) => partition.persisted(index),
             State::Metadata(metadata) => metadata.persisted(index),

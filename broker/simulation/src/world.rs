@@ -13,7 +13,7 @@ use crate::share::ShareQueue;
 use crate::state_machine::Observation;
 use crate::tiered::FakeDirectory;
 use crate::trace::Trace;
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_metadata as metadata;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
@@ -51,7 +51,7 @@ pub struct World {
     pub start_time: Instant,
     next_peer: PeerId,
     /// The highest index applied by replicas that have since crashed or been deleted.
-    pub applied: BTreeMap<RaftGroupId, u64>,
+    pub applied: BTreeMap<RaftGroupId, Index>,
     /// Checkpoints that were taken earlier and have not been sealed yet.
     pub stale_checkpoints: BTreeMap<usize, Vec<Checkpoint>>,
     /// The objects of each tiered partition.
@@ -91,7 +91,10 @@ impl World {
         let mut world = World {
             seed,
             rng,
-            brokers: (1..=plan.brokers as PeerId).map(Broker::new).collect(),
+            brokers: (1..=plan.brokers as u64)
+                .map(PeerId)
+                .map(Broker::new)
+                .collect(),
             network: Network::default(),
             oracle: Oracle::new(configs.keys().copied(), compacted),
             clients: Clients::default(),
@@ -102,7 +105,7 @@ impl World {
             lost_peers: BTreeSet::new(),
             controller_requests: ControllerRequests::default(),
             start_time: Instant::now(),
-            next_peer: plan.brokers as PeerId + 1,
+            next_peer: PeerId(plan.brokers as u64 + 1),
             applied: BTreeMap::new(),
             stale_checkpoints: BTreeMap::new(),
             bucket,
@@ -188,7 +191,7 @@ impl World {
             return self.handle_error(broker, &format!("create group {group}"), &error);
         }
         self.brokers[broker].local_replicas.insert(group, peer);
-        let seed = self.seed ^ peer;
+        let seed = self.seed ^ peer.0;
         let config = self.configs[&group].clone();
         match self.brokers[broker].add(group, peer, &config, seed) {
             Ok(()) => self.drive_worker(broker),

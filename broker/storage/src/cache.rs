@@ -56,7 +56,7 @@ impl TailCache {
                 queue.used_bytes += bytes;
                 queue.entries.push_back(CachedEntries {
                     log: log.downgrade(),
-                    last_index: last.index,
+                    last_index: Index(last.index),
                     bytes,
                 });
             }

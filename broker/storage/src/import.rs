@@ -17,7 +17,7 @@ use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_wire::batch::BatchHeader;
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ pub fn is_unfinished(log_dir: &LogDir, group: RaftGroupId) -> Result<bool, Error
     let sealed_to = sealed.runs.end_offset();
     let applied = sealed.row.applied.index();
     drop(sealed);
-    let committed = group.log.hard_state().commit.max(applied);
+    let committed = Index(group.log.hard_state().commit).max(applied);
     Ok(sealed_to > group.log.next_offset_at(committed))
 }
 

@@ -176,12 +176,12 @@ impl GroupRow {
         out.put_u64(self.hard_state.vote);
         out.put_u64(self.hard_state.commit);
         put_position(&mut out, self.hard_state_from);
-        out.put_u64(self.truncated_index);
-        out.put_u64(self.truncated_term);
+        out.put_u64(self.truncated_index.0);
+        out.put_u64(self.truncated_term.0);
         out.put_i64(self.next_offset.0);
         put_position(&mut out, self.entries_from);
         self.cleanup.encode(&mut out);
-        out.put_u64(self.applied.index());
+        out.put_u64(self.applied.index().0);
         put_bytes(&mut out, &conf_state);
         put_bytes(&mut out, &self.state_machine);
         if let Some(end) = self.base_end {
@@ -203,7 +203,7 @@ impl GroupRow {
         let next_offset = Offset(get_u64(row)? as i64);
         let entries_from = get_position(row)?;
         let cleanup = CleanupState::decode(row)?;
-        let applied = Applied::from_index(get_u64(row)?);
+        let applied = Applied::from_index(Index(get_u64(row)?));
         let conf_state =
             ConfState::parse_from_bytes(get_bytes(row)?).map_err(|_| RowError::Malformed)?;
         let state_machine = Bytes::copy_from_slice(get_bytes(row)?);
@@ -214,8 +214,8 @@ impl GroupRow {
         Ok(GroupRow {
             hard_state,
             hard_state_from,
-            truncated_index,
-            truncated_term,
+            truncated_index: Index(truncated_index),
+            truncated_term: Term(truncated_term),
             next_offset,
             entries_from,
             conf_state,
@@ -485,8 +485,8 @@ mod tests {
                     segment: n[3],
                     offset: a,
                 },
-                truncated_index: n[4],
-                truncated_term: n[5],
+                truncated_index: Index(n[4]),
+                truncated_term: Term(n[5]),
                 next_offset: Offset(n[0] as i64),
                 entries_from: Position {
                     segment: n[1],
@@ -508,7 +508,7 @@ mod tests {
                         due_ms: n[1] as i64,
                     },
                 },
-                applied: Applied::from_index(n[3]),
+                applied: Applied::from_index(Index(n[3])),
                 state_machine: state_machine.into(),
                 base_end: generation.is_multiple_of(2).then_some(Offset(7)),
             })

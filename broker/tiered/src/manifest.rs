@@ -13,6 +13,7 @@
 use crate::{FormatError, ObjectName};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use prost::Message as _;
 use std::ops::Range;
 
@@ -138,6 +139,10 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    pub fn term(&self) -> Term {
+        Term(self.term)
+    }
+
     pub fn has_objects(&self) -> bool {
         !self.entries.is_empty()
     }
@@ -187,25 +192,25 @@ impl Manifest {
 
     /// Returns the successor without any objects, for a topic that is no longer tiered. It
     /// takes a sequence number, so that an upload that is still running cannot be committed.
-    pub fn cleared(&self, term: u64) -> Manifest {
+    pub fn cleared(&self, term: Term) -> Manifest {
         Manifest {
             entries: Vec::new(),
             next_sequence: self.next_sequence + 1,
             first_sequence: self.next_sequence + 1,
-            term,
+            term: term.0,
             expired_bytes: self.uploaded_bytes(),
             ..self.clone()
         }
     }
 
     /// Records a [`Recovery`] whose first term is `term`, unless this manifest is more recent.
-    pub fn note_recovery(&mut self, term: u64) {
+    pub fn note_recovery(&mut self, term: Term) {
         let recorded = self.recoveries.last().map_or(0, |last| last.term);
         if term <= self.term.max(recorded) {
             return;
         }
         self.recoveries.push(Recovery {
-            term,
+            term: term.0,
             sequence: self.next_sequence,
             end_offset: self.end_offset().0,
             known_term: self.term,

@@ -1,5 +1,6 @@
 //! The name of an object within its partition's directory.
 
+use millrace_common::ports::Term;
 use std::fmt;
 
 /// Identifies one attempt to upload an object. Its text form sorts by sequence number.
@@ -29,9 +30,13 @@ impl ObjectName {
         (name.to_string() == text).then_some(name)
     }
 
+    pub fn term(&self) -> Term {
+        Term(self.term)
+    }
+
     /// Returns a sort key that orders a partition's objects from the oldest to the newest upload.
-    pub fn recency(&self) -> (u64, u64, u64) {
-        (self.term, self.sequence, self.attempt)
+    pub fn recency(&self) -> (Term, u64, u64) {
+        (self.term(), self.sequence, self.attempt)
     }
 }
 

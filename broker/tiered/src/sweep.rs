@@ -6,6 +6,7 @@
 
 use crate::search::{self, FooterSource};
 use crate::{Manifest, ObjectName};
+use millrace_common::ports::Term;
 use std::collections::BTreeMap;
 
 /// Returns the objects in `listed` that the leader of `term` may delete. The leader must have
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 pub async fn deletable<S: FooterSource>(
     source: &S,
     manifest: &Manifest,
-    term: u64,
+    term: Term,
     listed: &[ObjectName],
 ) -> Vec<ObjectName> {
     let mut deletable = Vec::new();

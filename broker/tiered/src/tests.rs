@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use proptest::prelude::*;
 use std::collections::HashMap;
@@ -52,7 +53,7 @@ fn batch(offset: i64, timestamp_ms: i64) -> Bytes {
 
 impl FakePartition {
     /// Uploads an object without committing it.
-    fn put(&mut self, term: u64, timestamps: &[i64]) -> Footer {
+    fn put(&mut self, term: Term, timestamps: &[i64]) -> Footer {
         let first_live = now(search::first_live(self, &self.manifest, self.log_start));
         let attempt = (term, self.objects.len() as u64);
         let mut writer = ObjectWriter::new(&self.manifest, self.log_start, first_live, attempt, 0);
@@ -68,7 +69,7 @@ impl FakePartition {
         footer
     }
 
-    fn upload(&mut self, term: u64, timestamps: &[i64]) -> ObjectName {
+    fn upload(&mut self, term: Term, timestamps: &[i64]) -> ObjectName {
         let footer = self.put(term, timestamps);
         assert!(footer.manifest().follows(&self.manifest, self.log_start));
         self.manifest = Manifest::from_bytes(&footer.manifest().to_bytes()).unwrap();
@@ -81,7 +82,7 @@ impl FakePartition {
         self.objects.keys().copied().collect()
     }
 
-    fn sweep(&mut self, term: u64) -> Vec<ObjectName> {
+    fn sweep(&mut self, term: Term) -> Vec<ObjectName> {
         let mut deleted = now(sweep::deletable(self, &self.manifest, term, &self.listed()));
         deleted.sort_by_key(ObjectName::recency);
         self.objects.retain(|name, _| !deleted.contains(name));
@@ -99,7 +100,7 @@ impl FakePartition {
 fn manifest_stays_short_and_every_offset_is_found() {
     let mut partition = FakePartition::default();
     for sequence in 0..2200 {
-        partition.upload(2, &[sequence]);
+        partition.upload(Term(2), &[sequence]);
         assert!(partition.manifest.entries.len() <= 2 + 31 + 31);
     }
     for offset in 0..2200 {
@@ -123,8 +124,8 @@ proptest! {
         for (timestamps, deleted, target_ms, max_bytes) in steps {
             let end = partition.timestamps.len() as i64;
             partition.log_start = Offset(end.min(partition.log_start.0 + (deleted - 8).max(0)));
-            partition.upload(2, &timestamps);
-            partition.sweep(2);
+            partition.upload(Term(2), &timestamps);
+            partition.sweep(Term(2));
             let start = partition.log_start;
             let manifest = &partition.manifest;
 
@@ -158,7 +159,7 @@ proptest! {
     #[test]
     fn any_flipped_bit_is_detected(at: prop::sample::Index, bit in 0..8) {
         let mut partition = FakePartition::default();
-        let name = partition.upload(2, &[1, 2, 3]);
+        let name = partition.upload(Term(2), &[1, 2, 3]);
         let mut object = partition.objects[&name].to_vec();
         let at = at.index(object.len());
         object[at] ^= 1u8 << bit;
@@ -175,7 +176,7 @@ proptest! {
 
 #[test]
 fn object_under_another_name_is_rejected() {
-    let footer = FakePartition::default().put(2, &[1]);
+    let footer = FakePartition::default().put(Term(2), &[1]);
     let name = footer.entry().object;
     let read = Footer::from_bytes(ObjectName { term: 3, ..name }, &footer.to_bytes());
     assert_eq!(read, Err(FormatError::OtherObject(name)));
@@ -199,7 +200,7 @@ fn block_serves_whole_batches_and_aborts_whose_marker_is_later() {
         last_offset: Offset(90),
         last_stable: Offset(91),
     };
-    let mut writer = ObjectWriter::new(&Manifest::default(), Offset(0), None, (2, 0), 0);
+    let mut writer = ObjectWriter::new(&Manifest::default(), Offset(0), None, (Term(2), 0), 0);
     writer.push(&records, &[aborted]);
     let footer = writer.finish(Vec::new());
     let location = footer.blocks().next().unwrap();
@@ -213,61 +214,70 @@ fn block_serves_whole_batches_and_aborts_whose_marker_is_later() {
 #[test]
 fn sweep_deletes_orphans_but_no_object_that_may_still_be_committed() {
     let mut partition = FakePartition::default();
-    let abandoned = partition.put(2, &[1]).entry().object;
-    partition.upload(2, &[1]);
-    let deposed = partition.put(2, &[2]).entry().object;
-    partition.put(3, &[2]);
-    partition.put(4, &[2]);
-    assert_eq!(partition.sweep(3), [abandoned, deposed]);
+    let abandoned = partition.put(Term(2), &[1]).entry().object;
+    partition.upload(Term(2), &[1]);
+    let deposed = partition.put(Term(2), &[2]).entry().object;
+    partition.put(Term(3), &[2]);
+    partition.put(Term(4), &[2]);
+    assert_eq!(partition.sweep(Term(3)), [abandoned, deposed]);
 }
 
 #[test]
 fn recovered_partition_keeps_the_objects_that_it_never_knew() {
     let mut partition = FakePartition::default();
-    let known = partition.upload(2, &[1]);
+    let known = partition.upload(Term(2), &[1]);
     let survivor = partition.manifest.clone();
-    let lost = [partition.upload(2, &[2]), partition.upload(3, &[3])];
+    let lost = [
+        partition.upload(Term(2), &[2]),
+        partition.upload(Term(3), &[3]),
+    ];
     partition.manifest = survivor;
-    partition.manifest.note_recovery(9);
-    assert_eq!(partition.sweep(9), []);
-    let rewritten = [partition.upload(9, &[4]), partition.upload(9, &[5])];
+    partition.manifest.note_recovery(Term(9));
+    assert_eq!(partition.sweep(Term(9)), []);
+    let rewritten = [
+        partition.upload(Term(9), &[4]),
+        partition.upload(Term(9), &[5]),
+    ];
     partition.log_start = Offset(3);
-    partition.upload(9, &[]);
-    assert_eq!(partition.sweep(10), [known, rewritten[0], rewritten[1]]);
+    partition.upload(Term(9), &[]);
+    assert_eq!(
+        partition.sweep(Term(10)),
+        [known, rewritten[0], rewritten[1]]
+    );
     assert!(lost.iter().all(|name| partition.objects.contains_key(name)));
 }
 
 #[test]
 fn adopted_stray_keeps_the_objects_of_a_log_that_replaced_it() {
     let mut partition = FakePartition::default();
-    partition.upload(2, &[1]);
-    partition.upload(2, &[2]);
+    partition.upload(Term(2), &[1]);
+    partition.upload(Term(2), &[2]);
     let stray = std::mem::take(&mut partition.manifest);
     partition.timestamps.clear();
-    partition.upload(5, &[3]);
+    partition.upload(Term(5), &[3]);
     partition.manifest = stray;
-    partition.manifest.note_recovery(9);
-    assert_eq!(partition.sweep(9), []);
+    partition.manifest.note_recovery(Term(9));
+    assert_eq!(partition.sweep(Term(9)), []);
 }
 
 #[test]
 fn logs_share_only_the_records_before_the_first_recovery_between_them() {
     let mut partition = FakePartition::default();
-    partition.upload(2, &[1]);
+    partition.upload(Term(2), &[1]);
     let survivor = partition.manifest.clone();
-    partition.upload(2, &[2, 3]);
+    partition.upload(Term(2), &[2, 3]);
     let mut lost = std::mem::replace(&mut partition.manifest, survivor);
-    partition.manifest.note_recovery(9);
-    partition.upload(9, &[4, 5, 6]);
+    partition.manifest.note_recovery(Term(9));
+    partition.upload(Term(9), &[4, 5, 6]);
     let recovered = partition.manifest.clone();
 
     partition.log_start = Offset(2);
-    partition.upload(9, &[]);
+    partition.upload(Term(9), &[]);
     assert_eq!(partition.manifest.deleted_end(&recovered), Offset(2));
     assert_eq!(partition.manifest.deleted_end(&lost), Offset(1));
 
     // A lost replica returns as a stray, and is adopted.
-    lost.note_recovery(99);
+    lost.note_recovery(Term(99));
     assert_eq!(lost.shared_end(&recovered), Offset(1));
 }
 
@@ -277,45 +287,47 @@ fn log_needs_only_its_own_objects_after_recoveries_are_merged() {
     let mut lost = Vec::new();
     let mut live = Vec::new();
     for term in 2..40 {
-        lost.push(partition.put(term - 1, &[1]).entry().object);
-        partition.manifest.note_recovery(term);
-        live.push(partition.upload(term, &[2]));
+        lost.push(partition.put(Term(term - 1), &[1]).entry().object);
+        partition.manifest.note_recovery(Term(term));
+        live.push(partition.upload(Term(term), &[2]));
     }
     assert!(partition.manifest.protects(live[0]));
 
     let may_need = |name| now(search::may_need(&partition, &partition.manifest, name)).unwrap();
     assert!(live.into_iter().all(may_need));
     assert!(!lost.into_iter().any(may_need));
-    assert!(partition.sweep(40).is_empty());
+    assert!(partition.sweep(Term(40)).is_empty());
 }
 
 #[test]
 fn lost_leaders_footer_explains_the_objects_that_they_deleted() {
     let mut partition = FakePartition::default();
-    partition.upload(2, &[1]);
+    partition.upload(Term(2), &[1]);
     let mut survivor = partition.manifest.clone();
     // `millrace recover` records one recovery, and the rewind of the metadata another.
-    survivor.note_recovery(9);
-    survivor.note_recovery(99);
+    survivor.note_recovery(Term(9));
+    survivor.note_recovery(Term(99));
     partition.log_start = Offset(1);
-    let newest = partition.upload(2, &[2]);
+    let newest = partition.upload(Term(2), &[2]);
     let witness = |partition: &FakePartition| {
         sweep::witness_of_lost_deletions(&survivor, &partition.listed())
     };
     assert_eq!(witness(&partition), None);
-    partition.sweep(2);
+    partition.sweep(Term(2));
     assert_eq!(witness(&partition), Some(newest));
 }
 
 #[test]
 fn missing_footers_do_not_stop_uploads() {
     let mut partition = FakePartition::default();
-    let names: Vec<_> = (0..32).map(|time| partition.upload(2, &[time])).collect();
+    let names: Vec<_> = (0..32)
+        .map(|time| partition.upload(Term(2), &[time]))
+        .collect();
     partition.objects.remove(&names[30]);
     partition.objects.remove(&names[31]);
     partition.log_start = Offset(5);
-    partition.upload(2, &[40]);
-    assert_eq!(partition.sweep(2), []);
+    partition.upload(Term(2), &[40]);
+    assert_eq!(partition.sweep(Term(2)), []);
     assert_eq!(partition.offset_for(i64::MIN, Offset(32)), Some(32));
 }
 
@@ -327,9 +339,9 @@ fn lost_index_object_fails_only_its_own_offsets_and_no_orphan_is_read() {
         partition.manifest.next_sequence = next_sequence;
         let mut names = Vec::new();
         for timestamp_ms in 0..65 {
-            partition.put(2, &[timestamp_ms, timestamp_ms]);
-            partition.put(3, &[timestamp_ms]);
-            names.push(partition.upload(2, &[timestamp_ms]));
+            partition.put(Term(2), &[timestamp_ms, timestamp_ms]);
+            partition.put(Term(3), &[timestamp_ms]);
+            names.push(partition.upload(Term(2), &[timestamp_ms]));
         }
         let object_at = |partition: &FakePartition, from: i64, timestamp_ms: i64| {
             let offsets = Offset(from)..Offset(65);
@@ -353,7 +365,9 @@ fn lost_index_object_fails_only_its_own_offsets_and_no_orphan_is_read() {
 #[test]
 fn objects_before_a_lost_index_object_still_expire() {
     let mut partition = FakePartition::default();
-    let names: Vec<_> = (0..32).map(|time| partition.upload(2, &[time])).collect();
+    let names: Vec<_> = (0..32)
+        .map(|time| partition.upload(Term(2), &[time]))
+        .collect();
     partition.objects.remove(&names[31]);
 
     let retention = ObjectRetention {
@@ -363,6 +377,6 @@ fn objects_before_a_lost_index_object_still_expire() {
     };
     let start = search::retention_start(&partition, &partition.manifest, Offset(0), retention);
     partition.log_start = now(start).unwrap().unwrap();
-    partition.upload(2, &[]);
-    assert_eq!(partition.sweep(2), names[..5]);
+    partition.upload(Term(2), &[]);
+    assert_eq!(partition.sweep(Term(2)), names[..5]);
 }

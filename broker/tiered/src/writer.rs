@@ -5,6 +5,7 @@ use crate::footer::BlockRecord;
 use crate::{EpochRecord, Footer, Manifest, ManifestEntry, ObjectName};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use millrace_wire::batch::headers;
 use std::collections::BTreeMap;
 
@@ -35,7 +36,7 @@ impl ObjectWriter {
         current: &Manifest,
         log_start: Offset,
         first_live: Option<ManifestEntry>,
-        (term, attempt): (u64, u64),
+        (term, attempt): (Term, u64),
         now_ms: i64,
     ) -> ObjectWriter {
         let sequence = current.next_sequence;
@@ -43,7 +44,7 @@ impl ObjectWriter {
         let entry = ManifestEntry {
             object: ObjectName {
                 sequence,
-                term,
+                term: term.0,
                 attempt,
             },
             footer_position: 0,
@@ -62,7 +63,7 @@ impl ObjectWriter {
         // The search result may be a folded entry that begins with objects that have expired.
         let mut manifest = Manifest {
             next_sequence: sequence + 1,
-            term,
+            term: term.0,
             log_start: log_start.0,
             first_sequence: first.first_sequence.max(current.first_sequence),
             expired_bytes: first.bytes_before.max(current.expired_bytes),

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use millrace_cluster::leadership::{Announcement, AnnouncementBatch, LeaderAndIsr};
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use millrace_rpc::hello::{DialTarget, Hello};
 use millrace_rpc::{Lane, PeerAddress, messages};
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
@@ -90,13 +90,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         }),
     };
     let leader = LeaderAndIsr {
-        term: 7,
+        term: Term(7),
         broker: SENDER,
         in_sync: [SENDER, 4, 1_000].into(),
     };
     let announcements = AnnouncementBatch {
         incarnation: 1 << 60,
-        metadata_version: 300,
+        metadata_version: Index(300),
         after: 5,
         upto: 7,
         announcements: [9, 400]

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
+use millrace_common::ports::{Index, Term};
 use millrace_storage::keys::RunNumber;
 use millrace_storage::log::{Position, RecordLocation};
 use millrace_storage::rows::{
@@ -33,13 +34,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let group = GroupRow {
         hard_state: HardState::default(),
         hard_state_from: position,
-        truncated_index: 7,
-        truncated_term: 2,
+        truncated_index: Index(7),
+        truncated_term: Term(2),
         next_offset: Offset(1_000),
         entries_from: position,
         conf_state: ConfState::default(),
         cleanup: CleanupState::default(),
-        applied: Applied::Through(9),
+        applied: Applied::Through(Index(9)),
         state_machine: Bytes::from_static(b"machine"),
         base_end: Some(Offset(900)),
     };

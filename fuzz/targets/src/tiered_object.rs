@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crc32c::crc32c;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{BOOTSTRAP_TERM, PreparedCommand, StateMachine as _};
+use millrace_common::ports::{BOOTSTRAP_TERM, Index, PreparedCommand, StateMachine as _, Term};
 use millrace_partition::{Command, Partition, RestoredLog, TieredCommand, TopicConfig};
 use millrace_tiered::footer::TRAILER_BYTES;
 use millrace_tiered::search::{self, ObjectRetention};
@@ -42,7 +42,7 @@ struct Query {
     offset: Offset,
     timestamp_ms: i64,
     max_bytes: u64,
-    term: u64,
+    term: Term,
 }
 
 struct FakeBucket<'a> {
@@ -81,7 +81,7 @@ pub fn run(input: &[u8]) -> bool {
         offset: Offset(choices.number(1, 8)),
         timestamp_ms: choices.number(20, 8),
         max_bytes: choices.number(100, 8).cast_unsigned(),
-        term: choices.number(3, 8).cast_unsigned(),
+        term: Term(choices.number(3, 8).cast_unsigned()),
     };
     let mut footers: Vec<Arc<Footer>> = Vec::new();
     let mut manifests: Vec<Manifest> = Vec::new();
@@ -121,7 +121,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             next_sequence,
             ..Manifest::default()
         };
-        manifest.note_recovery(2);
+        manifest.note_recovery(Term(2));
         let mut footers: Vec<Arc<Footer>> = Vec::new();
         let mut sections = vec![vec![0; 4], seed_block(Offset(0))];
         for _ in 0..3 {
@@ -133,7 +133,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         }
         sections.push(manifest.to_bytes().to_vec());
         seeds.push(sections.join(SEPARATOR));
-        let cleared = manifest.cleared(3).to_bytes().to_vec();
+        let cleared = manifest.cleared(Term(3)).to_bytes().to_vec();
         seeds.push([vec![0; 4], cleared].join(SEPARATOR));
     }
     seeds
@@ -142,7 +142,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 /// Returns the footer of an object with two blocks that follows the objects in `manifest`.
 fn seed_footer(bucket: &FakeBucket<'_>, manifest: &Manifest) -> Footer {
     let first_live = ready(search::first_live(bucket, manifest, Offset(0)));
-    let mut writer = ObjectWriter::new(manifest, Offset(0), first_live, (3, 0), 1000);
+    let mut writer = ObjectWriter::new(manifest, Offset(0), first_live, (Term(3), 0), 1000);
     let aborted = AbortedTransaction {
         producer_id: 7,
         first_offset: writer.next_offset(),
@@ -237,7 +237,7 @@ fn check_as_block(records: &[u8], query: Query) -> bool {
     if last.is_none_or(|last| last.next_offset() <= 0) {
         return false;
     }
-    let mut writer = ObjectWriter::new(&Manifest::default(), Offset(0), None, (2, 0), 0);
+    let mut writer = ObjectWriter::new(&Manifest::default(), Offset(0), None, (Term(2), 0), 0);
     writer.push(records, &[]);
     let Some(footer) = parse_footer(&writer.finish(Vec::new()).to_bytes()) else {
         return false;
@@ -296,7 +296,7 @@ fn check_searches(bucket: &FakeBucket<'_>, manifest: &Manifest, query: Query) {
     }
 }
 
-fn check_sweep(bucket: &FakeBucket<'_>, manifest: &Manifest, term: u64) {
+fn check_sweep(bucket: &FakeBucket<'_>, manifest: &Manifest, term: Term) {
     // A second attempt with each sequence number makes the sweep look up the committed object.
     let names = bucket.footers.iter().map(|footer| footer.entry().object);
     let attempts = names.flat_map(|name| {
@@ -315,7 +315,7 @@ fn check_sweep(bucket: &FakeBucket<'_>, manifest: &Manifest, term: u64) {
 fn check_restore(footer: &Footer, log_start: Offset) {
     let config = Arc::new(TopicConfig::default());
     let manifest = footer.manifest();
-    let term = manifest.term.max(BOOTSTRAP_TERM).saturating_add(1);
+    let term = manifest.term().max(BOOTSTRAP_TERM).saturating_add(1);
     let mut partition = Partition::new(config.clone(), MAX_ENTRY_BYTES);
     partition.become_leader(term, []);
     let restored = RestoredLog::new(footer, "restored/0".to_owned(), log_start);
@@ -324,8 +324,8 @@ fn check_restore(footer: &Footer, log_start: Offset) {
         return;
     };
     let mut entry = Entry::default();
-    (entry.term, entry.index, entry.context, entry.data) = (term, 1, context, data);
-    partition.proposed(term, entry.index);
+    (entry.term, entry.index, entry.context, entry.data) = (term.0, 1, context, data);
+    partition.proposed(term, Index(entry.index));
     partition.apply(&entry).expect("apply a proposed restore");
 
     let positions = partition.view().positions();

@@ -77,6 +77,7 @@ fn choose<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_common::ports::Term;
 
     /// Brokers 1 to 5 are in racks a, b, b, c and none. Broker 1 is the leader.
     fn check(
@@ -86,7 +87,7 @@ mod tests {
         up: &[BrokerId],
     ) -> Option<BrokerId> {
         let lead = LeaderAndIsr {
-            term: 4,
+            term: Term(4),
             broker: 1,
             in_sync: in_sync.into(),
         };

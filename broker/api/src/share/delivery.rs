@@ -10,6 +10,7 @@ use crate::Broker;
 use crate::raft_commands::RAFT_SLOT_TIMEOUT;
 use millrace_common::ids::Offset;
 use millrace_common::metrics::Limit;
+use millrace_common::ports::Term;
 use millrace_config::ShareGroupConfig;
 use millrace_limits::{Holder, Reservation};
 use millrace_partition::FetchIsolation;
@@ -46,7 +47,7 @@ pub(super) struct Delivery {
     /// Notified when a commit may have added dead letters.
     pub has_dead_letters: Notify,
     has_changes: Notify,
-    term: u64,
+    term: Term,
     state_epoch: i64,
     /// The origin of the state machine's clock.
     started: Instant,

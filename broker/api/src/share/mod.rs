@@ -26,6 +26,7 @@ pub use deliveries::run_share_delivery;
 use crate::Broker;
 use deliveries::Deliveries;
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_common::ports::Index;
 use millrace_config::{BrokerConfig, GroupSettings, ShareGroupConfig};
 use millrace_limits::{AllowanceRule, Ledger, Pool, Reservation};
 use millrace_metadata::ConfigResource;
@@ -66,7 +67,7 @@ pub struct ShareService {
 /// The parsed settings of groups, for one version of the metadata.
 #[derive(Default)]
 struct ConfigCache {
-    version: u64,
+    version: Index,
     /// All groups without overrides use the empty name, so the metadata bounds this map.
     by_group: HashMap<String, Arc<ShareGroupConfig>>,
 }

@@ -2,7 +2,7 @@
 //! the controller has been told.
 
 use crate::leadership::LeaderCache;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{RaftGroupId, Term};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The number of idle partitions that each report measures, in rotation. Retention, log compaction
@@ -14,7 +14,7 @@ pub(super) type ReportedLoad = (RaftGroupId, u64, u64, u64);
 
 /// The leader's term and the size of a partition. The term reveals that another broker may have led
 /// and reported the partition in between.
-pub(super) type TermAndSize = (u64, u64);
+pub(super) type TermAndSize = (Term, u64);
 
 /// The state that the reports so far have conveyed. With a new one, a report lists everything.
 #[derive(Debug, Default)]
@@ -95,12 +95,12 @@ mod tests {
     impl TestBroker {
         fn new() -> TestBroker {
             let mut broker = TestBroker::default();
-            (1..=PARTITIONS).for_each(|group| broker.lead(RaftGroupId(group), 1));
+            (1..=PARTITIONS).for_each(|group| broker.lead(RaftGroupId(group), Term(1)));
             assert_eq!(broker.report(&[]).len(), PARTITIONS as usize);
             broker
         }
 
-        fn lead(&mut self, group: RaftGroupId, term: u64) {
+        fn lead(&mut self, group: RaftGroupId, term: Term) {
             let leader = LeaderAndIsr {
                 term,
                 broker: 1,
@@ -138,7 +138,7 @@ mod tests {
             broker.report(&[(busy, (5, 6)), (followed, (0, 9))]),
             [(busy, 100, 5, 6)]
         );
-        broker.partitions.insert(busy, (1, 150));
+        broker.partitions.insert(busy, (Term(1), 150));
         assert_eq!(broker.report(&[]), [(busy, 150, 0, 0)]);
         assert_eq!(broker.report(&[]), []);
     }
@@ -146,14 +146,14 @@ mod tests {
     #[test]
     fn regained_leadership_is_reported_at_once() {
         let mut broker = TestBroker::new();
-        broker.lead(RaftGroupId(7), 3);
+        broker.lead(RaftGroupId(7), Term(3));
         assert_eq!(broker.report(&[]), [(RaftGroupId(7), 100, 0, 0)]);
     }
 
     #[test]
     fn size_that_changes_without_traffic_is_reported_within_one_rotation() {
         let mut broker = TestBroker::new();
-        broker.partitions.insert(RaftGroupId(7), (1, 0));
+        broker.partitions.insert(RaftGroupId(7), (Term(1), 0));
         let reports = (0..REPORTS_PER_ROTATION).flat_map(|_| broker.report(&[]));
         assert_eq!(Vec::from_iter(reports), [(RaftGroupId(7), 0, 0, 0)]);
     }

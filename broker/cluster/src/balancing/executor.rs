@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use millrace_balancer::{
     self as planner, BrokerStatus, Goal, Mobility, Move, PartitionStatus, Plan, PlannerInput,
 };
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{RaftGroupId, Term};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{
     BrokerId, BrokerState, MetadataCommand, MetadataHandle, MetadataImage, MetadataLimits,
@@ -56,8 +56,8 @@ pub(super) struct Executor {
 }
 
 /// The state of one term as the active controller.
-struct Term {
-    number: u64,
+struct ControllerTerm {
+    number: Term,
     elected_at: Instant,
     config: Arc<BrokerConfig>,
     conditions: Conditions,
@@ -89,9 +89,9 @@ struct Conditions {
     brokers: Vec<(BrokerId, BrokerState, bool, bool)>,
 }
 
-impl Term {
-    fn new(number: u64, config: Arc<BrokerConfig>) -> Term {
-        Term {
+impl ControllerTerm {
+    fn new(number: Term, config: Arc<BrokerConfig>) -> ControllerTerm {
+        ControllerTerm {
             number,
             elected_at: Instant::now(),
             config,
@@ -137,7 +137,7 @@ impl Term {
 impl Executor {
     pub async fn run(self, config: Arc<BrokerConfig>, mut requests: mpsc::Receiver<QueuedRequest>) {
         let mut config = EffectiveConfig::new(config);
-        let mut current: Option<Term> = None;
+        let mut current: Option<ControllerTerm> = None;
         let mut rounds = tokio::time::interval(ROUND_INTERVAL);
         rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
 
@@ -169,8 +169,8 @@ impl Executor {
             // State from an earlier term is discarded.
             config.update(&image);
             current.take_if(|term| term.number != status.term);
-            let term =
-                current.get_or_insert_with(|| Term::new(status.term, config.current().clone()));
+            let term = current
+                .get_or_insert_with(|| ControllerTerm::new(status.term, config.current().clone()));
             term.config = config.current().clone();
 
             match request {
@@ -183,7 +183,7 @@ impl Executor {
         }
     }
 
-    async fn run_round(&self, term: &mut Term, image: &MetadataImage) {
+    async fn run_round(&self, term: &mut ControllerTerm, image: &MetadataImage) {
         let brokers = image
             .brokers
             .values()
@@ -222,7 +222,7 @@ impl Executor {
             .store(term.queue.len() as u64, Ordering::Relaxed);
     }
 
-    async fn replan(&self, term: &mut Term) {
+    async fn replan(&self, term: &mut ControllerTerm) {
         // Brokers that start or stop together should be planned for together.
         let is_balancing =
             term.config.balancer_enabled && term.conditions_since.elapsed() >= term.interval();
@@ -295,7 +295,7 @@ impl Executor {
         }
     }
 
-    async fn start_moves(&self, term: &mut Term) {
+    async fn start_moves(&self, term: &mut ControllerTerm) {
         let Some((evaluation, _)) = term.evaluation.as_ref().filter(|_| !term.queue.is_empty())
         else {
             return;
@@ -338,7 +338,7 @@ impl Executor {
     /// Collects the load and runs the planner, as if `about_to_drain` were draining.
     async fn evaluate(
         &self,
-        term: &mut Term,
+        term: &mut ControllerTerm,
         is_balancing: bool,
         about_to_drain: &BTreeSet<BrokerId>,
     ) -> Plan {
@@ -349,7 +349,7 @@ impl Executor {
     /// Updates `term.load` from the brokers' reports, and returns the planner's other inputs.
     async fn measure(
         &self,
-        term: &mut Term,
+        term: &mut ControllerTerm,
         is_balancing: bool,
         about_to_drain: &BTreeSet<BrokerId>,
     ) -> PlanInputs {
@@ -400,7 +400,7 @@ impl Executor {
     }
 
     /// Runs the planner on the result of `measure`.
-    async fn plan(&self, term: &mut Term, inputs: PlanInputs) -> Plan {
+    async fn plan(&self, term: &mut ControllerTerm, inputs: PlanInputs) -> Plan {
         let began_at = term.measured_at.unwrap_or_else(Instant::now);
         let is_hypothetical = inputs
             .brokers
@@ -444,7 +444,11 @@ impl Executor {
         plan
     }
 
-    fn dead_brokers(&self, term: &Term, image: &MetadataImage) -> BTreeMap<BrokerId, BrokerStatus> {
+    fn dead_brokers(
+        &self,
+        term: &ControllerTerm,
+        image: &MetadataImage,
+    ) -> BTreeMap<BrokerId, BrokerStatus> {
         let timeout = u64::try_from(term.config.balancer_dead_broker_timeout_ms)
             .ok()
             .map(Duration::from_millis);
@@ -468,7 +472,7 @@ impl Executor {
 
     async fn respond(
         &self,
-        term: &mut Term,
+        term: &mut ControllerTerm,
         request: BalancerRequest,
         status: &RaftStatus,
     ) -> BalancerResult {
@@ -528,7 +532,7 @@ impl Executor {
 
     async fn drain(
         &self,
-        term: &mut Term,
+        term: &mut ControllerTerm,
         brokers: BTreeSet<BrokerId>,
         validate_only: bool,
     ) -> Result<(), BalancerError> {
@@ -586,7 +590,7 @@ impl Executor {
 
 /// Runs `work` with the term's load on a blocking thread.
 async fn with_load<T: Default + Send + 'static>(
-    term: &mut Term,
+    term: &mut ControllerTerm,
     work: impl FnOnce(&mut ClusterLoad) -> T + Send + 'static,
 ) -> T {
     let mut load = std::mem::take(&mut term.load);

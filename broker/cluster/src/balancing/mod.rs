@@ -19,6 +19,7 @@ use crate::leadership::Leadership;
 use crate::quorum::Quorum;
 use executor::Executor;
 use load::{LoadReport, LoadReporter, LoadRequest};
+use millrace_common::ports::Index;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
@@ -55,7 +56,7 @@ pub struct BalancerReport {
     pub voters: BTreeSet<BrokerId>,
     pub plan: Plan,
     /// The version of the controller's metadata image.
-    pub version: u64,
+    pub version: Index,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]

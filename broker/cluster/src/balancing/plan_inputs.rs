@@ -2,7 +2,7 @@
 //! them to find out that a plan which had nothing to do would come out the same.
 
 use millrace_balancer::{BrokerStatus, Mobility, ReassignmentWait};
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::BrokerId;
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,7 +13,7 @@ const FREE_SPACE_DIVISOR: u64 = 16;
 pub(super) struct PlanInputs {
     pub is_balancing: bool,
     /// The versions of the metadata image, which includes the settings, and of the leader cache.
-    pub versions: (u64, u64),
+    pub versions: (Index, u64),
     pub brokers: BTreeMap<BrokerId, BrokerStatus>,
     pub cooldowns: HashMap<RaftGroupId, Mobility>,
     pub waits: HashMap<RaftGroupId, ReassignmentWait>,

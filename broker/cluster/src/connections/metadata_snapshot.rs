@@ -11,6 +11,7 @@
 use super::dispatcher::METADATA_SNAPSHOT;
 use crate::context::Context;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, GROUP};
 use millrace_rpc::messages;
 use parking_lot::Mutex;
@@ -74,7 +75,7 @@ impl MetadataSnapshots {
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }
             if let Some(engine) = this.context.engine() {
-                engine.snapshot_sent(GROUP, peer, result.is_ok());
+                engine.snapshot_sent(GROUP, PeerId(peer), result.is_ok());
             }
         };
         let transfer = self
@@ -90,7 +91,7 @@ impl MetadataSnapshots {
         let _permit = permit.map_err(|_| "other transfers are in progress")?;
         let broker = self
             .context
-            .broker_of(message.to)
+            .broker_of(PeerId(message.to))
             .ok_or("no known broker hosts the replica")?;
         let encoded = messages::encode(&[(GROUP, message)]);
         for chunk in chunks(uuid::Uuid::new_v4().as_u64_pair().0, &encoded) {

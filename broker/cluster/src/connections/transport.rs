@@ -117,7 +117,7 @@ impl SnapshotTransport for PeerSnapshotTransport {
 
     fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message) {
         let mut transport = self.0.peers().transport(Lane::Bulk);
-        transport.set_route(group, std::iter::once((message.to, to)));
+        transport.set_route(group, std::iter::once((PeerId(message.to), to)));
         transport.send(group, vec![message]);
         transport.flush();
     }

@@ -3,16 +3,16 @@
 use super::report::{BrokerReport, LeaderlessReplica};
 use super::tests::{ORDERS, TestCluster};
 use super::{ClusterHealth, ClusterReport};
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, Topic};
 
 /// Returns a partition whose replicas have the peer IDs 1, 2 and so on.
 fn partition(replicas: &[BrokerId]) -> Partition {
-    let last_peer = replicas.len() as PeerId;
+    let last_peer = PeerId(replicas.len() as u64);
     Partition {
         group: ORDERS,
         replicas: replicas.to_vec(),
-        peers: (1..=last_peer).collect(),
+        peers: PeerId(1).through(last_peer).collect(),
         last_peer,
         adding: Vec::new(),
         removing: Vec::new(),
@@ -55,7 +55,7 @@ fn check(cluster: &TestCluster, partition: &Partition, expected: &[&str]) {
     }
 }
 
-fn set_leaderless(report: &mut BrokerReport, applied: u64, voters: &[PeerId]) {
+fn set_leaderless(report: &mut BrokerReport, applied: Index, voters: &[PeerId]) {
     let voters = [voters.to_vec(), Vec::new()];
     report.led.clear();
     report.leaderless = vec![(ORDERS, LeaderlessReplica { applied, voters })];
@@ -157,25 +157,37 @@ fn metadata_learner_is_rebuilding_only_if_it_replaces_a_voter() {
 fn offline_partition_names_its_cause() {
     let mut cluster = TestCluster::new(&[3, 4, 5]);
     let mut orders = partition(&[3, 4, 5]);
-    orders.peers = vec![1, 4, 5];
+    orders.peers = vec![PeerId(1), PeerId(4), PeerId(5)];
     // Broker 3 has missed the replacement of the other two replicas.
-    set_leaderless(cluster.report(3), 10, &[1, 2, 3]);
-    set_leaderless(cluster.report(4), 20, &[1, 4, 5]);
-    set_leaderless(cluster.report(5), 20, &[1, 4, 5]);
+    set_leaderless(
+        cluster.report(3),
+        Index(10),
+        &[PeerId(1), PeerId(2), PeerId(3)],
+    );
+    set_leaderless(
+        cluster.report(4),
+        Index(20),
+        &[PeerId(1), PeerId(4), PeerId(5)],
+    );
+    set_leaderless(
+        cluster.report(5),
+        Index(20),
+        &[PeerId(1), PeerId(4), PeerId(5)],
+    );
     check(&cluster, &orders, &["offline orders: it is electing"]);
     cluster.report(4).leaderless.clear();
     cluster.report(4).is_serving = false;
-    set_leaderless(cluster.report(5), 0, &[]);
+    set_leaderless(cluster.report(5), Index::ZERO, &[]);
     check(
         &cluster,
         &orders,
         &["offline orders: 1 of 3 replicas are available; broker 4 is down"],
     );
-    set_leaderless(cluster.report(4), 0, &[]);
+    set_leaderless(cluster.report(4), Index::ZERO, &[]);
     check(&cluster, &orders, &["offline orders: too many"]);
     cluster.report(3).leaderless.clear();
     check(&cluster, &orders, &["offline orders: too many"]);
-    set_leaderless(cluster.report(3), 0, &[]);
+    set_leaderless(cluster.report(3), Index::ZERO, &[]);
     check(&cluster, &orders, &["offline orders: all of its"]);
 }
 

@@ -29,7 +29,7 @@ use crate::leadership::health::STALL_THRESHOLD;
 use crate::quorum::Quorum;
 use crate::statuses::{WORKER_TIMEOUT, leader_statuses, replica_statuses};
 use local::{LocalReplicas, is_healthy};
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{self as metadata, GROUP, Partition};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::{Engine, PartitionHandle};
@@ -214,7 +214,7 @@ impl ImpactReporter {
         &self,
         partition: &Partition,
         status: &RaftStatus,
-        committed: u64,
+        committed: Index,
     ) -> Option<GroupReport> {
         let group = partition.group;
         let voters = &status.membership.voters;

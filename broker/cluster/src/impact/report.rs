@@ -1,7 +1,7 @@
 //! The report on itself and the groups it leads that a broker sends for a restart impact or health
 //! check.
 
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub struct BrokerReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) remote_storage: Option<Result<(), String>>,
     /// The version of the broker's metadata image.
-    pub(super) version: u64,
+    pub(super) version: Index,
     pub(super) led: Vec<GroupReport>,
     /// Further led groups, combined by their state. See [`BrokerReport::combine`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -60,7 +60,7 @@ impl BrokerReport {
 /// The membership according to a replica that knows of no leader.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LeaderlessReplica {
-    pub applied: u64,
+    pub applied: Index,
     /// The voters, and the outgoing voters during a membership change.
     pub voters: [Vec<PeerId>; 2],
 }
@@ -83,7 +83,7 @@ impl LeaderlessReplica {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct GroupReport {
     pub group: RaftGroupId,
-    pub term: u64,
+    pub term: Term,
     /// The brokers whose replicas are voters.
     pub voters: Vec<BrokerId>,
     /// The number of voters that no longer belong to any broker. They still count toward the size
@@ -115,7 +115,7 @@ impl GroupReport {
     pub fn from_status(
         group: RaftGroupId,
         status: &RaftStatus,
-        committed: u64,
+        committed: Index,
         members: &[(PeerId, BrokerId)],
         is_up: impl Fn(BrokerId) -> bool,
         is_in_sync: impl Fn(BrokerId) -> bool,
@@ -167,37 +167,37 @@ impl GroupReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_common::ports::Members;
     use millrace_raft::{PeerProgress, RaftRole};
-    use raft::eraftpb::ConfState;
 
     /// Builds a report from each voter's matched index. Peer 10 is on broker 1, and so on. Broker 3
     /// is down, and broker 4 is not in the ISR.
-    fn led(voters: &[(PeerId, u64)], committed: u64) -> Option<GroupReport> {
-        let progress = |(peer, matched): &(PeerId, u64)| PeerProgress {
-            peer: *peer,
+    fn led(voters: &[(u64, u64)], committed: Index) -> Option<GroupReport> {
+        let progress = |(peer, matched): &(u64, u64)| PeerProgress {
+            peer: PeerId(*peer),
             is_voter: true,
-            matched: *matched,
+            matched: Index(*matched),
             is_active: true,
             is_offline: false,
             awaits_snapshot: false,
         };
         let status = RaftStatus {
-            peer: 10,
+            peer: PeerId(10),
             role: RaftRole::Leader,
-            term: 2,
-            leader: 10,
+            term: Term(2),
+            leader: PeerId(10),
             commit: committed,
             applied: committed,
             persisted: committed,
             last_index: committed,
-            membership: ConfState {
-                voters: voters.iter().map(|(peer, _)| *peer).collect(),
-                ..ConfState::default()
+            membership: Members {
+                voters: voters.iter().map(|(peer, _)| PeerId(*peer)).collect(),
+                ..Members::default()
             },
             is_membership_durable: true,
             progress: voters.iter().map(progress).collect(),
         };
-        let members = [(10, 1), (20, 2), (30, 3), (40, 4)];
+        let members = [(10, 1), (20, 2), (30, 3), (40, 4)].map(|(id, broker)| (PeerId(id), broker));
         let is_up = |broker| broker != 3;
         let is_in_sync = |broker| broker != 4;
         GroupReport::from_status(
@@ -212,8 +212,8 @@ mod tests {
 
     #[test]
     fn leader_reports_down_and_lagging_voters() {
-        let check = |voters: &[(PeerId, u64)], down: &[BrokerId], behind: &[BrokerId]| {
-            let led = led(voters, 9).expect("no membership change is in progress");
+        let check = |voters: &[(u64, u64)], down: &[BrokerId], behind: &[BrokerId]| {
+            let led = led(voters, Index(9)).expect("no membership change is in progress");
             assert_eq!((&*led.down, &*led.behind), (down, behind), "{voters:?}");
         };
         check(&[(10, 9), (20, 9)], &[], &[]);
@@ -226,8 +226,8 @@ mod tests {
     fn combined_report_round_trips_in_a_few_bytes_for_each_partition() {
         let state = |group: u64| GroupReport {
             group: RaftGroupId(group),
-            term: group % 5,
-            ..led(&[(10, 9), (20, 8 + group % 2), (30, 9)], 9).expect("a report")
+            term: Term(group % 5),
+            ..led(&[(10, 9), (20, 8 + group % 2), (30, 9)], Index(9)).expect("a report")
         };
         let all = Vec::from_iter((0..10_000).map(state));
         let mut report = BrokerReport {
@@ -245,8 +245,8 @@ mod tests {
 
     #[test]
     fn voter_without_a_broker_still_counts() {
-        let led =
-            led(&[(10, 9), (20, 9), (99, 9)], 9).expect("no membership change is in progress");
+        let led = led(&[(10, 9), (20, 9), (99, 9)], Index(9))
+            .expect("no membership change is in progress");
         assert_eq!((led.voters, led.lost), (vec![1, 2], 1));
     }
 }

@@ -3,7 +3,7 @@
 use super::report::{BrokerReport, GroupReport};
 use super::verdict::{ClusterReport, PartitionAssignment, RestartImpact};
 use expect_test::{Expect, expect};
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, GROUP};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ pub(super) const ORDERS: RaftGroupId = RaftGroupId(7);
 fn led(group: RaftGroupId, voters: &[BrokerId]) -> GroupReport {
     GroupReport {
         group,
-        term: 3,
+        term: Term(3),
         voters: voters.to_vec(),
         lost: 0,
         down: Vec::new(),
@@ -41,7 +41,7 @@ impl TestCluster {
                 broker,
                 BrokerReport {
                     is_serving,
-                    version: 5,
+                    version: Index(5),
                     ..BrokerReport::default()
                 },
             )
@@ -319,10 +319,10 @@ fn unregistered_brokers_are_named_only_with_an_active_controller() {
 fn report_with_the_highest_term_wins() {
     let mut cluster = TestCluster::new(&[3, 4, 5]);
     let mut deposed = led(ORDERS, &[3, 4, 5]);
-    (deposed.term, deposed.down) = (2, vec![3, 5]);
+    (deposed.term, deposed.down) = (Term(2), vec![3, 5]);
     cluster.report(4).led.push(deposed);
     assert!(cluster.impact(&[4]).safe);
-    cluster.orders().term = 1;
+    cluster.orders().term = Term(1);
     assert!(!cluster.impact(&[4]).safe);
 }
 

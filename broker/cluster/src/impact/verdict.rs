@@ -7,7 +7,7 @@
 //! majority for good, where waiting would not help. Such partitions are listed as unavailable.
 
 use super::report::{BrokerReport, GroupReport, LeaderlessReplica};
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{BrokerId, GROUP};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -86,7 +86,7 @@ pub struct ClusterReport {
     pub(super) rebuilding: HashSet<(RaftGroupId, BrokerId)>,
     pub(super) leaderless: HashMap<(RaftGroupId, BrokerId), LeaderlessReplica>,
     pub(super) sizes: HashMap<(RaftGroupId, BrokerId), u64>,
-    version: u64,
+    version: Index,
 }
 
 impl ClusterReport {
@@ -126,7 +126,7 @@ impl ClusterReport {
     }
 
     /// Returns the latest metadata version that any broker has reported.
-    pub fn version(&self) -> u64 {
+    pub fn version(&self) -> Index {
         self.version
     }
 

@@ -64,6 +64,6 @@ pub fn change(changes: Vec<ConfChangeSingle>) -> ConfChangeV2 {
 pub fn single(kind: ConfChangeType, peer: PeerId) -> ConfChangeSingle {
     let mut single = ConfChangeSingle::default();
     single.set_change_type(kind);
-    single.node_id = peer;
+    single.node_id = peer.0;
     single
 }

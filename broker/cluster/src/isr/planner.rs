@@ -17,7 +17,7 @@
 
 use super::members::{change, has_live_majority, needs_demotion, single};
 use millrace_balancer::{ReassignmentWait, WaitReason};
-use millrace_common::ports::{Index, PeerId, all_members};
+use millrace_common::ports::{Index, PeerId};
 use millrace_metadata::{BrokerId, Partition};
 use millrace_raft::RaftStatus;
 use raft::eraftpb::ConfChangeType::{self, AddLearnerNode, AddNode, RemoveNode};
@@ -108,7 +108,7 @@ impl MembershipPlanner {
         }
 
         // A new replica joins as a learner.
-        let members = Vec::from_iter(all_members(&status.membership));
+        let members = Vec::from_iter(status.membership.all());
         let missing = select(&group.target, |peer| !members.contains(&peer));
         let surplus = select(&members, |peer| !group.target.contains(&peer));
         if !self.has_fresh_metadata && (!missing.is_empty() || !surplus.is_empty()) {
@@ -167,7 +167,7 @@ impl MembershipPlanner {
         partition: &'a Partition,
         broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
     ) -> GroupView<'a> {
-        let required_index = self.required_index.unwrap_or(status.commit).max(1);
+        let required_index = self.required_index.unwrap_or(status.commit).max(Index(1));
         let target = Vec::from_iter(partition.target_members().map(|(peer, _)| peer));
 
         let mut troubled = partition.replicas.clone();

@@ -2,7 +2,7 @@ use super::MembershipStep::{EndReassignment, Idle, RefreshMetadata, TransferLead
 use super::WaitReason::{CatchingUp, DiskUnhealthy, Down, NotResponding, ShuttingDown};
 use super::*;
 use crate::isr::members::delays_shutdown;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_raft::{PeerProgress, RaftRole};
 use raft::eraftpb::ConfState;
 
@@ -16,12 +16,12 @@ struct TestGroup {
 
 /// Returns a group whose members have all caught up, on its way from brokers `1..=replicas` to
 /// `target`.
-fn group(replicas: u8, target: &[BrokerId], voters: &[PeerId], learners: &[PeerId]) -> TestGroup {
+fn group(replicas: u8, target: &[BrokerId], voters: &[u64], learners: &[u64]) -> TestGroup {
     let partition = Partition {
         group: RaftGroupId(1),
         replicas: (1..=replicas.into()).collect(),
-        peers: (1..=replicas.into()).collect(),
-        last_peer: replicas.into(),
+        peers: (1..=replicas.into()).map(PeerId).collect(),
+        last_peer: PeerId(replicas.into()),
         adding: Vec::new(),
         removing: Vec::new(),
         is_original: true,
@@ -29,9 +29,9 @@ fn group(replicas: u8, target: &[BrokerId], voters: &[PeerId], learners: &[PeerI
         created: Vec::new(),
     };
     let progress = voters.iter().chain(learners).map(|peer| PeerProgress {
-        peer: *peer,
+        peer: PeerId(*peer),
         is_voter: voters.contains(peer),
-        matched: 50,
+        matched: Index(50),
         is_active: true,
         is_offline: false,
         awaits_snapshot: false,
@@ -41,15 +41,15 @@ fn group(replicas: u8, target: &[BrokerId], voters: &[PeerId], learners: &[PeerI
     TestGroup {
         planner,
         status: RaftStatus {
-            peer: 1,
+            peer: PeerId(1),
             role: RaftRole::Leader,
-            term: 2,
-            leader: 1,
-            commit: 50,
-            applied: 50,
-            persisted: 50,
-            last_index: 50,
-            membership: ConfState::from((voters.to_vec(), learners.to_vec())),
+            term: Term(2),
+            leader: PeerId(1),
+            commit: Index(50),
+            applied: Index(50),
+            persisted: Index(50),
+            last_index: Index(50),
+            membership: ConfState::from((voters.to_vec(), learners.to_vec())).into(),
             is_membership_durable: true,
             progress: progress.collect(),
         },
@@ -61,8 +61,8 @@ fn group(replicas: u8, target: &[BrokerId], voters: &[PeerId], learners: &[PeerI
 impl TestGroup {
     fn with(mut self, broker: BrokerId, problem: WaitReason) -> TestGroup {
         match problem {
-            CatchingUp => self.progress(broker as PeerId).matched = 49,
-            NotResponding => self.progress(broker as PeerId).is_active = false,
+            CatchingUp => self.progress(PeerId(broker as u64)).matched = Index(49),
+            NotResponding => self.progress(PeerId(broker as u64)).is_active = false,
             _ => drop(self.problems.insert(broker, problem)),
         }
         self
@@ -87,8 +87,16 @@ fn wait(broker: BrokerId, reason: WaitReason) -> MembershipStep {
     MembershipStep::Wait(ReassignmentWait { broker, reason })
 }
 
-fn swap(new: &[PeerId], old: &[PeerId]) -> MembershipStep {
-    propose(&[(AddNode, new), (RemoveNode, old)])
+fn peers(ids: &[u64]) -> Vec<PeerId> {
+    ids.iter().copied().map(PeerId).collect()
+}
+
+fn add_learners(ids: &[u64]) -> MembershipStep {
+    propose(&[(AddLearnerNode, &peers(ids))])
+}
+
+fn swap(new: &[u64], old: &[u64]) -> MembershipStep {
+    propose(&[(AddNode, &peers(new)), (RemoveNode, &peers(old))])
 }
 
 #[test]
@@ -102,10 +110,7 @@ fn assigned_membership_needs_no_change() {
 #[test]
 fn new_replica_catches_up_as_a_learner_before_replacing_the_old() {
     let moving = |voters, learners| group(3, &[1, 2, 4], voters, learners);
-    assert_eq!(
-        moving(&[1, 2, 3], &[]).step(),
-        propose(&[(AddLearnerNode, &[4])])
-    );
+    assert_eq!(moving(&[1, 2, 3], &[]).step(), add_learners(&[4]));
     assert_eq!(
         moving(&[1, 2, 3], &[4]).with(4, CatchingUp).step(),
         wait(4, CatchingUp)
@@ -158,9 +163,9 @@ fn remaining_voters_of_an_idle_group_must_persist_a_probe() {
     group.partition = group.partition.with_reassignment(&[1, 3]);
     assert_eq!(group.step(), swap(&[1], &[]));
     assert_eq!(group.step(), swap(&[1], &[]), "the first was dropped");
-    (group.status.last_index, group.status.commit) = (51, 51);
+    (group.status.last_index, group.status.commit) = (Index(51), Index(51));
     assert_eq!(group.step(), wait(3, CatchingUp));
-    group.progress(3).matched = 51;
+    group.progress(PeerId(3)).matched = Index(51);
     assert_eq!(group.step(), swap(&[], &[2]));
 }
 
@@ -188,7 +193,7 @@ fn move_ends_although_a_replica_that_it_keeps_is_stopped() {
         swap(&[3], &[1])
     );
     let mut moved = group(2, &[3, 2], &[3], &[2]).with(2, Down);
-    moved.status.peer = 3;
+    moved.status.peer = PeerId(3);
     assert_eq!(moved.step(), EndReassignment);
 }
 
@@ -210,7 +215,7 @@ fn lost_voter_is_removed_together_with_the_promotion_of_its_replacement() {
 fn leaving_voter_of_two_is_demoted_until_it_returns_even_during_a_move() {
     let moving = |voters, learners| group(2, &[1, 3], voters, learners).with(3, CatchingUp);
     let mut leaving = moving(&[1, 2], &[3]).with(2, ShuttingDown);
-    assert_eq!(leaving.step(), propose(&[(AddLearnerNode, &[2])]));
+    assert_eq!(leaving.step(), add_learners(&[2]));
     assert_eq!(leaving.with(1, ShuttingDown).step(), wait(3, CatchingUp));
     assert_eq!(
         moving(&[1], &[2, 3]).with(2, ShuttingDown).step(),
@@ -238,7 +243,7 @@ fn shutdown_waits_while_a_membership_change_can_save_the_majority() {
 #[test]
 fn nothing_is_decided_while_a_change_is_in_progress() {
     let mut joint = group(3, &[1, 2, 4], &[1, 2, 4], &[]);
-    joint.status.membership.voters_outgoing = vec![1, 2, 3];
+    joint.status.membership.voters_outgoing = peers(&[1, 2, 3]);
     assert_eq!(joint.step(), Idle);
     let mut pending = group(3, &[1, 2, 4], &[1, 2, 4], &[]);
     pending.status.is_membership_durable = false;
@@ -256,7 +261,7 @@ fn new_leader_refreshes_its_metadata_before_it_changes_the_members() {
 fn leader_hands_over_to_a_ready_voter_before_it_is_removed() {
     let mut group = group(3, &[4, 2, 3], &[1, 2, 3], &[4]).with(2, CatchingUp);
     for _ in 0..MAX_HANDOVERS {
-        assert_eq!(group.step(), TransferLeadership(3));
+        assert_eq!(group.step(), TransferLeadership(PeerId(3)));
     }
     assert_eq!(group.step(), swap(&[4], &[1]));
 }
@@ -278,8 +283,8 @@ fn change_that_cannot_commit_names_the_voter_with_the_unhealthy_disk() {
 fn leader_from_before_an_unclean_election_does_not_end_the_reassignment() {
     // The election chose broker 3, whose replica the end of the reassignment would delete.
     let mut replaced = group(3, &[1, 2], &[1, 2, 3], &[5, 6]);
-    replaced.partition.peers = vec![5, 6, 4];
-    replaced.progress(5).matched = 0;
-    replaced.progress(6).matched = 0;
+    replaced.partition.peers = peers(&[5, 6, 4]);
+    replaced.progress(PeerId(5)).matched = Index::ZERO;
+    replaced.progress(PeerId(6)).matched = Index::ZERO;
     assert_eq!(replaced.step(), wait(2, CatchingUp));
 }

@@ -311,32 +311,32 @@ fn leader_statuses(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_common::ports::{Index, Members, Term};
     use millrace_raft::PeerProgress;
-    use raft::eraftpb::ConfState;
 
     /// Builds a leader status from each voter's matched index. `None` means that the voter is
     /// inactive.
-    fn status(voters: &[(PeerId, Option<u64>)]) -> RaftStatus {
-        let progress = |(peer, matched): &(PeerId, Option<u64>)| PeerProgress {
+    fn status(voters: &[(PeerId, Option<Index>)]) -> RaftStatus {
+        let progress = |(peer, matched): &(PeerId, Option<Index>)| PeerProgress {
             peer: *peer,
             is_voter: true,
-            matched: matched.unwrap_or(9),
+            matched: matched.unwrap_or(Index(9)),
             is_active: matched.is_some(),
             is_offline: false,
             awaits_snapshot: false,
         };
         RaftStatus {
-            peer: 1,
+            peer: PeerId(1),
             role: RaftRole::Leader,
-            term: 2,
-            leader: 1,
-            commit: 9,
-            applied: 9,
-            persisted: 9,
-            last_index: 9,
-            membership: ConfState {
+            term: Term(2),
+            leader: PeerId(1),
+            commit: Index(9),
+            applied: Index(9),
+            persisted: Index(9),
+            last_index: Index(9),
+            membership: Members {
                 voters: voters.iter().map(|(peer, _)| *peer).collect(),
-                ..ConfState::default()
+                ..Members::default()
             },
             is_membership_durable: true,
             progress: voters.iter().map(progress).collect(),
@@ -345,29 +345,44 @@ mod tests {
 
     #[test]
     fn replica_can_be_abandoned_if_a_majority_is_up_to_date_without_it() {
-        let all = status(&[(1, Some(9)), (2, Some(9)), (3, Some(9))]);
-        assert!(has_majority_without(&all, 3));
-        let behind = status(&[(1, Some(9)), (2, Some(8)), (3, Some(9))]);
+        let all = status(&[
+            (PeerId(1), Some(Index(9))),
+            (PeerId(2), Some(Index(9))),
+            (PeerId(3), Some(Index(9))),
+        ]);
+        assert!(has_majority_without(&all, PeerId(3)));
+        let behind = status(&[
+            (PeerId(1), Some(Index(9))),
+            (PeerId(2), Some(Index(8))),
+            (PeerId(3), Some(Index(9))),
+        ]);
         assert!(
-            !has_majority_without(&behind, 3),
+            !has_majority_without(&behind, PeerId(3)),
             "replica 3 has an entry that replica 2 lacks"
         );
-        let inactive = status(&[(1, Some(9)), (2, None), (3, Some(9))]);
-        assert!(!has_majority_without(&inactive, 3), "replica 2 is inactive");
-        let two = status(&[(1, Some(9)), (2, Some(9))]);
+        let inactive = status(&[
+            (PeerId(1), Some(Index(9))),
+            (PeerId(2), None),
+            (PeerId(3), Some(Index(9))),
+        ]);
         assert!(
-            !has_majority_without(&two, 2),
+            !has_majority_without(&inactive, PeerId(3)),
+            "replica 2 is inactive"
+        );
+        let two = status(&[(PeerId(1), Some(Index(9))), (PeerId(2), Some(Index(9)))]);
+        assert!(
+            !has_majority_without(&two, PeerId(2)),
             "one of two voters is not a majority"
         );
         let mut joint = all.clone();
-        joint.membership.voters_outgoing = vec![1, 2];
+        joint.membership.voters_outgoing = vec![PeerId(1), PeerId(2)];
         assert!(
-            !has_majority_without(&joint, 3),
+            !has_majority_without(&joint, PeerId(3)),
             "a membership change is in progress"
         );
         let mut deposed = all;
         deposed.role = RaftRole::Follower;
-        assert!(!has_majority_without(&deposed, 3));
+        assert!(!has_majority_without(&deposed, PeerId(3)));
     }
 
     #[test]

@@ -414,15 +414,19 @@ impl IsrManager {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raft::eraftpb::ConfState;
+    use millrace_common::ports::Members;
 
     /// Returns the tracker of peer 1 on broker 11, whose follower is peer 2 on broker 12.
     fn new_tracker() -> IsrTracker {
-        IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2, Duration::from_secs(10))
+        IsrTracker::new(
+            Arc::new([(PeerId(1), 11), (PeerId(2), 12)]),
+            Term(2),
+            Duration::from_secs(10),
+        )
     }
 
-    fn status(last_index: u64, matched: u64) -> RaftStatus {
-        let progress = |peer: PeerId, matched: u64| PeerProgress {
+    fn status(last_index: Index, matched: Index) -> RaftStatus {
+        let progress = |peer: PeerId, matched: Index| PeerProgress {
             peer,
             is_voter: true,
             matched,
@@ -431,17 +435,20 @@ mod tests {
             awaits_snapshot: false,
         };
         RaftStatus {
-            peer: 1,
+            peer: PeerId(1),
             role: millrace_raft::RaftRole::Leader,
-            term: 2,
-            leader: 1,
+            term: Term(2),
+            leader: PeerId(1),
             commit: matched,
             applied: matched,
             persisted: last_index,
             last_index,
-            membership: ConfState::default(),
+            membership: Members::default(),
             is_membership_durable: true,
-            progress: vec![progress(1, last_index), progress(2, matched)],
+            progress: vec![
+                progress(PeerId(1), last_index),
+                progress(PeerId(2), matched),
+            ],
         }
     }
 
@@ -451,8 +458,8 @@ mod tests {
         let now = Instant::now();
         tracker.adopt_first_isr(&[11], now);
         for (matched, is_in_sync) in [(0, false), (4, false), (5, true)] {
-            tracker.update(&status(5, matched), |_| true, now);
-            assert_eq!(tracker.is_in_sync(2, now), is_in_sync, "{matched}");
+            tracker.update(&status(Index(5), Index(matched)), |_| true, now);
+            assert_eq!(tracker.is_in_sync(PeerId(2), now), is_in_sync, "{matched}");
         }
     }
 
@@ -463,23 +470,23 @@ mod tests {
         let at = |seconds: u64| start + Duration::from_secs(seconds);
         let all = |_| true;
         tracker.adopt_first_isr(&[11, 12], at(0));
-        tracker.update(&status(5, 0), all, at(0));
+        tracker.update(&status(Index(5), Index::ZERO), all, at(0));
         assert!(
-            tracker.is_in_sync(2, at(0)),
+            tracker.is_in_sync(PeerId(2), at(0)),
             "the follower is in the first ISR"
         );
         tracker.adopt_first_isr(&[11, 12], at(8));
-        tracker.update(&status(9, 4), all, at(8));
-        assert!(tracker.is_in_sync(2, at(8)));
-        tracker.update(&status(12, 4), all, at(12));
+        tracker.update(&status(Index(9), Index(4)), all, at(8));
+        assert!(tracker.is_in_sync(PeerId(2), at(8)));
+        tracker.update(&status(Index(12), Index(4)), all, at(12));
         assert!(
-            !tracker.is_in_sync(2, at(12)),
+            !tracker.is_in_sync(PeerId(2), at(12)),
             "the follower never caught up"
         );
-        assert!(tracker.is_in_sync(1, at(12)));
-        tracker.update(&status(20, 12), all, at(13));
+        assert!(tracker.is_in_sync(PeerId(1), at(12)));
+        tracker.update(&status(Index(20), Index(12)), all, at(13));
         assert!(
-            tracker.is_in_sync(2, at(13)),
+            tracker.is_in_sync(PeerId(2), at(13)),
             "the follower had the whole log as of the previous check"
         );
     }
@@ -492,8 +499,15 @@ mod tests {
             tracker.adopt_first_isr(&[11, 12], start);
             for second in 0..60 {
                 let now = start + Duration::from_secs(second);
-                tracker.update(&status(100 + second, 100 + second - delay_s), |_| true, now);
-                assert_eq!(tracker.is_in_sync(2, now), is_in_sync || second <= 10);
+                tracker.update(
+                    &status(Index(100 + second), Index(100 + second - delay_s)),
+                    |_| true,
+                    now,
+                );
+                assert_eq!(
+                    tracker.is_in_sync(PeerId(2), now),
+                    is_in_sync || second <= 10
+                );
             }
         }
     }
@@ -502,22 +516,22 @@ mod tests {
     fn removed_voter_leaves_the_isr() {
         let mut tracker = new_tracker();
         let now = Instant::now();
-        let mut status = status(5, 5);
+        let mut status = status(Index(5), Index(5));
         tracker.update(&status, |_| true, now);
         status.progress.pop();
         tracker.update(&status, |_| true, now);
-        assert!(!tracker.is_in_sync(2, now));
+        assert!(!tracker.is_in_sync(PeerId(2), now));
     }
 
     #[test]
     fn offline_follower_on_a_live_broker_is_not_in_sync() {
         let mut tracker = new_tracker();
         let now = Instant::now();
-        let mut status = status(5, 5);
+        let mut status = status(Index(5), Index(5));
         tracker.update(&status, |_| true, now);
         status.progress[1].is_offline = true;
         tracker.update(&status, |_| true, now);
-        assert!(!tracker.is_in_sync(2, now));
+        assert!(!tracker.is_in_sync(PeerId(2), now));
     }
 
     #[test]
@@ -525,13 +539,17 @@ mod tests {
         let mut tracker = new_tracker();
         let start = Instant::now();
         let at = |seconds: u64| start + Duration::from_secs(seconds);
-        let mut status = status(5, 5);
+        let mut status = status(Index(5), Index(5));
         tracker.update(&status, |_| true, at(1));
         status.progress[1].is_active = false;
         for (down_at, now, is_in_sync) in [(0, 100, true), (0, 200, true), (201, 202, false)] {
             tracker.notice_restarts(&[(12, at(down_at))].into());
             tracker.update(&status, |_| true, at(now));
-            assert_eq!(tracker.is_in_sync(2, at(now)), is_in_sync, "{now} s");
+            assert_eq!(
+                tracker.is_in_sync(PeerId(2), at(now)),
+                is_in_sync,
+                "{now} s"
+            );
         }
     }
 
@@ -539,12 +557,12 @@ mod tests {
     fn returning_follower_rejoins_the_isr_only_after_responding() {
         let mut tracker = new_tracker();
         let now = Instant::now();
-        let mut status = status(5, 5);
+        let mut status = status(Index(5), Index(5));
         tracker.update(&status, |peer| peer != 2, now);
         for is_active in [false, false, true] {
             status.progress[1].is_active = is_active;
             tracker.update(&status, |_| true, now);
-            assert_eq!(tracker.is_in_sync(2, now), is_active);
+            assert_eq!(tracker.is_in_sync(PeerId(2), now), is_active);
         }
     }
 
@@ -552,25 +570,25 @@ mod tests {
     fn returning_follower_needs_the_entries_that_no_check_has_seen() {
         let mut tracker = new_tracker();
         let now = Instant::now();
-        tracker.update(&status(5, 5), |peer| peer != 2, now);
-        tracker.update(&status(9, 5), |_| true, now);
-        assert!(!tracker.is_in_sync(2, now));
+        tracker.update(&status(Index(5), Index(5)), |peer| peer != 2, now);
+        tracker.update(&status(Index(9), Index(5)), |_| true, now);
+        assert!(!tracker.is_in_sync(PeerId(2), now));
     }
 
     #[test]
     fn returning_follower_rejoins_the_isr_only_after_catching_up() {
         let mut tracker = new_tracker();
         let now = Instant::now();
-        tracker.update(&status(5, 5), |_| true, now);
-        assert!(tracker.is_in_sync(2, now));
-        tracker.update(&status(9, 5), |peer| peer != 2, now);
-        assert!(!tracker.is_in_sync(2, now));
-        tracker.update(&status(9, 8), |_| true, now);
+        tracker.update(&status(Index(5), Index(5)), |_| true, now);
+        assert!(tracker.is_in_sync(PeerId(2), now));
+        tracker.update(&status(Index(9), Index(5)), |peer| peer != 2, now);
+        assert!(!tracker.is_in_sync(PeerId(2), now));
+        tracker.update(&status(Index(9), Index(8)), |_| true, now);
         assert!(
-            !tracker.is_in_sync(2, now),
+            !tracker.is_in_sync(PeerId(2), now),
             "the follower is back but still behind"
         );
-        tracker.update(&status(9, 9), |_| true, now);
-        assert!(tracker.is_in_sync(2, now));
+        tracker.update(&status(Index(9), Index(9)), |_| true, now);
+        assert!(tracker.is_in_sync(PeerId(2), now));
     }
 }

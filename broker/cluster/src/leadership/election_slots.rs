@@ -31,10 +31,16 @@ mod tests {
             };
             (0..6).flat_map(candidates).collect::<Vec<PeerId>>()
         };
-        assert_eq!(schedule(0, &[7, 3, 5]), [7, 3, 7, 5, 7, 3]);
-        assert_eq!(schedule(0, &[7, 3]), [7, 3, 7, 3, 7, 3]);
-        assert_eq!(schedule(0, &[7]), [7; 6]);
-        assert_eq!(schedule(4, &[7, 3, 5]), [7, 7, 7, 3]);
-        assert!(!is_own_slot(0, 0, &[7], 5) && !is_own_slot(0, 0, &[], 5));
+        assert_eq!(
+            schedule(0, &[PeerId(7), PeerId(3), PeerId(5)]),
+            [7, 3, 7, 5, 7, 3]
+        );
+        assert_eq!(schedule(0, &[PeerId(7), PeerId(3)]), [7, 3, 7, 3, 7, 3]);
+        assert_eq!(schedule(0, &[PeerId(7)]), [7; 6]);
+        assert_eq!(
+            schedule(4, &[PeerId(7), PeerId(3), PeerId(5)]),
+            [7, 7, 7, 3]
+        );
+        assert!(!is_own_slot(0, 0, &[PeerId(7)], PeerId(5)) && !is_own_slot(0, 0, &[], PeerId(5)));
     }
 }

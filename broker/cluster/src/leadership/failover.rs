@@ -205,7 +205,7 @@ impl Leadership {
             let ended_term = if announcement.has_ended {
                 leader.term
             } else {
-                leader.term.checked_sub(1)?
+                leader.term.previous()?
             };
 
             let handle = engine.partition(announcement.group)?;

@@ -17,7 +17,7 @@ use crate::connections::dispatcher::{
     BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode,
 };
 use crate::isr::members;
-use millrace_common::ports::{PeerId, all_members};
+use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus, Reply};
 use millrace_replica::{self as replica, Engine};
@@ -194,8 +194,8 @@ impl Quorum {
         let mut next_peer = self.context.me.unsigned_abs() as usize;
         loop {
             if let Some(status) = metadata.status().await {
-                let is_member = all_members(&status.membership).any(|peer| peer == status.peer);
-                let has_leader = status.leader != 0;
+                let is_member = status.membership.all().any(|peer| peer == status.peer);
+                let has_leader = status.leader != PeerId::NONE;
                 if is_member && has_leader {
                     return Ok(());
                 }
@@ -297,7 +297,7 @@ impl Quorum {
             _ => return JoinResponse::NotLeader,
         };
 
-        let members: BTreeSet<PeerId> = all_members(&status.membership).collect();
+        let members: BTreeSet<PeerId> = status.membership.all().collect();
         if members.contains(&replica) {
             return JoinResponse::Member;
         }
@@ -313,8 +313,8 @@ impl Quorum {
         if let Some(previous) = previous.filter(|previous| members.contains(previous)) {
             tracing::warn!(
                 broker,
-                previous,
-                replica,
+                previous = previous.0,
+                replica = replica.0,
                 "broker rejoined with a new directory; removing its old metadata replica"
             );
         }
@@ -357,7 +357,7 @@ impl Quorum {
         if metadata.image().fenced_replicas.contains(&replica) {
             tracing::warn!(
                 broker,
-                replica,
+                replica = replica.0,
                 "a broker that was decommissioned or abandoned by a recovery is running with its \
                  old data; telling it to stop"
             );
@@ -374,7 +374,7 @@ impl Quorum {
         }
         tracing::warn!(
             from,
-            replica,
+            replica = replica.0,
             "this broker was fenced: {FENCED_REASON}; {REJOIN_ADVICE}"
         );
         match self.context.engine() {

@@ -31,7 +31,9 @@ impl Quorum {
         leader: PeerId,
         command: MetadataCommand,
     ) -> Result<CommandResponse, metadata::MetadataError> {
-        let unknown = || RaftError::NotLeader { leader: 0 };
+        let unknown = || RaftError::NotLeader {
+            leader: PeerId::NONE,
+        };
         let broker = self.context.broker_of(leader).ok_or_else(unknown)?;
         let peers = self.context.peers();
         let body = encode(&command);

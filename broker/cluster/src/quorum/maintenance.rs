@@ -5,7 +5,7 @@
 use super::Quorum;
 use super::voters::{self, VoteHandover};
 use crate::isr::members;
-use millrace_common::ports::{PeerId, all_members};
+use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId, BrokerState};
 use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole, RaftStatus};
 use raft::eraftpb::ConfChangeType;
@@ -75,7 +75,7 @@ impl Quorum {
         };
         if self.future_voters(&status).is_empty() {
             // The admission of a replica that is not a member yet is still in progress.
-            let members = Vec::from_iter(all_members(&status.membership));
+            let members = Vec::from_iter(status.membership.all());
             self.replacements
                 .lock()
                 .retain(|_, replica| !members.contains(replica));
@@ -205,7 +205,7 @@ impl Quorum {
             voters::plan_voter_changes(&membership.voters, &[], &learners, &voters::Racks::new());
         promotions
             .iter()
-            .map(|promotion| eligible[&promotion.node_id])
+            .map(|promotion| eligible[&PeerId(promotion.node_id)])
             .collect()
     }
 

@@ -53,7 +53,7 @@ impl Quorum {
         if !is_stale(recorded, info.incarnation, last_index) {
             return Ok(());
         }
-        let recorded_index = recorded.map_or(0, |recorded| recorded.index);
+        let recorded_index = recorded.map_or(Index::ZERO, |recorded| recorded.index);
         // The notification is delivered over this broker's outbound connection, which it keeps
         // redialing.
         self.context
@@ -80,7 +80,7 @@ impl Quorum {
             .context
             .metadata
             .get()
-            .map_or(0, |metadata| metadata.image().version);
+            .map_or(Index::ZERO, |metadata| metadata.image().version);
         if replica != self.context.metadata_replica
             || startup_index.max(current_index) >= recorded_index
         {
@@ -88,8 +88,8 @@ impl Quorum {
         }
         tracing::error!(
             from,
-            startup_index,
-            recorded_index,
+            startup_index = startup_index.0,
+            recorded_index = recorded_index.0,
             "stopping this broker: {STALE_DISK_ADVICE}"
         );
         match self.context.engine() {
@@ -170,14 +170,14 @@ mod tests {
     #[test]
     fn later_incarnation_with_a_shorter_log_is_stale() {
         let recorded = ObservedProgress {
-            replica: 7,
+            replica: PeerId(7),
             incarnation: 1,
-            index: 100,
+            index: Index(100),
         };
-        assert!(is_stale(Some(&recorded), 2, 99));
-        assert!(!is_stale(Some(&recorded), 2, 100));
-        assert!(!is_stale(None, 2, 0), "a new replica");
+        assert!(is_stale(Some(&recorded), 2, Index(99)));
+        assert!(!is_stale(Some(&recorded), 2, Index(100)));
+        assert!(!is_stale(None, 2, Index::ZERO), "a new replica");
         // The same incarnation may have started below a position that it reached later.
-        assert!(!is_stale(Some(&recorded), 1, 20));
+        assert!(!is_stale(Some(&recorded), 1, Index(20)));
     }
 }

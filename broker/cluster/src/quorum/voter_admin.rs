@@ -298,8 +298,8 @@ mod tests {
 
     #[test]
     fn voter_is_identified_by_id_and_directory() {
-        let voters = [(70, key(1, 7)), (80, key(2, 8))];
-        assert_eq!(voter_to_remove(&voters, key(2, 8), 2), Ok(80));
+        let voters = [(PeerId(70), key(1, 7)), (PeerId(80), key(2, 8))];
+        assert_eq!(voter_to_remove(&voters, key(2, 8), 2), Ok(PeerId(80)));
         for unknown in [key(2, 7), key(3, 8)] {
             let result = voter_to_remove(&voters, unknown, 2);
             assert!(matches!(result, Err(VoterChangeError::NotFound { .. })));
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn last_voter_cannot_be_removed() {
-        let result = voter_to_remove(&[(70, key(1, 7))], key(1, 7), 1);
+        let result = voter_to_remove(&[(PeerId(70), key(1, 7))], key(1, 7), 1);
         assert!(matches!(result, Err(VoterChangeError::Invalid(_))));
     }
 }

@@ -198,33 +198,44 @@ fn voters_in_rack(voters: &[PeerId], peer: PeerId, racks: &Racks<'_>) -> usize {
 mod tests {
     use super::*;
 
+    fn peers(ids: &[u64]) -> Vec<PeerId> {
+        ids.iter().copied().map(PeerId).collect()
+    }
+
     /// Plans for a cluster without racks.
-    fn plan_voter_changes(
-        voters: &[PeerId],
-        lost: &[PeerId],
-        ready: &[PeerId],
-    ) -> Vec<ConfChangeSingle> {
-        super::plan_voter_changes(voters, lost, ready, &Racks::new())
+    fn plan_voter_changes(voters: &[u64], lost: &[u64], ready: &[u64]) -> Vec<ConfChangeSingle> {
+        super::plan_voter_changes(&peers(voters), &peers(lost), &peers(ready), &Racks::new())
     }
 
     /// Replicas 1 to 3 are in rack a, 4 to 6 in rack b, and 7 to 9 in rack c.
     fn racks() -> Racks<'static> {
         (1..)
+            .map(PeerId)
             .zip(["a", "a", "a", "b", "b", "b", "c", "c", "c"])
             .collect()
     }
 
     #[test]
     fn new_voters_come_from_the_racks_with_the_fewest_voters() {
-        let grown = super::plan_voter_changes(&[1], &[], &[2, 3, 4, 5, 7], &racks());
+        let plan = |voters, lost, ready| {
+            super::plan_voter_changes(&peers(voters), &peers(lost), &peers(ready), &racks())
+        };
+        let grown = plan(&[1], &[], &[2, 3, 4, 5, 7]);
         assert_eq!(kinds(&grown), [(true, 4), (true, 7)]);
-        let replaced = super::plan_voter_changes(&[1, 4, 7], &[7], &[2, 8], &racks());
+        let replaced = plan(&[1, 4, 7], &[7], &[2, 8]);
         assert_eq!(kinds(&replaced), [(false, 7), (true, 8)]);
     }
 
     #[test]
     fn voters_are_swapped_until_racks_are_even() {
-        let swap = |voters, ready| kinds(&plan_rack_swap(voters, 3, ready, &racks()));
+        let swap = |voters, ready| {
+            kinds(&plan_rack_swap(
+                &peers(voters),
+                PeerId(3),
+                &peers(ready),
+                &racks(),
+            ))
+        };
         assert_eq!(swap(&[1, 2, 3, 4, 5], &[6, 7]), [(false, 2), (true, 7)]);
         assert_eq!(swap(&[1, 3, 4, 5, 7], &[2, 6, 8]), []);
         assert_eq!(swap(&[1, 2, 3], &[10]), [], "replica 10 has no rack");
@@ -232,18 +243,16 @@ mod tests {
 
     #[test]
     fn draining_voters_hand_over_without_losing_the_majority() {
-        let step = |voters: &[PeerId], draining: &[PeerId], ready: &[PeerId], down: PeerId| {
-            match plan_handover(
-                voters,
-                1,
-                draining,
-                ready,
-                |peer| peer != down,
-                &Racks::new(),
-            ) {
-                Some(VoteHandover::Change(changes)) => format!("{:?}", kinds(&changes)),
-                other => format!("{other:?}"),
-            }
+        let step = |voters: &[u64], draining: &[u64], ready: &[u64], down: u64| match plan_handover(
+            &peers(voters),
+            PeerId(1),
+            &peers(draining),
+            &peers(ready),
+            |peer| peer != down,
+            &Racks::new(),
+        ) {
+            Some(VoteHandover::Change(changes)) => format!("{:?}", kinds(&changes)),
+            other => format!("{other:?}"),
         };
         assert_eq!(step(&[1, 2, 3], &[], &[4], 0), "None");
         assert_eq!(step(&[1, 2, 3], &[3], &[4], 0), "[(false, 3), (true, 4)]");
@@ -261,7 +270,7 @@ mod tests {
         assert_eq!(step(&[1], &[1], &[], 0), "None");
     }
 
-    fn kinds(changes: &[ConfChangeSingle]) -> Vec<(bool, PeerId)> {
+    fn kinds(changes: &[ConfChangeSingle]) -> Vec<(bool, u64)> {
         let adds = |change: &ConfChangeSingle| change.get_change_type() == ConfChangeType::AddNode;
         changes
             .iter()
@@ -273,18 +282,18 @@ mod tests {
     fn bootstrap_requires_all_initial_controllers_to_be_empty() {
         use ControllerState::{Empty, InCluster, Unknown};
         let decide_bootstrap = |others: &[(BrokerId, ControllerState)]| {
-            decide_bootstrap(10, &others.iter().copied().collect())
+            decide_bootstrap(PeerId(10), &others.iter().copied().collect())
         };
         assert_eq!(
             decide_bootstrap(&[]),
-            BootstrapDecision::Bootstrap(vec![10])
+            BootstrapDecision::Bootstrap(vec![PeerId(10)])
         );
-        let all = [(2, Empty(20)), (3, Empty(30))];
+        let all = [(2, Empty(PeerId(20))), (3, Empty(PeerId(30)))];
         assert_eq!(
             decide_bootstrap(&all),
-            BootstrapDecision::Bootstrap(vec![10, 20, 30])
+            BootstrapDecision::Bootstrap(peers(&[10, 20, 30]))
         );
-        let some = [(2, Empty(20)), (3, Unknown)];
+        let some = [(2, Empty(PeerId(20))), (3, Unknown)];
         assert_eq!(decide_bootstrap(&some), BootstrapDecision::Wait(vec![3]));
         let late = [(2, Unknown), (3, InCluster)];
         assert_eq!(decide_bootstrap(&late), BootstrapDecision::Join);
@@ -292,9 +301,9 @@ mod tests {
 
     #[test]
     fn reformatted_broker_replaces_its_previous_replica() {
-        let members = BTreeSet::from([1, 2, 3]);
+        let members = BTreeSet::from([1, 2, 3].map(PeerId));
         let admitted = |previous| {
-            let changes = admit(&members, 9, previous);
+            let changes = admit(&members, PeerId(9), previous);
             changes
                 .iter()
                 .map(|change| (change.get_change_type(), change.node_id))
@@ -302,13 +311,16 @@ mod tests {
         };
         use ConfChangeType::{AddLearnerNode, RemoveNode};
         assert_eq!(admitted(None), [(AddLearnerNode, 9)]);
-        assert_eq!(admitted(Some(7)), [(AddLearnerNode, 9)]);
-        assert_eq!(admitted(Some(2)), [(AddLearnerNode, 9), (RemoveNode, 2)]);
+        assert_eq!(admitted(Some(PeerId(7))), [(AddLearnerNode, 9)]);
+        assert_eq!(
+            admitted(Some(PeerId(2))),
+            [(AddLearnerNode, 9), (RemoveNode, 2)]
+        );
     }
 
     #[test]
     fn new_nodes_are_admitted_in_one_change_that_demotes_no_member() {
-        let changes = admit_together(&[1, 2].into(), 9, vec![2, 7, 9]);
+        let changes = admit_together(&[1, 2].map(PeerId).into(), PeerId(9), peers(&[2, 7, 9]));
         assert_eq!(kinds(&changes), [(false, 7), (false, 9)]);
     }
 

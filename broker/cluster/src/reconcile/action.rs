@@ -142,6 +142,7 @@ pub fn unassigned(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_common::ports::Term;
 
     struct Disks {
         /// The peer id for which the local replica was created, if it exists.
@@ -181,8 +182,8 @@ mod tests {
         Partition {
             group: RaftGroupId(4),
             replicas: vec![7, 8, 9],
-            peers: vec![1, 2, 3],
-            last_peer: 3,
+            peers: vec![PeerId(1), PeerId(2), PeerId(3)],
+            last_peer: PeerId(3),
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
@@ -212,10 +213,20 @@ mod tests {
             &partition(&[7]),
             None,
             true,
-            ReplicaAction::Create(vec![1, 2, 3]),
+            ReplicaAction::Create(vec![PeerId(1), PeerId(2), PeerId(3)]),
         );
-        check(&partition(&[7]), Some(2), true, ReplicaAction::MarkCreated);
-        check(&partition(&[7, 8]), Some(2), true, ReplicaAction::Run);
+        check(
+            &partition(&[7]),
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::MarkCreated,
+        );
+        check(
+            &partition(&[7, 8]),
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::Run,
+        );
         let may_run = |is_marked| {
             [
                 ReplicaAction::Create(vec![]),
@@ -234,14 +245,29 @@ mod tests {
         let mut partition = partition(&[7, 8]);
         check(&partition, None, true, ReplicaAction::Replace);
         check(&partition, None, false, ReplicaAction::StayOffline);
-        partition.peers = vec![1, 4, 3];
+        partition.peers = vec![PeerId(1), PeerId(4), PeerId(3)];
         partition.created = vec![7];
         partition.is_original = false;
         check(&partition, None, true, ReplicaAction::Create(Vec::new()));
-        check(&partition, Some(2), true, ReplicaAction::DeleteStale);
-        check(&partition, Some(4), true, ReplicaAction::MarkCreated);
+        check(
+            &partition,
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::DeleteStale,
+        );
+        check(
+            &partition,
+            Some(PeerId(4)),
+            true,
+            ReplicaAction::MarkCreated,
+        );
         partition.created = vec![7, 8];
-        check(&partition, Some(2), true, ReplicaAction::DeleteStale);
+        check(
+            &partition,
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::DeleteStale,
+        );
     }
 
     #[test]
@@ -255,15 +281,21 @@ mod tests {
             };
             replica_action(partition, 8, &disks)
         };
-        assert_eq!(action_of(&partition, Some(2)), ReplicaAction::AwaitRebuild);
+        assert_eq!(
+            action_of(&partition, Some(PeerId(2))),
+            ReplicaAction::AwaitRebuild
+        );
         assert_eq!(
             action_of(&partition, None),
             ReplicaAction::AwaitRebuild,
             "the replica is unreadable"
         );
-        partition.peers = vec![1, 4, 3];
+        partition.peers = vec![PeerId(1), PeerId(4), PeerId(3)];
         partition.created = vec![7];
-        assert_eq!(action_of(&partition, Some(2)), ReplicaAction::DeleteStale);
+        assert_eq!(
+            action_of(&partition, Some(PeerId(2))),
+            ReplicaAction::DeleteStale
+        );
         assert_eq!(action_of(&partition, None), ReplicaAction::DeleteStale);
     }
 
@@ -271,23 +303,28 @@ mod tests {
     fn only_the_survivor_keeps_its_data_after_an_unclean_election() {
         let mut partition = partition(&[8]);
         partition.unclean_election = Some(UncleanElection {
-            peer: 4,
-            term: 9,
-            previous_peer: 0,
+            peer: PeerId(4),
+            term: Term(9),
+            previous_peer: PeerId::NONE,
         });
-        partition.peers = vec![5, 4, 6];
-        check(&partition, Some(2), true, ReplicaAction::TakeOver);
-        check(&partition, Some(4), true, ReplicaAction::Run);
+        partition.peers = vec![PeerId(5), PeerId(4), PeerId(6)];
+        check(&partition, Some(PeerId(2)), true, ReplicaAction::TakeOver);
+        check(&partition, Some(PeerId(4)), true, ReplicaAction::Run);
         // Broker 7 survived, and the old replica on broker 8 was marked as created too late.
-        (partition.peers, partition.created) = (vec![4, 5, 6], vec![7, 8]);
-        check(&partition, Some(2), true, ReplicaAction::DeleteStale);
-        check(&partition, Some(5), true, ReplicaAction::Run);
+        (partition.peers, partition.created) = ([4, 5, 6].map(PeerId).into(), vec![7, 8]);
+        check(
+            &partition,
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::DeleteStale,
+        );
+        check(&partition, Some(PeerId(5)), true, ReplicaAction::Run);
     }
 
     #[test]
     fn only_replica_is_never_recreated() {
         let mut partition = partition(&[8]);
-        (partition.replicas, partition.peers) = (vec![8], vec![1]);
+        (partition.replicas, partition.peers) = (vec![8], vec![PeerId(1)]);
         check(&partition, None, true, ReplicaAction::StayOffline);
     }
 
@@ -295,6 +332,11 @@ mod tests {
     fn unassigned_partition_needs_no_action() {
         let mut partition = partition(&[]);
         partition.replicas = vec![7, 1, 9];
-        check(&partition, Some(2), true, ReplicaAction::NotAssigned);
+        check(
+            &partition,
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::NotAssigned,
+        );
     }
 }

@@ -8,7 +8,7 @@
 //! another [history](crate::quorum::history), which uses the same indexes and IDs.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action};
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Topic};
 use millrace_replica::Engine;
 use millrace_storage::log_dir::{GroupRange, ReplicaLabel};
@@ -29,12 +29,12 @@ pub fn is_assigned(
     };
     partition.peer_of(broker).is_some_and(|peer| {
         // An unclean election or an adoption gives the chosen replica a new peer ID.
-        let last_peer = label.peer & !ReplicaLabel::RETIRED_PEER;
+        let last_peer = label.last_peer();
         let was_chosen = may_join_topic(label, group, topic_id)
             && last_peer < peer
-            && partition
-                .election_won_by(peer)
-                .is_some_and(|election| [0, last_peer].contains(&election.previous_peer));
+            && partition.election_won_by(peer).is_some_and(|election| {
+                [PeerId::NONE, last_peer].contains(&election.previous_peer)
+            });
         was_chosen || (label.peer == peer && label.topic_id == topic_id)
     })
 }
@@ -127,9 +127,10 @@ pub(super) fn group_ranges(topic: &Topic) -> Vec<GroupRange> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_common::ports::{Index, PeerId};
     use millrace_metadata::RewindMode;
 
-    fn has_evidence(image: &MetadataImage, group: u64, assigned_at: Option<u64>) -> bool {
+    fn has_evidence(image: &MetadataImage, group: u64, assigned_at: Option<Index>) -> bool {
         let label = ReplicaLabel {
             assigned_at,
             ..ReplicaLabel::default()
@@ -140,13 +141,24 @@ mod tests {
     #[test]
     fn absence_is_evidence_only_in_the_history_that_assigned_the_replica() {
         let mut image = MetadataImage::default();
-        (image.version, image.next_group) = (100, 10);
-        assert!(has_evidence(&image, 9, Some(50)));
-        assert!(!has_evidence(&image, 9, Some(101)), "the image is older");
-        assert!(!has_evidence(&image, 10, Some(50)), "an unknown group");
+        (image.version, image.next_group) = (Index(100), 10);
+        assert!(has_evidence(&image, 9, Some(Index(50))));
+        assert!(
+            !has_evidence(&image, 9, Some(Index(101))),
+            "the image is older"
+        );
+        assert!(
+            !has_evidence(&image, 10, Some(Index(50))),
+            "an unknown group"
+        );
         assert!(!has_evidence(&image, 9, None), "a marked stray");
-        image.rewind(RewindMode::KeepRecords, 1, 100, 1_800_000_000_000);
-        assert!(!has_evidence(&image, 9, Some(101)), "a lost change");
+        image.rewind(
+            RewindMode::KeepRecords,
+            PeerId(1),
+            Index(100),
+            1_800_000_000_000,
+        );
+        assert!(!has_evidence(&image, 9, Some(Index(101))), "a lost change");
         assert!(has_evidence(&image, 9, Some(image.version)));
     }
 }

@@ -22,7 +22,7 @@ pub use topic::{HostedTopic, HostedTopics};
 
 use crate::Cluster;
 use millrace_common::metrics::Metrics;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_replica::Engine;
@@ -141,7 +141,7 @@ impl Replicas {
 
     /// Waits until the hosted topics reflect at least metadata `version`, and returns them. The
     /// caller is responsible for a timeout.
-    pub async fn as_of(&self, version: u64) -> Arc<HostedTopics> {
+    pub async fn as_of(&self, version: Index) -> Arc<HostedTopics> {
         let mut hosted = self.hosted.clone();
         // This fails only when the broker is shutting down.
         let _ = hosted.wait_for(|hosted| hosted.version >= version).await;
@@ -150,7 +150,7 @@ impl Replicas {
 
     /// Waits until metadata `version` is fully reconciled on this broker. The caller is responsible
     /// for a timeout.
-    pub async fn caught_up(&self, version: u64) {
+    pub async fn caught_up(&self, version: Index) {
         let mut hosted = self.hosted.clone();
         // This fails only when the broker is shutting down.
         let _ = hosted

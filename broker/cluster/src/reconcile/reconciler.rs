@@ -466,7 +466,7 @@ impl Reconciler {
         changed: &[UpdatedTopic],
         broker: &BrokerConfig,
         is_marked: bool,
-        min_term: u64,
+        min_term: Term,
     ) -> bool {
         let mut specs = Vec::new();
         let mut terms = Vec::new();

@@ -4,7 +4,7 @@
 use super::Replicas;
 use super::evidence::{is_assigned, separate_topic_id};
 use crate::UncleanElectionError;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_config::topic_name;
 use millrace_metadata::{
     self as metadata, Adoption, BrokerId, MetadataCommand, MetadataError, MetadataImage,
@@ -167,13 +167,13 @@ fn plan(
     let mut adoption = Adoption {
         broker,
         group,
-        peer: label.peer & !ReplicaLabel::RETIRED_PEER,
-        last_peer: 0,
+        peer: label.last_peer(),
+        last_peer: PeerId::NONE,
         topic_id: label.topic_id,
         topic: label.topic.clone(),
         groups: groups.map(RaftGroupId).collect(),
         surveyed: image.partition_of(group).cloned(),
-        term: 0,
+        term: Term::ZERO,
     };
 
     if let Some((topic, _)) = image.topics.locate(group) {

@@ -1,7 +1,7 @@
 //! The hosted topics as seen by request handlers.
 
 use millrace_common::metrics::TopicCounters;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_config::TopicConfig;
 use millrace_metadata::{self as metadata, ChunkedVec};
 use millrace_partition::Role;
@@ -15,7 +15,7 @@ use uuid::Uuid;
 #[derive(Clone, Default)]
 pub struct HostedTopics {
     /// The version of the metadata image that this view reflects.
-    pub version: u64,
+    pub version: Index,
     /// Whether that image was fully reconciled, apart from deferred changes.
     pub is_complete: bool,
     /// Whether changes to some replicas wait for a log directory that is not responding.

@@ -187,9 +187,9 @@ impl ProducerPacing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::RaftGroupId;
+    use millrace_common::ports::{PeerId, RaftGroupId};
 
-    const TARGET: Target = (RaftGroupId(1), 2);
+    const TARGET: Target = (RaftGroupId(1), PeerId(2));
     const MIB: u64 = 1 << 20;
     const SECOND: Duration = Duration::from_secs(1);
     const MAX: Duration = Duration::from_secs(600);

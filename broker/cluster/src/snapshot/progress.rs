@@ -186,7 +186,7 @@ impl CatchUps {
 mod tests {
     use super::*;
 
-    const TARGET: Target = (RaftGroupId(1), 2);
+    const TARGET: Target = (RaftGroupId(1), PeerId(2));
 
     #[test]
     fn rounds_that_do_not_shrink_are_reported_until_the_follower_catches_up() {

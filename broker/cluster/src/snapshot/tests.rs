@@ -10,6 +10,7 @@ mod under_load;
 
 use super::protocol::{Announcement, Chunk, Import, TransferId, TransferRequest, TransferResponse};
 use harness::{ChunkFault, GROUP, Harness, SnapshotMode, peer_of, readable};
+use millrace_common::ports::PeerId;
 use millrace_partition::Role;
 use millrace_replica::test_util::{add_learner, wait_until};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -336,7 +337,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
             follower,
             leader,
             Announcement {
-                to: 9,
+                to: PeerId(9),
                 ..begin.clone()
             },
         ),

@@ -2,6 +2,7 @@
 
 use crate::change::{ChangeKind, ObservedProgress, ProgressRecorded, VotingExclusionChanged};
 use crate::{Broker, BrokerId, MetadataImage, MetadataRejection, features};
+use millrace_common::ports::Index;
 
 pub(super) fn register(
     image: &MetadataImage,
@@ -63,10 +64,13 @@ pub(super) fn record_progress(
 ) -> Option<ChangeKind> {
     for entry in &mut progress {
         let before = image.replica_progress.get(&entry.replica);
-        entry.index = entry.index.max(before.map_or(0, |before| before.index));
+        entry.index = entry
+            .index
+            .max(before.map_or(Index::ZERO, |before| before.index));
     }
     progress.retain(|entry| image.replica_progress.get(&entry.replica) != Some(entry));
     let is_change = !progress.is_empty();
+    let progress = progress.iter().map(Into::into).collect();
     let change = ChangeKind::ProgressRecorded(ProgressRecorded { progress });
     is_change.then_some(change)
 }

@@ -4,7 +4,7 @@
 use super::topic_of;
 use crate::change::{ChangeKind, PartitionReassigned, ReplicasCreated, TopicReplicas};
 use crate::{BrokerId, MetadataImage, MetadataRejection, Partition, placement, unclean_election};
-use millrace_common::ports::PeerId;
+use millrace_common::ports::{PeerId, Term};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -81,10 +81,10 @@ pub(super) fn elect_unclean(
     partition: u32,
     surveyed: &Partition,
     survivor: BrokerId,
-    term: u64,
+    term: Term,
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
     let current = partition_of(image, &id, partition)?;
-    let peer = surveyed.peer_of(survivor).unwrap_or(0);
+    let peer = surveyed.peer_of(survivor).unwrap_or(PeerId::NONE);
     let next = unclean_election::decide(current, surveyed, survivor, peer, term)?;
     let record = next.map(|next| assignment_record(id, partition, &next));
     Ok(record.map(ChangeKind::UncleanLeaderElected))
@@ -95,7 +95,7 @@ pub(super) fn discard(
     id: Uuid,
     partition: u32,
     leader: PeerId,
-    term: u64,
+    term: Term,
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
     let current = partition_of(image, &id, partition)?;
     if !current.peers.contains(&leader) {

@@ -9,7 +9,6 @@ use crate::{
     BrokerId, MetadataFault, MetadataImage, MetadataOutput, MetadataRejection, NewTopic, Placement,
     Topic, placement,
 };
-use millrace_common::ports::PeerId;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -187,8 +186,8 @@ fn partition_records(image: &MetadataImage, replicas: Vec<Vec<BrokerId>>) -> Vec
         .zip(image.next_group..)
         .map(|(replicas, group)| PartitionRecord {
             group,
-            peers: (1..=replicas.len() as PeerId).collect(),
-            last_peer: replicas.len() as PeerId,
+            peers: (1..=replicas.len() as u64).collect(),
+            last_peer: replicas.len() as u64,
             is_original: true,
             unclean_election: None,
             adding: Vec::new(),

@@ -4,10 +4,12 @@
 use super::{Broker, ConfigResource, MetadataImage, Partition, Topic, decode_uuid};
 use crate::acls::AclsChanged;
 use crate::change::{
-    ChangeKind, ConfigsChanged, ObservedProgress, PartitionReassigned, ReplicasCreated,
+    ChangeKind, ConfigsChanged, ObservedProgress, PartitionReassigned, ProgressRecord,
+    ReplicasCreated,
 };
 use crate::tokens::TokensChanged;
 use crate::{BrokerId, EntityQuotas, MetadataFault, ScramChanged, features, quotas, usage};
+use millrace_common::ports::Index;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -34,7 +36,7 @@ impl MetadataImage {
     /// Applies one record like [`MetadataImage::apply`], but leaves `owners` unchanged.
     pub(crate) fn apply_record(
         &mut self,
-        index: u64,
+        index: Index,
         kind: &ChangeKind,
         tenant: Option<&str>,
     ) -> Result<(), MetadataFault> {
@@ -124,17 +126,18 @@ impl MetadataImage {
         Ok(())
     }
 
-    pub(super) fn record_progress(&mut self, replica_progress: &[ObservedProgress]) {
-        let replica_progress = replica_progress
+    pub(super) fn record_progress(&mut self, records: &[ProgressRecord]) {
+        let replica_progress = records
             .iter()
-            .map(|progress| (progress.replica, progress.clone()));
+            .map(ObservedProgress::from)
+            .map(|progress| (progress.replica, progress));
         self.replica_progress.extend(replica_progress);
     }
 
     #[cfg(any(test, feature = "test-util"))]
     pub fn with(topic: Topic) -> MetadataImage {
         let mut image = MetadataImage::default();
-        image.insert(0, topic);
+        image.insert(Index::ZERO, topic);
         image
     }
 
@@ -149,7 +152,7 @@ impl MetadataImage {
         }
     }
 
-    pub(super) fn insert(&mut self, index: u64, topic: Topic) {
+    pub(super) fn insert(&mut self, index: Index, topic: Topic) {
         // Group IDs increase with the partition index.
         if let Some(last) = topic.partitions.get(topic.partitions.len().wrapping_sub(1)) {
             self.next_group = self.next_group.max(last.group.0 + 1);
@@ -158,14 +161,23 @@ impl MetadataImage {
     }
 
     /// Does nothing if the topic has been deleted in the meantime.
-    pub(crate) fn change_topic(&mut self, index: u64, id: &Uuid, change: impl FnOnce(&mut Topic)) {
+    pub(crate) fn change_topic(
+        &mut self,
+        index: Index,
+        id: &Uuid,
+        change: impl FnOnce(&mut Topic),
+    ) {
         if let Some(mut topic) = self.topic_by_id(id).map(|topic| Topic::clone(topic)) {
             change(&mut topic);
             self.insert(index, topic);
         }
     }
 
-    fn mark_created(&mut self, index: u64, record: &ReplicasCreated) -> Result<(), MetadataFault> {
+    fn mark_created(
+        &mut self,
+        index: Index,
+        record: &ReplicasCreated,
+    ) -> Result<(), MetadataFault> {
         self.each_replica(index, record, |partition, broker| {
             if !partition.created.contains(&broker) {
                 partition.created.push(broker);
@@ -173,7 +185,7 @@ impl MetadataImage {
         })
     }
 
-    fn replace(&mut self, index: u64, record: &ReplicasCreated) -> Result<(), MetadataFault> {
+    fn replace(&mut self, index: Index, record: &ReplicasCreated) -> Result<(), MetadataFault> {
         self.each_replica(index, record, |partition, broker| {
             let at = partition.replicas.iter().position(|id| *id == broker);
             if let Some(at) = at.filter(|_| partition.created.contains(&broker)) {
@@ -188,7 +200,7 @@ impl MetadataImage {
     /// Replaces a partition's assignment. `carry_over` copies what is kept from the old one.
     fn assign(
         &mut self,
-        index: u64,
+        index: Index,
         record: &PartitionReassigned,
         carry_over: fn(&Partition, &mut Partition),
     ) -> Result<(), MetadataFault> {
@@ -210,7 +222,7 @@ impl MetadataImage {
 
     fn each_replica(
         &mut self,
-        index: u64,
+        index: Index,
         record: &ReplicasCreated,
         change: impl Fn(&mut Partition, BrokerId),
     ) -> Result<(), MetadataFault> {
@@ -228,7 +240,7 @@ impl MetadataImage {
 
     pub(super) fn change_configs(
         &mut self,
-        index: u64,
+        index: Index,
         record: &ConfigsChanged,
     ) -> Result<(), MetadataFault> {
         let resource = ConfigResource::from_record(record.resource.as_ref())?;

@@ -54,7 +54,7 @@ impl Broker {
                 .as_ref()
                 .map(Endpoint::from_record)
                 .transpose()?,
-            metadata_replica: record.metadata_replica,
+            metadata_replica: PeerId(record.metadata_replica),
             metadata_directory: decode_uuid(&record.metadata_directory)?,
             features: record.features.clone(),
             is_dedicated_controller: record.is_dedicated_controller,
@@ -70,7 +70,7 @@ impl Broker {
             endpoints: self.endpoints.iter().map(Endpoint::record).collect(),
             rack: self.rack.clone(),
             peer: self.peer.as_ref().map(Endpoint::record),
-            metadata_replica: self.metadata_replica,
+            metadata_replica: self.metadata_replica.0,
             metadata_directory: self.metadata_directory.as_bytes().to_vec(),
             features: self.features.clone(),
             is_dedicated_controller: self.is_dedicated_controller,

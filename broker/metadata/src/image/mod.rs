@@ -24,7 +24,7 @@ use crate::{
     BrokerId, ImageUsage, MetadataFault, Owners, Promotions, Quotas, Rewind, ScramCredentials,
     Topics, features,
 };
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use rpds::RedBlackTreeMapSync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,7 +59,7 @@ use uuid::Uuid;
 #[derive(Clone, Debug)]
 pub struct MetadataImage {
     /// The log index of the last applied change.
-    pub version: u64,
+    pub version: Index,
     pub brokers: BTreeMap<BrokerId, Arc<Broker>>,
     /// The brokers that are not active.
     pub(crate) broker_states: BTreeMap<BrokerId, BrokerStateRecord>,
@@ -95,7 +95,7 @@ pub struct MetadataImage {
 impl Default for MetadataImage {
     fn default() -> MetadataImage {
         MetadataImage {
-            version: 0,
+            version: Index::ZERO,
             brokers: BTreeMap::new(),
             broker_states: BTreeMap::new(),
             topics: Topics::default(),

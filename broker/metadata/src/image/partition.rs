@@ -38,13 +38,13 @@ impl Partition {
         Ok(Partition {
             group: RaftGroupId(record.group),
             replicas: record.replicas.clone(),
-            peers: record.peers.clone(),
-            last_peer: record.last_peer,
+            peers: record.peers.iter().copied().map(PeerId).collect(),
+            last_peer: PeerId(record.last_peer),
             adding: record.adding.clone(),
             removing: record.removing.clone(),
             is_original: record.is_original,
             created: record.created.clone(),
-            unclean_election: record.unclean_election,
+            unclean_election: record.unclean_election.map(Into::into),
         })
     }
 
@@ -166,12 +166,12 @@ impl Partition {
             group: self.group.0,
             replicas: self.replicas.clone(),
             created: self.created.clone(),
-            peers: self.peers.clone(),
-            last_peer: self.last_peer,
+            peers: self.peers.iter().map(|peer| peer.0).collect(),
+            last_peer: self.last_peer.0,
             adding: self.adding.clone(),
             removing: self.removing.clone(),
             is_original: self.is_original,
-            unclean_election: self.unclean_election,
+            unclean_election: self.unclean_election.map(Into::into),
         }
     }
 }

@@ -5,6 +5,7 @@ use super::{Broker, MetadataImage, Topic};
 use crate::acls::AclsChanged;
 use crate::change::{ConfigsChanged, MetadataSnapshot};
 use crate::{MetadataFault, ScramChanged, TokensChanged, quotas};
+use millrace_common::ports::{Index, PeerId};
 use std::sync::Arc;
 
 impl MetadataImage {
@@ -28,7 +29,7 @@ impl MetadataImage {
             configs: configs.collect(),
             next_producer_id: self.next_producer_id,
             next_group: self.next_group,
-            version: self.version,
+            version: self.version.0,
             quotas: quotas::records(&self.quotas),
             acls: self.acls.records(),
             scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
@@ -40,11 +41,11 @@ impl MetadataImage {
                 .iter()
                 .map(|(feature, level)| (feature.clone(), i32::from(*level)))
                 .collect(),
-            fenced_replicas: self.fenced_replicas.iter().copied().collect(),
+            fenced_replicas: self.fenced_replicas.iter().map(|peer| peer.0).collect(),
             excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
-            replica_progress: self.replica_progress.values().cloned().collect(),
+            replica_progress: self.replica_progress.values().map(Into::into).collect(),
             broker_states: self.broker_states.values().cloned().collect(),
-            last_rewind: self.was_rewound().then_some(self.last_rewind),
+            last_rewind: self.was_rewound().then_some(self.last_rewind.into()),
             remote: (!self.remote.directory.is_empty()).then(|| (*self.remote).clone()),
         }
     }
@@ -68,19 +69,20 @@ impl MetadataImage {
                 .brokers
                 .insert(record.id, Arc::new(Broker::from_record(record)?));
         }
+        let version = Index(snapshot.version);
         for record in &snapshot.topics {
-            image.insert(snapshot.version, Topic::from_record(record)?);
+            image.insert(version, Topic::from_record(record)?);
         }
         for record in &snapshot.configs {
-            image.change_configs(snapshot.version, record)?;
+            image.change_configs(version, record)?;
         }
 
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
-        image.version = snapshot.version;
-        image.last_rewind = snapshot.last_rewind.unwrap_or_default();
+        image.version = version;
+        image.last_rewind = snapshot.last_rewind.unwrap_or_default().into();
         image.remote = Arc::new(snapshot.remote.clone().unwrap_or_default());
-        image.topics.restart_journal(snapshot.version);
+        image.topics.restart_journal(version);
 
         image.change_broker_states(&snapshot.broker_states)?;
         image.change_quotas(&snapshot.quotas)?;
@@ -98,7 +100,8 @@ impl MetadataImage {
         for record in &snapshot.promotions {
             image.promotions.apply(record)?;
         }
-        image.fenced_replicas.extend(&snapshot.fenced_replicas);
+        let fenced_replicas = snapshot.fenced_replicas.iter().copied().map(PeerId);
+        image.fenced_replicas.extend(fenced_replicas);
         image
             .excluded_from_voting
             .extend(&snapshot.excluded_from_voting);

@@ -133,10 +133,10 @@ fn broker_with_replicas_is_neither_unregistered_nor_made_a_dedicated_controller(
         assert_eq!(converted.unwrap_err(), expected);
     }
     let end = MetadataCommand::EndReassignment {
-        last_peer: 2,
+        last_peer: PeerId(2),
         id,
         partition: 0,
-        peers: vec![2],
+        peers: vec![PeerId(2)],
     };
     controller.submit(end).unwrap();
     controller

@@ -89,7 +89,7 @@ fn rewind_withdraws_the_consent_to_delete_and_starts_over_without_records() {
         (RewindMode::RecreateEmpty, false),
     ] {
         let mut image = controller.restored();
-        image.rewind(mode, 77, 0, 1_800_000_000_000);
+        image.rewind(mode, PeerId(77), Index::ZERO, 1_800_000_000_000);
         assert!(image.remote.deleted_topics.is_empty());
         let topic = image.topic("t").unwrap();
         assert!(!topic.configs.contains_key("remote.log.delete.on.disable"));

@@ -14,7 +14,7 @@ fn cluster() -> (TestController, Uuid) {
 
 fn rewound(image: &MetadataImage, now_ms: u64) -> MetadataImage {
     let mut image = image.clone();
-    image.rewind(RewindMode::KeepRecords, 77, 0, now_ms);
+    image.rewind(RewindMode::KeepRecords, PeerId(77), Index::ZERO, now_ms);
     MetadataImage::from_snapshot(&image.to_snapshot()).unwrap()
 }
 
@@ -22,11 +22,11 @@ fn rewound(image: &MetadataImage, now_ms: u64) -> MetadataImage {
 fn assert_skips(earlier: &MetadataImage, later: &MetadataImage) {
     let counters = |image: &MetadataImage| {
         [
-            image.version,
+            image.version.0,
             image.next_group,
             image.next_producer_id.unsigned_abs(),
-            image.partition_of(RaftGroupId(1)).unwrap().last_peer,
-            image.last_rewind.term,
+            image.partition_of(RaftGroupId(1)).unwrap().last_peer.0,
+            image.last_rewind.term.0,
         ]
     };
     let (earlier, later) = (counters(earlier), counters(later));
@@ -39,13 +39,13 @@ fn adoption(topic_id: Uuid, topic: &str, group: u64, groups: &[u64]) -> Adoption
     Adoption {
         broker: 2,
         group: RaftGroupId(group),
-        peer: 1,
-        last_peer: 1,
+        peer: PeerId(1),
+        last_peer: PeerId(1),
         topic_id,
         topic: topic.to_owned(),
         groups: groups.iter().copied().map(RaftGroupId).collect(),
         surveyed: None,
-        term: 50,
+        term: Term(50),
     }
 }
 
@@ -63,7 +63,7 @@ fn every_rewind_skips_all_counters() {
     assert_skips(&first, &rewound(&backup, NOW_MS + 60_000));
     // The clock is wrong.
     assert_skips(&first, &rewound(&first, 0));
-    assert!(i32::try_from(rewound(&first, u64::MAX).last_rewind.term).is_ok());
+    assert!(i32::try_from(rewound(&first, u64::MAX).last_rewind.term.0).is_ok());
 }
 
 #[test]
@@ -85,8 +85,11 @@ fn adoption_replaces_the_replicas_that_were_surveyed() {
         assert!(adopt(&mut controller, &request));
         let image = controller.restored();
         let partition = image.partition_of(RaftGroupId(1)).unwrap();
-        assert_eq!(partition.members().collect::<Vec<_>>(), [(3, 2), (4, 0)]);
-        assert!(partition.election_won_by(3).is_some());
+        assert_eq!(
+            partition.members().collect::<Vec<_>>(),
+            [(PeerId(3), 2), (PeerId(4), 0)]
+        );
+        assert!(partition.election_won_by(PeerId(3)).is_some());
     }
 }
 
@@ -121,7 +124,7 @@ fn adopted_topic_needs_a_free_name_and_has_no_retention() {
 fn adopted_stray_gets_a_higher_peer_id_than_any_that_it_knows() {
     let (mut controller, id) = cluster();
     let mut request = adoption(id, "t", 1, &[1]);
-    request.last_peer = 1 << 45;
+    request.last_peer = PeerId(1 << 45);
     request.surveyed = controller.restored().partition_of(RaftGroupId(1)).cloned();
     assert!(adopt(&mut controller, &request));
     let image = controller.restored();

@@ -37,7 +37,7 @@ fn elect(controller: &TestController, survivor: BrokerId) -> MetadataCommand {
         partition: 0,
         surveyed: Box::new(partition(&controller.image())),
         survivor,
-        term: 500,
+        term: Term(500),
     }
 }
 
@@ -66,13 +66,14 @@ fn unclean_election_renumbers_every_replica_once() {
             .unwrap()
             .image(),
     );
-    assert_eq!((after.peers, after.created), (vec![6, 4, 5], vec![1]));
+    assert_eq!(after.peers, [6, 4, 5]);
+    assert_eq!(after.created, [1]);
     assert_eq!(
         after.unclean_election,
         Some(UncleanElection {
-            peer: 4,
-            term: 500,
-            previous_peer: 2
+            peer: PeerId(4),
+            term: Term(500),
+            previous_peer: PeerId(2)
         })
     );
 }

@@ -17,7 +17,7 @@ impl MirrorState {
     pub(crate) fn next_first_epoch(&self, own_epoch: i32, now_ms: i64) -> i32 {
         let from_clock = leader_epoch_of(clock_term(now_ms.unsigned_abs())).unwrap_or(0);
         // A copier must not be able to use up the epochs.
-        let source_epoch = self.source_epoch.min(MAX_CLOCK_TERM as i32);
+        let source_epoch = self.source_epoch.min(MAX_CLOCK_TERM.0 as i32);
         from_clock.max(own_epoch.max(source_epoch).saturating_add(1))
     }
 

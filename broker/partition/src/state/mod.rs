@@ -31,7 +31,9 @@ use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::entry::EntryKind;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
+use millrace_common::ports::{
+    BOOTSTRAP_TERM, Index, MergeResult, PeerId, PreparedCommand, StateMachine, Term,
+};
 use raft::eraftpb::{Entry, Snapshot};
 use std::sync::Arc;
 
@@ -121,7 +123,7 @@ impl Partition {
                 high_watermark: committed.high_watermark,
                 log_end: committed.high_watermark,
                 role: Role::Leaderless,
-                term: 0,
+                term: Term::ZERO,
                 has_committed_in_term: false,
             },
             committed.epochs.clone(),
@@ -234,7 +236,7 @@ impl Partition {
 
     /// Records that an offline recovery continues this replica's log in `term`, so that the objects
     /// of lost leaders are never deleted.
-    pub fn note_recovery(&mut self, term: u64) {
+    pub fn note_recovery(&mut self, term: Term) {
         Arc::make_mut(self.committed.manifest.get_or_insert_default()).note_recovery(term);
     }
 
@@ -259,7 +261,7 @@ impl Partition {
     }
 
     /// Discards the uncommitted state and publishes the new role and term to the view.
-    fn set_role(&mut self, term: u64, role: Role, tail: Option<UncommittedTail>) {
+    fn set_role(&mut self, term: Term, role: Role, tail: Option<UncommittedTail>) {
         self.pending = None;
         self.tail = tail.map(Box::new);
         self.view.verifications().cancel_all();
@@ -282,7 +284,7 @@ impl Partition {
     }
 
     /// Publishes the committed offsets after applying an entry from `term`.
-    fn publish_committed(&self, term: u64) {
+    fn publish_committed(&self, term: Term) {
         let log_end = self.tail.as_ref().map(|tail| tail.log_end);
         // Once an entry from the leader's own term is committed, all earlier entries are too.
         let is_own_term = self.tail.as_ref().is_some_and(|tail| tail.term == term);
@@ -327,7 +329,7 @@ impl StateMachine for Partition {
 
     fn prepare(
         &mut self,
-        term: u64,
+        term: Term,
         command: Command,
     ) -> Result<PreparedCommand<Output>, PartitionRejection> {
         self.pending = None;
@@ -390,7 +392,7 @@ impl StateMachine for Partition {
 
     fn merge(
         &mut self,
-        term: u64,
+        term: Term,
         command: Command,
     ) -> MergeResult<Command, Output, PartitionRejection> {
         let Some(tail) = self.tail.as_ref().filter(|tail| tail.term == term) else {
@@ -417,7 +419,7 @@ impl StateMachine for Partition {
         }
     }
 
-    fn proposed(&mut self, term: u64, index: u64) {
+    fn proposed(&mut self, term: Term, index: Index) {
         let (Some(tail), Some(pending)) = (&mut self.tail, self.pending.take()) else {
             debug_assert!(false, "entry {index} was proposed without being prepared");
             return;
@@ -429,7 +431,7 @@ impl StateMachine for Partition {
         self.view.publish(|positions| positions.log_end = log_end);
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
+    fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>) {
         // Batches sent to the previous leader may have been lost, and producers will retry them.
         if term > BOOTSTRAP_TERM + 1 {
             self.view.record_retriable_rejection();
@@ -441,9 +443,9 @@ impl StateMachine for Partition {
         self.set_role(term, Role::Leader, tail);
     }
 
-    fn become_follower(&mut self, term: u64, leader: PeerId) {
+    fn become_follower(&mut self, term: Term, leader: PeerId) {
         let role = match leader {
-            0 => Role::Leaderless,
+            PeerId::NONE => Role::Leaderless,
             leader => Role::Follower { leader },
         };
         self.set_role(term, role, None);
@@ -453,15 +455,15 @@ impl StateMachine for Partition {
         self.view.has_had_reader()
     }
 
-    fn min_leader_term(&self) -> u64 {
+    fn min_leader_term(&self) -> Term {
         let mirror = self.committed.mirror.as_ref();
-        mirror.map_or(0, |state| term_of(state.first_epoch))
+        mirror.map_or(Term::ZERO, |state| term_of(state.first_epoch))
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<(), PartitionFault> {
         let changes = self.committed.apply(entry)?;
         if let Some(tail) = &mut self.tail {
-            tail.on_applied(entry.index, &changes.producer_ids, &self.committed);
+            tail.on_applied(Index(entry.index), &changes.producer_ids, &self.committed);
             if changes.is_restore {
                 tail.on_restored(&self.committed);
             }
@@ -485,7 +487,7 @@ impl StateMachine for Partition {
         if let Some(command) = &changes.share {
             self.view.publish_share(command);
         }
-        self.publish_committed(entry.term);
+        self.publish_committed(Term(entry.term));
         self.view
             .publish_producer_count(self.committed.producers.len());
         self.view.note_evicted_producers(changes.evicted_producers);
@@ -501,7 +503,7 @@ impl StateMachine for Partition {
     }
 
     /// Does nothing, because readers need only the committed records of a follower.
-    fn persisted(&mut self, _index: u64) {}
+    fn persisted(&mut self, _index: Index) {}
 
     fn snapshot(&mut self) -> Result<Bytes, PartitionFault> {
         Ok(self.committed.encode(None))

@@ -29,8 +29,8 @@ impl Partition {
             }
             TieredCommand::SetManifest(manifest) => {
                 // This is the only fencing of a deposed leader's upload.
-                if manifest.term != tail.term {
-                    let term = manifest.term;
+                if manifest.term() != tail.term {
+                    let term = manifest.term();
                     return Err(PartitionRejection::NotLeader { term });
                 }
                 // Every replica would go offline when it applied an invalid manifest.
@@ -44,7 +44,7 @@ impl Partition {
                 if tail.log_end > Offset(0) {
                     return done;
                 }
-                let term = restored.manifest.term;
+                let term = restored.manifest.term();
                 if tail.term <= term {
                     return Err(PartitionRejection::NotLeader { term });
                 }

@@ -105,7 +105,7 @@ fn an_append_of_several_batches_is_a_duplicate_only_as_a_whole() {
     let mut replica = Replica::leader();
     replica.submit(both((0, 2), (2, 3))).unwrap();
     let again = replica.submit(both((0, 2), (2, 3))).unwrap();
-    assert!(matches!(again, Outcome::After(2, _)));
+    assert!(matches!(again, Outcome::After(Index(2), _)));
     assert_eq!(offsets(&again), (0, 4));
     assert!(matches!(
         replica.submit(both((2, 3), (5, 1))),
@@ -119,12 +119,18 @@ fn log_start_covered_by_an_in_flight_entry_returns_its_result() {
     replica.submit(append(plain(5))).unwrap();
     replica.apply_all();
     let start = |offset| Output::LogStart(Offset(offset));
-    assert_eq!(replica.submit(delete_to(3)), Ok(Outcome::At(3, start(3))));
-    assert_eq!(replica.submit(delete_to(4)), Ok(Outcome::At(4, start(4))));
+    assert_eq!(
+        replica.submit(delete_to(3)),
+        Ok(Outcome::At(Index(3), start(3)))
+    );
+    assert_eq!(
+        replica.submit(delete_to(4)),
+        Ok(Outcome::At(Index(4), start(4)))
+    );
     // Wait for entry 3, because entry 4 can be lost even if entry 3 is committed.
     assert_eq!(
         replica.submit(delete_to(2)),
-        Ok(Outcome::After(3, start(3)))
+        Ok(Outcome::After(Index(3), start(3)))
     );
 }
 
@@ -188,7 +194,7 @@ fn duplicate_of_a_pending_batch_waits_for_its_entry() {
     let first = replica.submit(append(idempotent(5, 0, 0, 3))).unwrap();
     replica.submit(append(plain(1))).unwrap();
     let again = replica.submit(append(idempotent(5, 0, 0, 3))).unwrap();
-    assert!(matches!(again, Outcome::After(2, _)), "{again:?}");
+    assert!(matches!(again, Outcome::After(Index(2), _)), "{again:?}");
     assert_eq!(offsets(&again), offsets(&first));
 }
 

@@ -69,7 +69,7 @@ impl Replica {
         // Raft holds this election.
         let min_term = self.partition.min_leader_term();
         if self.term < min_term {
-            self.lead(min_term - BOOTSTRAP_TERM - 1);
+            self.lead(min_term.0 - BOOTSTRAP_TERM.0 - 1);
             self.apply_all();
         }
     }

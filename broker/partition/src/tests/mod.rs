@@ -17,7 +17,9 @@ use super::view::RETRY_WINDOW;
 use super::*;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PreparedCommand, StateMachine};
+use millrace_common::ports::{
+    BOOTSTRAP_TERM, Index, MergeResult, PeerId, PreparedCommand, StateMachine, Term,
+};
 use millrace_wire::control::{ControlType, EndMarker};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, Snapshot};
@@ -107,7 +109,7 @@ struct Replica {
     partition: Partition,
     log: Vec<Entry>,
     applied: usize,
-    term: u64,
+    term: Term,
     /// Whether commands are merged into the open entry, as they are when queued together.
     coalesce: bool,
     open_entry: Option<(Bytes, Vec<Bytes>)>,
@@ -115,8 +117,8 @@ struct Replica {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Outcome {
-    At(u64, Output),
-    After(u64, Output),
+    At(Index, Output),
+    After(Index, Output),
     Done(Output),
 }
 
@@ -130,7 +132,7 @@ impl Replica {
             partition: Partition::new(config, max_entry_bytes),
             log: Vec::new(),
             applied: 0,
-            term: 0,
+            term: Term::ZERO,
             coalesce: false,
             open_entry: None,
         }
@@ -157,16 +159,16 @@ impl Replica {
         self.push(Bytes::new(), Bytes::new());
     }
 
-    fn push(&mut self, context: Bytes, data: Bytes) -> u64 {
+    fn push(&mut self, context: Bytes, data: Bytes) -> Index {
         let index = self.log.len() as u64 + 1;
         self.log.push(Entry {
-            term: self.term,
+            term: self.term.0,
             index,
             context,
             data,
             ..Entry::default()
         });
-        index
+        Index(index)
     }
 
     fn submit(&mut self, command: Command) -> Result<Outcome, PartitionRejection> {
@@ -180,7 +182,7 @@ impl Replica {
                 } => {
                     *header = context;
                     parts.push(data);
-                    return Ok(Outcome::At(self.log.len() as u64 + 1, output));
+                    return Ok(Outcome::At(Index(self.log.len() as u64 + 1), output));
                 }
                 MergeResult::Rejected(rejection) => return Err(rejection),
                 MergeResult::Separate(apart) => command = apart,
@@ -198,7 +200,7 @@ impl Replica {
                 if !(self.coalesce && self.partition.can_merge()) {
                     self.propose();
                 }
-                Outcome::At(index, output)
+                Outcome::At(Index(index), output)
             }
             PreparedCommand::After { index, output } => Outcome::After(index, output),
             PreparedCommand::Done(output) => Outcome::Done(output),
@@ -231,7 +233,7 @@ impl Replica {
 
     fn follow(&mut self) {
         self.propose();
-        self.partition.become_follower(self.term, 2);
+        self.partition.become_follower(self.term, PeerId(2));
     }
 
     /// Drops all unapplied entries.

@@ -92,7 +92,10 @@ fn inconsistent_entry_is_a_fault() {
     entry.context = Bytes::from_static(b"later");
     assert!(matches!(
         replica.partition.apply(&entry),
-        Err(PartitionFault::UnknownEntry { index: 2, .. })
+        Err(PartitionFault::UnknownEntry {
+            index: Index(2),
+            ..
+        })
     ));
     let mut entry = replica.log[1].clone();
     entry.data = entry.data.slice(..20);

@@ -4,7 +4,7 @@ use super::*;
 use millrace_tiered::{Footer, Manifest, ObjectWriter};
 
 /// Returns the footer of the object that follows `current`, with `records` more records.
-fn upload(current: &Manifest, term: u64, records: usize) -> Footer {
+fn upload(current: &Manifest, term: Term, records: usize) -> Footer {
     let first_live = current.entries.first().copied();
     let mut writer = ObjectWriter::new(current, Offset(0), first_live, (term, 0), NOW_MS);
     let settings = BatchSettings {

@@ -9,6 +9,7 @@
 pub mod otlp;
 pub mod series;
 
+use millrace_common::ports::Index;
 use millrace_config::{ClientMetricsSettings, ClientSelector};
 use millrace_limits::{AllowanceRule, Holder, Ledger, Pattern, WorkBudget};
 use millrace_metadata::MetadataImage;
@@ -147,7 +148,7 @@ struct CompiledSubscription {
 #[derive(Debug)]
 pub struct TelemetryState {
     /// The version of the metadata image that the subscriptions came from.
-    version: Option<u64>,
+    version: Option<Index>,
     generation: u64,
     subscriptions: BTreeMap<String, CompiledSubscription>,
     instances: HashMap<Uuid, ClientInstance>,

@@ -8,7 +8,7 @@ use raft::eraftpb::{Entry, Message, MessageType, Snapshot, SnapshotMetadata};
 use super::memory::FakeLogStore;
 use super::network::{Cluster, FakeTransport, GROUP, TestWorker, append, open, sync_all};
 use crate::{Delivery, GroupConfig, OpenError, RaftError, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, RaftGroupId};
+use millrace_common::ports::{Ack, Index, PeerId, RaftGroupId, Term};
 
 const ALL: Ack = Ack::Committed { voters: 1 };
 
@@ -21,7 +21,7 @@ fn broker(groups: u64) -> (TestWorker, FakeLogStore) {
     );
     for group in 1..=groups {
         disk.bootstrap(RaftGroupId(group), &[group], &[]);
-        open(&mut worker, &disk, RaftGroupId(group), group);
+        open(&mut worker, &disk, RaftGroupId(group), PeerId(group));
     }
     sync_all(&mut worker, &disk);
     (worker, disk)
@@ -90,38 +90,41 @@ fn out_of_order_completion_takes_worker_offline() {
 #[test]
 fn a_state_machine_that_fails_takes_its_replica_offline_and_no_other() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.elect(1);
+    cluster.elect(PeerId(1));
     let other = RaftGroupId(8);
-    let node = cluster.node(1);
+    let node = cluster.node(PeerId(1));
     node.disk.bootstrap(other, &[1], &[]);
-    open(&mut node.worker, &node.disk, other, 1);
+    open(&mut node.worker, &node.disk, other, PeerId(1));
     cluster.settle();
 
-    let (_, mut ledger) = cluster.worker(1).remove(GROUP).unwrap();
+    let (_, mut ledger) = cluster.worker(PeerId(1)).remove(GROUP).unwrap();
     ledger.fails_at = Some("poison".to_owned());
-    let image = cluster.node(1).disk.durable(GROUP);
+    let image = cluster.node(PeerId(1)).disk.durable(GROUP);
     let config = GroupConfig {
         group: GROUP,
-        peer: 1,
+        peer: PeerId(1),
         applied: image.base,
         membership_index: image.membership.0,
         seed: 1,
     };
-    let log = cluster.node(1).disk.open(GROUP);
-    cluster.worker(1).add(&config, log, ledger).unwrap();
+    let log = cluster.node(PeerId(1)).disk.open(GROUP);
+    cluster.worker(PeerId(1)).add(&config, log, ledger).unwrap();
     cluster.settle();
     cluster.tick(40);
     let leader = cluster.leaders()[0];
     if leader != 1 {
-        cluster.worker(leader).transfer_leader(GROUP, 1);
+        cluster.worker(leader).transfer_leader(GROUP, PeerId(1));
         cluster.settle();
     }
-    let poison = cluster.append(1, "poison", 2);
+    let poison = cluster.append(PeerId(1), "poison", 2);
     cluster.settle();
     let text = "apply entry";
     assert!(matches!(poison.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains(text)));
-    assert!(matches!(cluster.status(1).role, RaftRole::Offline(_)));
-    let unaffected = append(cluster.worker(1), other, "a", ALL);
+    assert!(matches!(
+        cluster.status(PeerId(1)).role,
+        RaftRole::Offline(_)
+    ));
+    let unaffected = append(cluster.worker(PeerId(1)), other, "a", ALL);
     cluster.tick(60);
     assert_eq!(unaffected.get(), Some(Ok("a".to_owned())));
     let leader = cluster.leaders()[0];
@@ -131,7 +134,7 @@ fn a_state_machine_that_fails_takes_its_replica_offline_and_no_other() {
     heartbeat.set_msg_type(MessageType::MsgHeartbeat);
     (heartbeat.from, heartbeat.to, heartbeat.term) = (2, 1, 99);
     assert_eq!(
-        cluster.worker(1).message(GROUP, heartbeat),
+        cluster.worker(PeerId(1)).message(GROUP, heartbeat),
         Delivery::Dropped
     );
 }
@@ -154,18 +157,21 @@ fn a_log_that_cannot_be_read_takes_its_replica_offline_instead_of_panicking() {
 #[test]
 fn a_candidate_that_cannot_read_its_log_sends_nothing() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.elect(1);
-    cluster.append(1, "a", 2);
+    cluster.elect(PeerId(1));
+    cluster.append(PeerId(1), "a", 2);
     cluster.settle();
-    cluster.append(1, "b", 2);
+    cluster.append(PeerId(1), "b", 2);
     // Replica 2 learns that the entry is committed but has not applied it, so campaigning would
     // read it.
-    let node = cluster.node(1);
+    let node = cluster.node(PeerId(1));
     sync_all(&mut node.worker, &node.disk);
-    cluster.node(2).disk.break_reads(GROUP);
+    cluster.node(PeerId(2)).disk.break_reads(GROUP);
     cluster.settle();
-    assert!(matches!(cluster.status(2).role, RaftRole::Offline(_)));
-    cluster.worker(2).campaign(GROUP);
+    assert!(matches!(
+        cluster.status(PeerId(2)).role,
+        RaftRole::Offline(_)
+    ));
+    cluster.worker(PeerId(2)).campaign(GROUP);
     assert!(cluster.wire.sent.borrow().is_empty());
     assert_eq!(cluster.leaders(), [1]);
 }
@@ -173,10 +179,10 @@ fn a_candidate_that_cannot_read_its_log_sends_nothing() {
 #[test]
 fn a_replica_that_lost_what_it_acknowledged_goes_offline_instead_of_panicking() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.elect(1);
-    cluster.append(1, "a", 3);
+    cluster.elect(PeerId(1));
+    cluster.append(PeerId(1), "a", 3);
     cluster.settle();
-    let term = cluster.status(1).term;
+    let term = cluster.status(PeerId(1)).term;
     let mut heartbeat = Message::default();
     heartbeat.set_msg_type(MessageType::MsgHeartbeat);
     (
@@ -184,15 +190,18 @@ fn a_replica_that_lost_what_it_acknowledged_goes_offline_instead_of_panicking() 
         heartbeat.to,
         heartbeat.term,
         heartbeat.commit,
-    ) = (1, 2, term, 40);
-    cluster.worker(2).message(GROUP, heartbeat);
-    assert!(matches!(cluster.status(2).role, RaftRole::Offline(_)));
+    ) = (1, 2, term.0, 40);
+    cluster.worker(PeerId(2)).message(GROUP, heartbeat);
+    assert!(matches!(
+        cluster.status(PeerId(2)).role,
+        RaftRole::Offline(_)
+    ));
 }
 
-fn snapshot_message(index: u64, term: u64, to: u64) -> Message {
+fn snapshot_message(index: Index, term: Term, to: PeerId) -> Message {
     let mut metadata = SnapshotMetadata {
-        index,
-        term,
+        index: index.0,
+        term: term.0,
         ..SnapshotMetadata::default()
     };
     metadata.set_conf_state((vec![1, 2, 3], vec![]).into());
@@ -201,7 +210,7 @@ fn snapshot_message(index: u64, term: u64, to: u64) -> Message {
     snapshot.data = format!("{index} state\n").into();
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgSnapshot);
-    (message.from, message.to, message.term) = (1, to, term);
+    (message.from, message.to, message.term) = (1, to.0, term.0);
     message.set_snapshot(snapshot);
     message
 }
@@ -209,16 +218,16 @@ fn snapshot_message(index: u64, term: u64, to: u64) -> Message {
 #[test]
 fn a_second_snapshot_waits_until_the_first_is_restored() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.partitioned.extend([1, 3]);
-    let worker = cluster.worker(2);
-    worker.message(GROUP, snapshot_message(10, 5, 2));
+    cluster.partitioned.extend([1, 3].map(PeerId));
+    let worker = cluster.worker(PeerId(2));
+    worker.message(GROUP, snapshot_message(Index(10), Term(5), PeerId(2)));
     while worker.run_ready() {}
     assert_eq!(
         worker.machine(GROUP).unwrap().restored,
         0,
         "not durable yet"
     );
-    worker.message(GROUP, snapshot_message(20, 5, 2));
+    worker.message(GROUP, snapshot_message(Index(20), Term(5), PeerId(2)));
     // It must not campaign meanwhile either, because raft would read entries that no longer exist.
     for _ in 0..50 {
         worker.tick();
@@ -228,21 +237,21 @@ fn a_second_snapshot_waits_until_the_first_is_restored() {
     (now.from, now.to, now.term) = (1, 2, 5);
     assert_eq!(worker.message(GROUP, now), Delivery::Dropped);
     while worker.run_ready() {}
-    assert_eq!(cluster.node(2).disk.live(GROUP).base, 10);
+    assert_eq!(cluster.node(PeerId(2)).disk.live(GROUP).base, 10);
     cluster.settle();
-    let ledger = cluster.ledger(2);
+    let ledger = cluster.ledger(PeerId(2));
     assert_eq!((ledger.restored, ledger.commands()), (2, vec!["state"]));
     assert_eq!(ledger.applied[0].0, 20);
-    assert_eq!(cluster.status(2).applied, 20);
-    assert_eq!(cluster.node(2).disk.durable(GROUP).base, 20);
+    assert_eq!(cluster.status(PeerId(2)).applied, 20);
+    assert_eq!(cluster.node(PeerId(2)).disk.durable(GROUP).base, 20);
 }
 
 #[test]
 fn entries_after_snapshot_are_applied_once_it_is_restored() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.partitioned.extend([1, 3]);
-    let worker = cluster.worker(2);
-    worker.message(GROUP, snapshot_message(10, 5, 2));
+    cluster.partitioned.extend([1, 3].map(PeerId));
+    let worker = cluster.worker(PeerId(2));
+    worker.message(GROUP, snapshot_message(Index(10), Term(5), PeerId(2)));
     let mut entry = Entry::default();
     (entry.index, entry.term) = (11, 5);
     entry.context = "ledger".into();
@@ -256,7 +265,7 @@ fn entries_after_snapshot_are_applied_once_it_is_restored() {
     worker.message(GROUP, append);
     while worker.run_ready() {}
     cluster.settle();
-    assert_eq!(cluster.ledger(2).commands(), ["state", "next"]);
+    assert_eq!(cluster.ledger(PeerId(2)).commands(), ["state", "next"]);
 }
 
 #[test]
@@ -270,7 +279,10 @@ fn a_sole_voter_with_unsynced_entries_does_not_campaign() {
     (stray.from, stray.to, stray.term) = (9, 1, 50);
     (stray.index, stray.log_term) = (40, 50);
     worker.message(RaftGroupId(1), stray);
-    assert_eq!(lost.get(), Some(Err(RaftError::NotLeader { leader: 9 })));
+    assert_eq!(
+        lost.get(),
+        Some(Err(RaftError::NotLeader { leader: PeerId(9) }))
+    );
     for _ in 0..50 {
         worker.tick();
         while worker.run_ready() {}
@@ -299,20 +311,20 @@ fn inconsistent_log_and_state_are_not_opened() {
     disk.bootstrap(GROUP, &[1], &[]);
     let mut config = GroupConfig {
         group: GROUP,
-        peer: 1,
-        applied: 0,
-        membership_index: 1,
+        peer: PeerId(1),
+        applied: Index::ZERO,
+        membership_index: Index(1),
         seed: 0,
     };
     for (peer, applied) in [(1, 0), (1, 2), (0, 1)] {
-        (config.peer, config.applied) = (peer, applied);
+        (config.peer, config.applied) = (PeerId(peer), Index(applied));
         let opened = worker.add(&config, disk.open(GROUP), Default::default());
         assert!(matches!(
             opened,
             Err(OpenError::Gap { .. } | OpenError::InvalidPeerId)
         ));
     }
-    (config.peer, config.applied) = (1, 1);
+    (config.peer, config.applied) = (PeerId(1), Index(1));
     worker
         .add(&config, disk.open(GROUP), Default::default())
         .unwrap();

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use millrace_common::ports::PeerId;
 use raft::eraftpb::ConfChangeType;
 
 use super::network::{Cluster, GROUP};
 
-const LEARNER: u64 = 4;
+const LEARNER: PeerId = PeerId(4);
 
 /// Returns three voters led by peer 1, and `learners` that were added in one change.
 fn cluster(learners: usize) -> Cluster {
-    let learners = Vec::from_iter((LEARNER..).take(learners));
+    let learners = Vec::from_iter((LEARNER.0..).take(learners));
     let mut cluster = Cluster::new(&[1, 2, 3], &learners);
-    cluster.elect(1);
-    let add = |peer: &u64| (ConfChangeType::AddLearnerNode, *peer);
-    let changed = cluster.change(1, &Vec::from_iter(learners.iter().map(add)));
+    cluster.elect(PeerId(1));
+    let add = |id: &u64| (ConfChangeType::AddLearnerNode, PeerId(*id));
+    let changed = cluster.change(PeerId(1), &Vec::from_iter(learners.iter().map(add)));
     cluster.tick(20);
     assert!(matches!(changed.get(), Some(Ok(_))));
     cluster
@@ -44,7 +45,7 @@ fn caught_up_learners_get_heartbeats_only_if_they_are_few() {
 fn learner_that_missed_an_entry_catches_up() {
     let mut cluster = cluster(20);
     cluster.partitioned.insert(LEARNER);
-    cluster.append(1, "a", 2);
+    cluster.append(PeerId(1), "a", 2);
     cluster.tick(5);
     cluster.partitioned.clear();
     cluster.tick(5);
@@ -56,7 +57,7 @@ fn learner_that_missed_an_entry_catches_up() {
 fn learner_finds_the_leader_again_after_a_restart_or_a_disconnect() {
     let mut cluster = cluster(20);
     cluster.crash(LEARNER);
-    cluster.worker(LEARNER + 1).leader_lost(GROUP, 1);
+    cluster.worker(LEARNER + 1).leader_lost(GROUP, PeerId(1));
     // The first requests are lost.
     cluster.partitioned.extend([LEARNER, LEARNER + 1]);
     cluster.tick(7);
@@ -66,7 +67,7 @@ fn learner_finds_the_leader_again_after_a_restart_or_a_disconnect() {
         let status = cluster.status(peer);
         assert_eq!(
             (status.leader, status.commit),
-            (1, cluster.status(1).commit)
+            (PeerId(1), cluster.status(PeerId(1)).commit)
         );
     }
     assert_eq!(recipients(&mut cluster), [2, 3].into());

@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use raft::eraftpb::{Entry, Snapshot};
 
-use millrace_common::ports::{MergeResult, PeerId, PreparedCommand, StateMachine};
+use millrace_common::ports::{Index, MergeResult, PeerId, PreparedCommand, StateMachine, Term};
 
 #[derive(Clone, Debug)]
 pub(super) enum Command {
     Append(String),
     /// Completes once the entry at this index is acknowledged.
-    After(u64),
+    After(Index),
     Done,
     Reject,
 }
@@ -21,14 +21,14 @@ pub(super) struct Rejected;
 #[derive(Default)]
 pub(super) struct Ledger {
     pub(super) has_no_reader: bool,
-    pub(super) applied: Vec<(u64, String)>,
-    pub(super) proposed: Vec<(u64, u64)>,
+    pub(super) applied: Vec<(Index, String)>,
+    pub(super) proposed: Vec<(Term, Index)>,
     /// The current term, if this replica is the leader.
-    pub(super) leader_term: Option<u64>,
+    pub(super) leader_term: Option<Term>,
     pub(super) leader: PeerId,
     /// The index and data length of each entry passed to `become_leader`.
-    pub(super) unapplied: Vec<(u64, usize)>,
-    pub(super) persisted: u64,
+    pub(super) unapplied: Vec<(Index, usize)>,
+    pub(super) persisted: Index,
     pub(super) fails_at: Option<String>,
     pub(super) restored: usize,
     /// Whether queued commands are merged into one entry, separated by commas.
@@ -60,13 +60,13 @@ impl Ledger {
     }
 }
 
-fn decode(state: &[u8]) -> Vec<(u64, String)> {
+fn decode(state: &[u8]) -> Vec<(Index, String)> {
     std::str::from_utf8(state)
         .unwrap()
         .lines()
         .map(|line| {
             let (index, command) = line.split_once(' ').unwrap();
-            (index.parse().unwrap(), command.to_owned())
+            (Index(index.parse().unwrap()), command.to_owned())
         })
         .collect()
 }
@@ -79,7 +79,7 @@ impl StateMachine for Ledger {
 
     fn prepare(
         &mut self,
-        term: u64,
+        term: Term,
         command: Command,
     ) -> Result<PreparedCommand<String>, Rejected> {
         assert_eq!(
@@ -110,7 +110,7 @@ impl StateMachine for Ledger {
         self.merges
     }
 
-    fn merge(&mut self, term: u64, command: Command) -> MergeResult<Command, String, Rejected> {
+    fn merge(&mut self, term: Term, command: Command) -> MergeResult<Command, String, Rejected> {
         assert_eq!(
             self.leader_term,
             Some(term),
@@ -127,16 +127,16 @@ impl StateMachine for Ledger {
         }
     }
 
-    fn proposed(&mut self, term: u64, index: u64) {
+    fn proposed(&mut self, term: Term, index: Index) {
         assert_eq!(self.leader_term, Some(term));
         self.proposed.push((term, index));
     }
 
-    fn become_leader(&mut self, term: u64, unapplied: impl IntoIterator<Item = Entry>) {
+    fn become_leader(&mut self, term: Term, unapplied: impl IntoIterator<Item = Entry>) {
         self.leader_term = Some(term);
         self.unapplied = unapplied
             .into_iter()
-            .map(|entry| (entry.index, entry.data.len()))
+            .map(|entry| (Index(entry.index), entry.data.len()))
             .collect();
     }
 
@@ -145,13 +145,13 @@ impl StateMachine for Ledger {
     }
 
     /// The command `term N` requires the term N until the next command.
-    fn min_leader_term(&self) -> u64 {
+    fn min_leader_term(&self) -> Term {
         let last = self.applied.last();
         let term = last.and_then(|(_, command)| command.strip_prefix("term "));
-        term.map_or(0, |term| term.parse().unwrap())
+        term.map_or(Term::ZERO, |term| Term(term.parse().unwrap()))
     }
 
-    fn become_follower(&mut self, _term: u64, leader: PeerId) {
+    fn become_follower(&mut self, _term: Term, leader: PeerId) {
         self.leader_term = None;
         self.leader = leader;
     }
@@ -169,11 +169,11 @@ impl StateMachine for Ledger {
                 .last()
                 .is_none_or(|(last, _)| *last < entry.index)
         );
-        self.applied.push((entry.index, command));
+        self.applied.push((Index(entry.index), command));
         Ok(())
     }
 
-    fn persisted(&mut self, index: u64) {
+    fn persisted(&mut self, index: Index) {
         self.persisted = index;
     }
 

@@ -9,38 +9,38 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-use millrace_common::ports::{GroupLog, GroupWrite, LogStore, RaftGroupId};
+use millrace_common::ports::{GroupLog, GroupWrite, Index, LogStore, RaftGroupId, Term};
 
 /// The contents of one group's log, which starts after index `base`.
 #[derive(Clone, Default)]
 pub(super) struct LogImage {
-    pub(super) base: u64,
-    pub(super) base_term: u64,
+    pub(super) base: Index,
+    pub(super) base_term: Term,
     pub(super) entries: Vec<Entry>,
     pub(super) hard_state: HardState,
-    pub(super) membership: (u64, ConfState),
+    pub(super) membership: (Index, ConfState),
     /// The state machine's state as of `base`.
     pub(super) state: Bytes,
 }
 
 impl LogImage {
-    pub(super) fn last(&self) -> u64 {
+    pub(super) fn last(&self) -> Index {
         self.base + self.entries.len() as u64
     }
 
     fn apply(&mut self, write: &GroupWrite) {
         if let Some(snapshot) = &write.snapshot {
             let metadata = snapshot.get_metadata();
-            self.base = metadata.index;
-            self.base_term = metadata.term;
-            self.membership = (metadata.index, metadata.get_conf_state().clone());
+            self.base = Index(metadata.index);
+            self.base_term = Term(metadata.term);
+            self.membership = (Index(metadata.index), metadata.get_conf_state().clone());
             self.state = snapshot.data.clone();
             self.entries.clear();
         }
         if let Some(first) = write.entries.first() {
             assert!(first.index > self.base && first.index <= self.last() + 1);
             self.entries
-                .truncate((first.index - self.base - 1) as usize);
+                .truncate((first.index - self.base.0 - 1) as usize);
             self.entries.extend_from_slice(&write.entries);
         }
         if let Some(hard_state) = &write.hard_state {
@@ -48,7 +48,7 @@ impl LogImage {
         }
     }
 
-    fn truncate(&mut self, index: u64, term: u64, state: &Bytes) {
+    fn truncate(&mut self, index: Index, term: Term, state: &Bytes) {
         if index <= self.base || index > self.last() {
             return;
         }
@@ -63,14 +63,14 @@ impl LogImage {
 struct Log {
     durable: LogImage,
     live: LogImage,
-    request: Cell<Option<u64>>,
+    request: Cell<Option<Index>>,
     offered: Option<Snapshot>,
     breaks_on_read: Cell<bool>,
 }
 
 struct SubmittedBatch {
     token: u64,
-    writes: Vec<(RaftGroupId, GroupWrite, (u64, ConfState))>,
+    writes: Vec<(RaftGroupId, GroupWrite, (Index, ConfState))>,
 }
 
 #[derive(Default)]
@@ -94,9 +94,9 @@ impl FakeLogStore {
     /// membership.
     pub(super) fn bootstrap(&self, group: RaftGroupId, voters: &[u64], learners: &[u64]) {
         let mut log = Log::default();
-        log.live.base = 1;
-        log.live.base_term = 1;
-        log.live.membership = (1, (voters.to_vec(), learners.to_vec()).into());
+        log.live.base = Index(1);
+        log.live.base_term = Term(1);
+        log.live.membership = (Index(1), (voters.to_vec(), learners.to_vec()).into());
         log.durable = log.live.clone();
         self.0.borrow_mut().logs.insert(group, log);
     }
@@ -147,7 +147,7 @@ impl FakeLogStore {
 
     /// Durably stores the state as of `index` and drops the entries up to it. As in the shared log,
     /// only durable entries can be truncated.
-    pub(super) fn truncate(&self, group: RaftGroupId, index: u64, state: &Bytes) {
+    pub(super) fn truncate(&self, group: RaftGroupId, index: Index, state: &Bytes) {
         let mut disk = self.0.borrow_mut();
         let log = disk.logs.get_mut(&group).expect("open");
         if index <= log.durable.base || index > log.durable.last() {
@@ -158,14 +158,14 @@ impl FakeLogStore {
         }
         // In real storage, the metadata row that truncates the log also records the commit index.
         let commit = &mut log.durable.hard_state.commit;
-        *commit = index.max(*commit);
+        *commit = index.0.max(*commit);
         let term = log.durable.entries[(index - log.durable.base - 1) as usize].term;
         let membership = log.live.membership.clone();
         if membership.0 > log.durable.membership.0 {
             log.durable.membership = membership;
         }
-        log.durable.truncate(index, term, state);
-        log.live.truncate(index, term, state);
+        log.durable.truncate(index, Term(term), state);
+        log.live.truncate(index, Term(term), state);
     }
 
     pub(super) fn batches(&self) -> usize {
@@ -252,7 +252,7 @@ impl Storage for FakeGroupLog {
             if high > image.last() + 1 {
                 return Err(raft::Error::Store(StorageError::Unavailable));
             }
-            let range = (low - image.base - 1) as usize..(high - image.base - 1) as usize;
+            let range = (low - image.base.0 - 1) as usize..(high - image.base.0 - 1) as usize;
             let mut entries = image.entries[range].to_vec();
             raft::util::limit_size(&mut entries, max_size.into());
             Ok(entries)
@@ -263,12 +263,12 @@ impl Storage for FakeGroupLog {
         self.with(|log| {
             let image = &log.live;
             if index == image.base {
-                return Ok(image.base_term);
+                return Ok(image.base_term.0);
             }
             if index < image.base {
                 return Err(raft::Error::Store(StorageError::Compacted));
             }
-            match image.entries.get((index - image.base - 1) as usize) {
+            match image.entries.get((index - image.base.0 - 1) as usize) {
                 Some(entry) => Ok(entry.term),
                 None => Err(raft::Error::Store(StorageError::Unavailable)),
             }
@@ -276,20 +276,22 @@ impl Storage for FakeGroupLog {
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        self.with(|log| Ok(log.live.base + 1))
+        self.with(|log| Ok(log.live.base.next().0))
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        self.with(|log| Ok(log.live.last()))
+        self.with(|log| Ok(log.live.last().0))
     }
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         self.with(|log| match &log.offered {
-            Some(snapshot) if snapshot.get_metadata().index >= request_index.max(log.live.base) => {
+            Some(snapshot)
+                if snapshot.get_metadata().index >= request_index.max(log.live.base.0) =>
+            {
                 Ok(snapshot.clone())
             }
             _ => {
-                log.request.set(Some(request_index));
+                log.request.set(Some(Index(request_index)));
                 Err(raft::Error::Store(
                     StorageError::SnapshotTemporarilyUnavailable,
                 ))
@@ -307,7 +309,7 @@ impl GroupLog for FakeGroupLog {
         self.with_mut(|log| log.live.hard_state = hard_state.clone());
     }
 
-    fn set_conf_state(&mut self, index: u64, conf_state: &ConfState) {
+    fn set_conf_state(&mut self, index: Index, conf_state: &ConfState) {
         self.with_mut(|log| {
             let before = log.live.membership.0;
             assert!(
@@ -318,7 +320,7 @@ impl GroupLog for FakeGroupLog {
         });
     }
 
-    fn take_snapshot_request(&mut self) -> Option<u64> {
+    fn take_snapshot_request(&mut self) -> Option<Index> {
         self.with_mut(|log| log.request.take())
     }
 

@@ -70,7 +70,7 @@ pub(super) fn reply_pair<T: Send + 'static, R: Send + 'static>() -> (Reply<T, R>
 pub(super) type TestWorker = Worker<FakeLogStore, Ledger, FakeTransport>;
 
 /// Opens a replica whose state machine is as of the log's base index.
-pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: RaftGroupId, peer: u64) {
+pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: RaftGroupId, peer: PeerId) {
     let image = disk.durable(group);
     let log: FakeGroupLog = disk.open(group);
     let config = GroupConfig {
@@ -78,7 +78,7 @@ pub(super) fn open(worker: &mut TestWorker, disk: &FakeLogStore, group: RaftGrou
         peer,
         applied: image.base,
         membership_index: image.membership.0,
-        seed: peer,
+        seed: peer.0,
     };
     let ledger = Ledger::from_state(&image.state);
     worker.add(&config, log, ledger).expect("the log is valid");
@@ -120,11 +120,11 @@ pub(super) struct Node {
 
 /// One raft group with a replica on each broker. Peer IDs equal broker IDs.
 pub(super) struct Cluster {
-    pub(super) nodes: BTreeMap<u64, Node>,
+    pub(super) nodes: BTreeMap<PeerId, Node>,
     pub(super) wire: FakeTransport,
-    pub(super) partitioned: BTreeSet<u64>,
+    pub(super) partitioned: BTreeSet<PeerId>,
     /// The senders and recipients between which messages are lost.
-    pub(super) blocked: BTreeSet<(u64, u64)>,
+    pub(super) blocked: BTreeSet<(PeerId, PeerId)>,
     pub(super) settings: RaftSettings,
 }
 
@@ -146,42 +146,42 @@ impl Cluster {
             if voters.contains(peer) {
                 disk.bootstrap(GROUP, voters, &[]);
             }
-            cluster.start(*peer, disk);
+            cluster.start(PeerId(*peer), disk);
         }
         cluster
     }
 
-    fn start(&mut self, peer: u64, disk: FakeLogStore) {
+    fn start(&mut self, peer: PeerId, disk: FakeLogStore) {
         let mut worker = Worker::new(self.settings.clone(), disk.clone(), self.wire.clone());
         open(&mut worker, &disk, GROUP, peer);
         self.nodes.insert(peer, Node { disk, worker });
     }
 
-    pub(super) fn crash(&mut self, peer: u64) {
+    pub(super) fn crash(&mut self, peer: PeerId) {
         let node = self.nodes.remove(&peer).expect("up");
         drop(node.worker);
         node.disk.crash();
         self.start(peer, node.disk);
     }
 
-    pub(super) fn node(&mut self, peer: u64) -> &mut Node {
+    pub(super) fn node(&mut self, peer: PeerId) -> &mut Node {
         self.nodes.get_mut(&peer).expect("up")
     }
 
-    pub(super) fn worker(&mut self, peer: u64) -> &mut TestWorker {
+    pub(super) fn worker(&mut self, peer: PeerId) -> &mut TestWorker {
         &mut self.node(peer).worker
     }
 
-    pub(super) fn ledger(&self, peer: u64) -> &Ledger {
+    pub(super) fn ledger(&self, peer: PeerId) -> &Ledger {
         self.nodes[&peer].worker.machine(GROUP).expect("open")
     }
 
-    pub(super) fn status(&self, peer: u64) -> RaftStatus {
+    pub(super) fn status(&self, peer: PeerId) -> RaftStatus {
         self.nodes[&peer].worker.status(GROUP).expect("open")
     }
 
-    pub(super) fn leaders(&self) -> Vec<u64> {
-        let mut leaders: Vec<u64> = self.nodes.keys().copied().collect();
+    pub(super) fn leaders(&self) -> Vec<PeerId> {
+        let mut leaders: Vec<PeerId> = self.nodes.keys().copied().collect();
         leaders.retain(|peer| self.status(*peer).role == RaftRole::Leader);
         leaders
     }
@@ -189,7 +189,7 @@ impl Cluster {
     /// Delivers a message, or drops it if either side is partitioned. Reports the outcome of
     /// snapshots.
     pub(super) fn deliver(&mut self, message: Message) {
-        let (from, to) = (message.from, message.to);
+        let (from, to) = (PeerId(message.from), PeerId(message.to));
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
         let is_cut = self.partitioned.contains(&from)
             || self.partitioned.contains(&to)
@@ -235,7 +235,7 @@ impl Cluster {
     }
 
     /// Makes `peer` the leader by having it campaign.
-    pub(super) fn elect(&mut self, peer: u64) {
+    pub(super) fn elect(&mut self, peer: PeerId) {
         self.settle();
         self.worker(peer).campaign(GROUP);
         self.settle();
@@ -244,7 +244,7 @@ impl Cluster {
 
     pub(super) fn append(
         &mut self,
-        peer: u64,
+        peer: PeerId,
         text: &str,
         voters: usize,
     ) -> ResponseSlot<String, Rejected> {
@@ -252,7 +252,7 @@ impl Cluster {
     }
 
     /// Requests leadership confirmation from `peer`.
-    pub(super) fn confirm_leadership(&mut self, peer: u64) -> ResponseSlot<(), Rejected> {
+    pub(super) fn confirm_leadership(&mut self, peer: PeerId) -> ResponseSlot<(), Rejected> {
         let (reply, response) = reply_pair();
         self.worker(peer).confirm_leadership(GROUP, reply);
         response
@@ -260,8 +260,8 @@ impl Cluster {
 
     pub(super) fn change(
         &mut self,
-        peer: u64,
-        changes: &[(ConfChangeType, u64)],
+        peer: PeerId,
+        changes: &[(ConfChangeType, PeerId)],
     ) -> ResponseSlot<ConfState, MembershipChangeError> {
         let (reply, response) = reply_pair();
         let change = membership_change(changes);
@@ -270,12 +270,12 @@ impl Cluster {
     }
 }
 
-pub(super) fn membership_change(changes: &[(ConfChangeType, u64)]) -> ConfChangeV2 {
+pub(super) fn membership_change(changes: &[(ConfChangeType, PeerId)]) -> ConfChangeV2 {
     let mut change = ConfChangeV2::default();
     for (kind, peer) in changes {
         let mut single = ConfChangeSingle::default();
         single.set_change_type(*kind);
-        single.node_id = *peer;
+        single.node_id = peer.0;
         change.changes.push(single);
     }
     change

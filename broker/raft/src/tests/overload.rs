@@ -9,9 +9,9 @@ use super::memory::FakeLogStore;
 use super::network::{FakeTransport, TestWorker, append, open, sync_all};
 use crate::runtime::BACKLOG_TICK_FACTOR;
 use crate::{Priority, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, PeerId, RaftGroupId};
+use millrace_common::ports::{Ack, PeerId, RaftGroupId, Term};
 
-const PEERS: [PeerId; 3] = [1, 2, 3];
+const PEERS: [PeerId; 3] = [PeerId(1), PeerId(2), PeerId(3)];
 const GROUPS: u64 = 1_500;
 
 /// The queue and the worker's limits are about a sixteenth of a real broker's.
@@ -50,7 +50,7 @@ impl Simulation {
     fn new() -> Self {
         let new_broker = |_| {
             let disk = FakeLogStore::default();
-            groups().for_each(|group| disk.bootstrap(group, &PEERS, &[]));
+            groups().for_each(|group| disk.bootstrap(group, &[1, 2, 3], &[]));
             Broker {
                 disk,
                 transport: FakeTransport::default(),
@@ -77,7 +77,7 @@ impl Simulation {
     }
 
     fn broker(&mut self, peer: PeerId) -> &mut Broker {
-        &mut self.brokers[peer as usize - 1]
+        &mut self.brokers[peer.0 as usize - 1]
     }
 
     fn workers(&mut self) -> impl Iterator<Item = &mut TestWorker> {
@@ -145,7 +145,7 @@ impl Simulation {
         sync_all(worker, &broker.disk);
         for (group, message) in broker.transport.sent.take() {
             self.sent_messages += 1;
-            let to = self.broker(message.to);
+            let to = self.broker(PeerId(message.to));
             if to.worker.is_some() && to.queue.len() < QUEUE_CAPACITY {
                 to.queue.push_back((group, message));
             }
@@ -153,7 +153,7 @@ impl Simulation {
     }
 
     /// Returns the leader of a group and its term.
-    fn leader(&mut self, group: RaftGroupId) -> Option<(PeerId, u64)> {
+    fn leader(&mut self, group: RaftGroupId) -> Option<(PeerId, Term)> {
         self.workers()
             .filter_map(|worker| worker.status(group))
             .filter(|status| status.role == RaftRole::Leader)
@@ -161,7 +161,7 @@ impl Simulation {
             .max_by_key(|(_, term)| *term)
     }
 
-    fn leaders(&mut self) -> Vec<Option<(PeerId, u64)>> {
+    fn leaders(&mut self) -> Vec<Option<(PeerId, Term)>> {
         groups().map(|group| self.leader(group)).collect()
     }
 
@@ -184,7 +184,7 @@ impl Simulation {
     /// Writes to every group at once, and checks that no leader changes before all have committed.
     fn write_everywhere(&mut self, meanwhile: impl FnOnce(&mut Self)) {
         let leaders = self.leaders();
-        let write = |(group, leader): (RaftGroupId, &Option<(PeerId, u64)>)| {
+        let write = |(group, leader): (RaftGroupId, &Option<(PeerId, Term)>)| {
             let worker = self.broker(leader.unwrap().0).worker.as_mut().unwrap();
             append(worker, group, "a", Ack::Committed { voters: 2 })
         };
@@ -203,7 +203,7 @@ impl Simulation {
 fn overloaded_cluster_recovers_from_the_loss_of_one_broker_and_of_all() {
     let mut simulation = Simulation::new();
     let before = simulation.leaders();
-    simulation.kill(1);
+    simulation.kill(PeerId(1));
     simulation.settle();
     let after = simulation.leaders();
     let mut survivors = before
@@ -216,7 +216,7 @@ fn overloaded_cluster_recovers_from_the_loss_of_one_broker_and_of_all() {
     );
     simulation.write_everywhere(|_| ());
 
-    simulation.start(1);
+    simulation.start(PeerId(1));
     simulation.settle();
     assert!(
         simulation.leaders() == after,
@@ -238,11 +238,11 @@ fn overloaded_cluster_recovers_from_the_loss_of_one_broker_and_of_all() {
 fn starved_workers_cause_no_elections() {
     let mut simulation = Simulation::new();
     simulation.write_everywhere(|simulation| {
-        simulation.broker(2).rate = 1;
-        simulation.broker(3).rate = 1;
+        simulation.broker(PeerId(2)).rate = 1;
+        simulation.broker(PeerId(3)).rate = 1;
         (0..200).for_each(|_| simulation.tick());
-        simulation.broker(2).rate = NORMAL_RATE;
-        simulation.broker(3).rate = NORMAL_RATE;
+        simulation.broker(PeerId(2)).rate = NORMAL_RATE;
+        simulation.broker(PeerId(3)).rate = NORMAL_RATE;
     });
 }
 
@@ -263,7 +263,7 @@ fn failed_transfer_times_out_while_many_groups_are_awake() {
     let (leader, _) = simulation.leader(group).unwrap();
     let worker = simulation.broker(leader).worker.as_mut().unwrap();
     worker.wake(groups());
-    worker.transfer_leader(group, leader % 3 + 1);
+    worker.transfer_leader(group, PeerId(leader.0 % 3 + 1));
     (0..timeout).for_each(|_| worker.tick());
     let response = append(worker, group, "a", Ack::Committed { voters: 2 });
     assert_eq!(response.get(), None, "the command waits for its commit");
@@ -273,8 +273,8 @@ fn failed_transfer_times_out_while_many_groups_are_awake() {
 fn waiting_transfers_wake_no_group_and_can_be_cancelled() {
     let mut simulation = Simulation::new();
     let before = simulation.leaders();
-    let worker = simulation.broker(1).worker.as_mut().unwrap();
-    groups().for_each(|group| worker.transfer_leader(group, 2));
+    let worker = simulation.broker(PeerId(1)).worker.as_mut().unwrap();
+    groups().for_each(|group| worker.transfer_leader(group, PeerId(2)));
     assert!(worker.stats().waiting_elections > 0);
     assert_eq!(worker.stats().awake_groups, WORKER_LIMIT);
     worker.cancel_waiting_transfers();
@@ -287,13 +287,13 @@ fn waiting_transfers_wake_no_group_and_can_be_cancelled() {
 #[test]
 fn losing_a_broker_that_leads_nothing_sends_no_messages() {
     let mut simulation = Simulation::new();
-    simulation.kill(3);
+    simulation.kill(PeerId(3));
     simulation.settle();
-    simulation.start(3);
+    simulation.start(PeerId(3));
     simulation.settle();
     (0..10).for_each(|_| simulation.tick());
     simulation.sent_messages = 0;
-    simulation.kill(3);
+    simulation.kill(PeerId(3));
     (0..100).for_each(|_| simulation.tick());
     assert_eq!(simulation.sent_messages, 0);
 }
@@ -308,7 +308,7 @@ fn coordinators_and_requested_groups_get_their_leaders_first() {
     let [.., ordinary, requested, coordinator] = lost[..] else {
         panic!("broker 1 leads only {} groups", lost.len());
     };
-    simulation.kill(1);
+    simulation.kill(PeerId(1));
     for worker in simulation.workers() {
         worker.prioritize(coordinator, Priority::Coordinator);
         worker.prioritize(requested, Priority::Requested);

@@ -2,20 +2,21 @@
 
 use super::network::{Cluster, GROUP};
 use crate::RaftError;
+use millrace_common::ports::PeerId;
 
-const PEERS: [u64; 3] = [1, 2, 3];
+const PEERS: [PeerId; 3] = [PeerId(1), PeerId(2), PeerId(3)];
 
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::new(&PEERS, &[]);
-    cluster.elect(1);
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
+    cluster.elect(PeerId(1));
     cluster
 }
 
 #[test]
 fn a_leader_is_confirmed_by_a_majority() {
     let mut cluster = cluster();
-    cluster.partitioned.insert(3);
-    let response = cluster.confirm_leadership(1);
+    cluster.partitioned.insert(PeerId(3));
+    let response = cluster.confirm_leadership(PeerId(1));
     assert_eq!(response.get(), None, "no heartbeat has been sent yet");
     cluster.settle();
     assert_eq!(response.get(), Some(Ok(())));
@@ -24,30 +25,33 @@ fn a_leader_is_confirmed_by_a_majority() {
 #[test]
 fn a_leader_that_was_replaced_without_noticing_is_not_confirmed() {
     let mut cluster = cluster();
-    cluster.partitioned.insert(1);
+    cluster.partitioned.insert(PeerId(1));
     for peer in [2, 3] {
-        cluster.worker(peer).leader_lost(GROUP, 1);
+        cluster.worker(PeerId(peer)).leader_lost(GROUP, PeerId(1));
     }
-    cluster.worker(2).campaign(GROUP);
+    cluster.worker(PeerId(2)).campaign(GROUP);
     cluster.settle();
     assert_eq!(cluster.leaders(), [1, 2]);
-    let old = cluster.confirm_leadership(1);
-    let new = cluster.confirm_leadership(2);
+    let old = cluster.confirm_leadership(PeerId(1));
+    let new = cluster.confirm_leadership(PeerId(2));
     cluster.settle();
     assert_eq!((old.get(), new.get()), (None, Some(Ok(()))));
     cluster.partitioned.clear();
     cluster.tick(2);
-    assert_eq!(old.get(), Some(Err(RaftError::NotLeader { leader: 2 })));
+    assert_eq!(
+        old.get(),
+        Some(Err(RaftError::NotLeader { leader: PeerId(2) }))
+    );
 }
 
 #[test]
 fn lost_read_index_request_is_retried() {
     let mut cluster = cluster();
-    cluster.partitioned.insert(1);
-    let first = cluster.confirm_leadership(1);
+    cluster.partitioned.insert(PeerId(1));
+    let first = cluster.confirm_leadership(PeerId(1));
     cluster.settle();
     // The second request needs its own round, because the in-flight round started before it.
-    let second = cluster.confirm_leadership(1);
+    let second = cluster.confirm_leadership(PeerId(1));
     cluster.settle();
     assert_eq!((first.get(), second.get()), (None, None));
     cluster.partitioned.clear();
@@ -57,12 +61,12 @@ fn lost_read_index_request_is_retried() {
 
 #[test]
 fn read_index_request_wakes_quiesced_group() {
-    let mut cluster = Cluster::new(&PEERS, &[]);
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.wire.up.borrow_mut().extend(PEERS);
-    cluster.elect(1);
+    cluster.elect(PeerId(1));
     cluster.tick(50);
-    assert_eq!(cluster.nodes[&1].worker.quiesced(), 1);
-    let response = cluster.confirm_leadership(1);
+    assert_eq!(cluster.nodes[&PeerId(1)].worker.quiesced(), 1);
+    let response = cluster.confirm_leadership(PeerId(1));
     cluster.settle();
     assert_eq!(response.get(), Some(Ok(())));
 }
@@ -70,10 +74,10 @@ fn read_index_request_wakes_quiesced_group() {
 #[test]
 fn follower_rejects_confirmation_and_names_the_leader() {
     let mut cluster = cluster();
-    let response = cluster.confirm_leadership(3);
+    let response = cluster.confirm_leadership(PeerId(3));
     assert_eq!(
         response.get(),
-        Some(Err(RaftError::NotLeader { leader: 1 }))
+        Some(Err(RaftError::NotLeader { leader: PeerId(1) }))
     );
 }
 
@@ -81,7 +85,7 @@ fn follower_rejects_confirmation_and_names_the_leader() {
 fn sole_voter_confirms_its_own_leadership() {
     let mut cluster = Cluster::new(&[1], &[]);
     cluster.settle();
-    let response = cluster.confirm_leadership(1);
+    let response = cluster.confirm_leadership(PeerId(1));
     cluster.settle();
     assert_eq!(response.get(), Some(Ok(())));
 }

@@ -8,7 +8,7 @@ use super::memory::FakeLogStore;
 use super::network::{FakeTransport, GROUP, open};
 use crate::runtime::{QueueFull, RuntimeSettings, WorkerHandle, WorkerThread};
 use crate::{RaftError, RaftSettings, Reply, Worker};
-use millrace_common::ports::{Ack, GroupWrite, LogStore, RaftGroupId};
+use millrace_common::ports::{Ack, GroupWrite, LogStore, PeerId, RaftGroupId};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -46,7 +46,7 @@ fn spawn(max_queued_events: usize) -> WorkerThread<InstantLogStore, Ledger, Fake
         let image = disk.durable(GROUP);
         let config = crate::GroupConfig {
             group: GROUP,
-            peer: 1,
+            peer: PeerId(1),
             applied: image.base,
             membership_index: image.membership.0,
             seed: 0,
@@ -185,7 +185,7 @@ fn message_for_unknown_group_reaches_the_callback() {
             disk.clone(),
             FakeTransport::default(),
         );
-        open(&mut worker, &disk, GROUP, 1);
+        open(&mut worker, &disk, GROUP, PeerId(1));
         worker
     };
     let runtime = WorkerThread::spawn(&RuntimeSettings::default(), make, move |group, _| {

@@ -1,11 +1,12 @@
 //! Tests of the memory that a quiesced group keeps.
 
 use super::network::{Cluster, GROUP};
+use millrace_common::ports::PeerId;
 
-const PEERS: [u64; 3] = [1, 2, 3];
+const PEERS: [PeerId; 3] = [PeerId(1), PeerId(2), PeerId(3)];
 
 /// Returns the capacity of raft's buffers for unstable entries and in-flight appends.
-fn buffer_capacity(cluster: &mut Cluster, peer: u64) -> usize {
+fn buffer_capacity(cluster: &mut Cluster, peer: PeerId) -> usize {
     let raft = &cluster.worker(peer).node(GROUP).unwrap().raft;
     let in_flight = raft
         .prs()
@@ -16,11 +17,11 @@ fn buffer_capacity(cluster: &mut Cluster, peer: u64) -> usize {
 
 #[test]
 fn quiesced_group_releases_its_buffers() {
-    let mut cluster = Cluster::new(&PEERS, &[]);
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.wire.up.borrow_mut().extend(PEERS);
-    cluster.elect(1);
+    cluster.elect(PeerId(1));
     for command in ["a", "b"] {
-        let response = cluster.append(1, command, 3);
+        let response = cluster.append(PeerId(1), command, 3);
         cluster.settle();
         assert_eq!(response.get(), Some(Ok(command.to_owned())));
         assert!(

@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng};
 use super::ledger::{Ledger, Rejected};
 use super::network::{Cluster, GROUP, ResponseSlot, append};
 use crate::RaftRole;
-use millrace_common::ports::Ack;
+use millrace_common::ports::{Ack, Index, PeerId, Term};
 
 const SEEDS: u64 = 200;
 const STEPS: usize = 1000;
@@ -23,12 +23,12 @@ struct Simulation {
     seed: u64,
     rng: SmallRng,
     cluster: Cluster,
-    leaders: BTreeMap<u64, u64>,
-    history: BTreeMap<u64, String>,
+    leaders: BTreeMap<Term, PeerId>,
+    history: BTreeMap<Index, String>,
     submitted: Vec<(String, usize, ResponseSlot<String, Rejected>)>,
     /// Pending leadership confirmations: the broker, the highest commit index of any replica at the
     /// time of the request, and the response.
-    confirmations: Vec<(u64, u64, ResponseSlot<(), Rejected>)>,
+    confirmations: Vec<(PeerId, Index, ResponseSlot<(), Rejected>)>,
     confirmed: usize,
     /// A digest of the run, used to check that a seed is deterministic.
     trace: u64,
@@ -49,8 +49,8 @@ impl Simulation {
         }
     }
 
-    fn broker(&mut self) -> u64 {
-        self.rng.random_range(1..=BROKERS)
+    fn broker(&mut self) -> PeerId {
+        PeerId(self.rng.random_range(1..=BROKERS))
     }
 
     fn step(&mut self) {
@@ -108,8 +108,8 @@ impl Simulation {
         for _ in 0..30 {
             self.deliver();
             for broker in 1..=BROKERS {
-                self.sync(broker);
-                self.cluster.worker(broker).run_ready();
+                self.sync(PeerId(broker));
+                self.cluster.worker(PeerId(broker)).run_ready();
             }
             self.check();
         }
@@ -118,7 +118,7 @@ impl Simulation {
     fn drop_message(&mut self) {
         if let Some(message) = self.take() {
             let partitioned = self.cluster.partitioned.clone();
-            self.cluster.partitioned.insert(message.to);
+            self.cluster.partitioned.insert(PeerId(message.to));
             self.cluster.deliver(message);
             self.cluster.partitioned = partitioned;
         }
@@ -134,7 +134,7 @@ impl Simulation {
         }
     }
 
-    fn sync(&mut self, broker: u64) {
+    fn sync(&mut self, broker: PeerId) {
         let node = self.cluster.node(broker);
         if let Some(token) = node.disk.sync_one() {
             node.worker.persisted(token, Ok::<(), String>(()));
@@ -165,9 +165,9 @@ impl Simulation {
         }
         let broker = leaders[self.rng.random_range(0..leaders.len())];
         let committed = (1..=BROKERS)
-            .map(|broker| self.cluster.status(broker).commit)
+            .map(|broker| self.cluster.status(PeerId(broker)).commit)
             .max()
-            .unwrap_or(0);
+            .unwrap_or(Index::ZERO);
         let response = self.cluster.confirm_leadership(broker);
         self.confirmations.push((broker, committed, response));
     }
@@ -193,11 +193,11 @@ impl Simulation {
         }
     }
 
-    fn truncate(&mut self, broker: u64) {
+    fn truncate(&mut self, broker: PeerId) {
         let status = self.cluster.status(broker);
         let ledger = self.cluster.ledger(broker);
         // Take the state as of a recent applied index.
-        let index = status.applied - self.rng.random_range(0..3).min(status.applied);
+        let index = status.applied - self.rng.random_range(0..3).min(status.applied.0);
         let applied = ledger.applied.iter().filter(|(at, _)| *at <= index);
         let state = Ledger {
             applied: applied.cloned().collect(),
@@ -216,7 +216,7 @@ impl Simulation {
             ConfChangeType::AddLearnerNode,
             ConfChangeType::RemoveNode,
         ];
-        let mut changes: BTreeMap<u64, ConfChangeType> = BTreeMap::new();
+        let mut changes: BTreeMap<PeerId, ConfChangeType> = BTreeMap::new();
         for _ in 0..self.rng.random_range(1..=3) {
             let broker = self.broker();
             // Favor adding voters, or the group soon becomes too small to be interesting.
@@ -229,7 +229,7 @@ impl Simulation {
         }
     }
 
-    fn transfer(&mut self, to: u64) {
+    fn transfer(&mut self, to: PeerId) {
         if let Some(leader) = self.cluster.leaders().first().copied() {
             self.cluster.worker(leader).transfer_leader(GROUP, to);
         }
@@ -239,27 +239,30 @@ impl Simulation {
         self.check_confirmations();
         let seed = self.seed;
         for broker in 1..=BROKERS {
-            let status = self.cluster.status(broker);
+            let status = self.cluster.status(PeerId(broker));
             assert!(
                 !matches!(status.role, RaftRole::Offline(_)),
                 "seed {seed}: broker {broker}: {:?}",
                 status.role
             );
             if status.role == RaftRole::Leader {
-                let leader = *self.leaders.entry(status.term).or_insert(broker);
+                let leader = *self.leaders.entry(status.term).or_insert(PeerId(broker));
                 assert_eq!(
                     leader, broker,
                     "seed {seed}: two leaders in term {}",
                     status.term
                 );
-                assert_eq!(self.cluster.ledger(broker).leader_term, Some(status.term));
+                assert_eq!(
+                    self.cluster.ledger(PeerId(broker)).leader_term,
+                    Some(status.term)
+                );
             }
-            let durable = self.cluster.nodes[&broker].disk.durable(GROUP);
+            let durable = self.cluster.nodes[&PeerId(broker)].disk.durable(GROUP);
             assert!(
                 status.persisted <= durable.last(),
                 "seed {seed}: {status:?}"
             );
-            for (index, command) in &self.cluster.ledger(broker).applied {
+            for (index, command) in &self.cluster.ledger(PeerId(broker)).applied {
                 let known = self
                     .history
                     .entry(*index)

@@ -8,7 +8,7 @@ use super::network::{
     FakeTransport, GROUP, TestWorker, append, open, reply_pair, submit, sync_all,
 };
 use crate::{RaftError, RaftRole, RaftSettings, Worker};
-use millrace_common::ports::{Ack, RaftGroupId};
+use millrace_common::ports::{Ack, Index, PeerId, RaftGroupId, Term};
 
 const ALL: Ack = Ack::Committed { voters: 1 };
 
@@ -21,7 +21,7 @@ fn broker_with(settings: RaftSettings, groups: u64) -> (TestWorker, FakeLogStore
     let mut worker = Worker::new(settings, disk.clone(), FakeTransport::default());
     for group in 1..=groups {
         disk.bootstrap(RaftGroupId(group), &[group], &[]);
-        open(&mut worker, &disk, RaftGroupId(group), group);
+        open(&mut worker, &disk, RaftGroupId(group), PeerId(group));
     }
     sync_all(&mut worker, &disk);
     (worker, disk)
@@ -36,11 +36,11 @@ fn sole_voter_leads_immediately_and_receives_its_empty_entry() {
         FakeTransport::default(),
     );
     disk.bootstrap(GROUP, &[9], &[]);
-    open(&mut worker, &disk, GROUP, 9);
+    open(&mut worker, &disk, GROUP, PeerId(9));
     assert_eq!(worker.status(GROUP).unwrap().role, RaftRole::Leader);
     let ledger = worker.machine(GROUP).unwrap();
-    assert_eq!(ledger.leader_term, Some(2));
-    assert_eq!(ledger.unapplied, [(2, 0)]);
+    assert_eq!(ledger.leader_term, Some(Term(2)));
+    assert_eq!(ledger.unapplied, [(Index(2), 0)]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn remove_idle_requires_no_pending_work() {
     assert_eq!(response.get(), Some(Ok("a".to_owned())));
     let (_, ledger, status) = worker.remove_idle(id).expect("the replica is idle");
     assert_eq!(ledger.commands(), ["a"]);
-    assert_eq!((status.applied, status.persisted), (3, 3));
+    assert_eq!((status.applied, status.persisted), (Index(3), Index(3)));
     assert!(!worker.contains(id) && worker.remove_idle(id).is_none());
 }
 
@@ -372,7 +372,7 @@ fn a_completion_for_a_removed_group_does_not_reach_its_successor() {
     while worker.run_ready() {}
     worker.remove(RaftGroupId(1));
     let token = disk.sync_one().expect("submitted");
-    open(&mut worker, &disk, RaftGroupId(1), 1);
+    open(&mut worker, &disk, RaftGroupId(1), PeerId(1));
     while worker.run_ready() {}
     let response = append(&mut worker, RaftGroupId(1), "b", ALL);
     worker.persisted(token, Ok::<(), String>(()));
@@ -403,11 +403,11 @@ fn a_restart_replays_what_was_durable_and_leads_again() {
         disk.clone(),
         FakeTransport::default(),
     );
-    open(&mut worker, &disk, RaftGroupId(1), 1);
+    open(&mut worker, &disk, RaftGroupId(1), PeerId(1));
     sync_all(&mut worker, &disk);
     let ledger = worker.machine(RaftGroupId(1)).unwrap();
     assert_eq!(ledger.commands(), ["a", "b"]);
-    assert_eq!(ledger.leader_term, Some(3));
+    assert_eq!(ledger.leader_term, Some(Term(3)));
     let response = append(&mut worker, RaftGroupId(1), "c", ALL);
     sync_all(&mut worker, &disk);
     assert_eq!(response.get(), Some(Ok("c".to_owned())));

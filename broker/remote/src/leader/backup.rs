@@ -12,6 +12,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::TryStreamExt as _;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Term;
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_process::clock::now_ms;
 use millrace_tiered::ObjectName;
@@ -51,7 +52,7 @@ impl Pass {
         // old offsets are not offered to a restore, because they do not match the recovered logs.
         let manifest = self.handle.view().manifest().unwrap_or_default();
         let recorded = manifest.recoveries.last().map_or(0, |last| last.term);
-        let recovery_term = self.recovery_term().max(recorded);
+        let recovery_term = self.recovery_term().max(Term(recorded));
         let diverged_at = (!is_offsets).then_some(recovery_term);
 
         let directory = self.directory().await?;
@@ -74,7 +75,7 @@ impl Pass {
             .try_collect()
             .await?;
         let terms = recovery_term..=self.term;
-        obsolete.retain(|name| terms.contains(&name.term));
+        obsolete.retain(|name| terms.contains(&name.term()));
         obsolete.sort_by_key(ObjectName::recency);
         obsolete.truncate(obsolete.len().saturating_sub(KEPT_BACKUPS));
         storage.bucket.delete(&directory, obsolete).await?;

@@ -22,7 +22,7 @@ use crate::error::TaskError;
 use copy::CopyLimits;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{RaftGroupId, Term};
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_metadata::remote::RemoteChange;
 use millrace_metadata::{MetadataImage, Topic};
@@ -126,11 +126,11 @@ struct Pass {
     topic: Arc<HostedTopic>,
     index: u32,
     handle: PartitionHandle,
-    term: u64,
+    term: Term,
     state: Arc<Mutex<PartitionState>>,
 }
 
-type StatesByTerm = HashMap<(RaftGroupId, u64), Arc<Mutex<PartitionState>>>;
+type StatesByTerm = HashMap<(RaftGroupId, Term), Arc<Mutex<PartitionState>>>;
 
 impl RemoteStorage {
     pub fn leader_totals(&self) -> LeaderTotals {
@@ -309,7 +309,7 @@ impl Pass {
         self.storage.access.lock().can_upload
     }
 
-    fn recovery_term(&self) -> u64 {
+    fn recovery_term(&self) -> Term {
         recovery_term(&self.storage.metadata.image(), &self.handle)
     }
 
@@ -353,10 +353,10 @@ impl Pass {
 
 /// Returns the first term after the last unclean election or rewind of the metadata, or 0.
 /// `millrace recover` records its recoveries in the manifest itself.
-fn recovery_term(image: &MetadataImage, handle: &PartitionHandle) -> u64 {
+fn recovery_term(image: &MetadataImage, handle: &PartitionHandle) -> Term {
     let partition = image.partition_of(handle.group());
     let election = partition.and_then(|partition| partition.unclean_election);
-    let election_term = election.map_or(0, |election| election.term);
+    let election_term = election.map_or(Term::ZERO, |election| election.term);
     election_term.max(image.last_rewind.term)
 }
 

@@ -89,7 +89,7 @@ impl RemoteStorage {
             if !request.is_dry_run {
                 let directory = format!("{}/{index}", image.remote.topic_directory(id));
                 let sequence = point.object.sequence;
-                let term = point.object.term;
+                let term = point.object.term();
                 let mut upload = self.begin_backup(&directory, sequence, term, None).await;
                 push_records(&mut upload, records).await?;
                 point.object = upload.finish(Vec::new()).await?.entry().object;

@@ -8,6 +8,7 @@ use crate::error::TaskError;
 use crate::{RemoteStorage, StoreError, blocking, controller};
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
+use millrace_common::ports::Index;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{self, Backup};
 use millrace_process::clock::now_ms;
@@ -21,7 +22,7 @@ pub(super) struct Source {
     pub bucket: Bucket,
     directory: String,
     /// The log indexes of the metadata backups, newest first.
-    backups: Vec<u64>,
+    backups: Vec<Index>,
     /// See [`RestoreRequest::url`].
     url: Option<String>,
     is_own_cluster: bool,
@@ -116,7 +117,7 @@ impl Source {
     /// Reads a backup. If it is damaged, this reports `contents` as a gap and returns `None`.
     async fn backup(
         &self,
-        index: u64,
+        index: Index,
         contents: &str,
         report: &mut RestoreReport,
     ) -> Result<Option<Arc<MetadataImage>>, TaskError> {

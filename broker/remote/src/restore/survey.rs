@@ -6,6 +6,7 @@ use super::{diverged_logs, objects_of_log};
 use crate::StoreError;
 use crate::bucket::Bucket;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use millrace_common::ports::Term;
 use millrace_metadata::remote::DeletedRemoteTopic;
 use millrace_metadata::{MetadataImage, Topic};
 use millrace_tiered::{Footer, ObjectName};
@@ -77,7 +78,7 @@ pub(super) struct RestorePoint {
     /// Whether the object ends a diverged log.
     pub is_diverged: bool,
     /// The highest term of any object in the partition's directory.
-    pub term: u64,
+    pub term: Term,
 }
 
 pub(super) struct TopicSurvey {
@@ -246,7 +247,11 @@ async fn survey_partition(
         newest_record_ms: newest_ms.filter(|ms| *ms >= 0),
         is_backup: footer.is_backup,
         is_diverged,
-        term: names.iter().map(|name| name.term).max().unwrap_or(0),
+        term: names
+            .iter()
+            .map(ObjectName::term)
+            .max()
+            .unwrap_or(Term::ZERO),
     };
     Ok((Some(point), gaps))
 }

@@ -6,6 +6,7 @@ use super::{RestoreReport, RestoreRequest};
 use crate::RemoteStorage;
 use crate::bucket::object_key;
 use crate::error::TaskError;
+use millrace_common::ports::Term;
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_metadata::remote::{RemoteTopic, TopicRestore};
 use millrace_metadata::{MetadataCommand, MetadataImage, NewTopic, Placement, first_term_after};
@@ -144,7 +145,10 @@ impl RemoteStorage {
         let source_directory = survey.topic.directory.clone().unwrap_or_default();
         let mut directory = self.metadata.image().remote.topic_directory(id);
         let points = || survey.points.iter();
-        let term = points().map(|(_, point)| point.term).max().unwrap_or(0);
+        let term = points()
+            .map(|(_, point)| point.term)
+            .max()
+            .unwrap_or(Term::ZERO);
         let mut restore = TopicRestore {
             is_backup: survey.is_backup(),
             pending: points()
@@ -172,7 +176,7 @@ impl RemoteStorage {
         Ok(RemoteTopic {
             directory,
             restore: Some(restore),
-            first_term: first_term_after(term, now_ms().unsigned_abs()),
+            first_term: first_term_after(term, now_ms().unsigned_abs()).0,
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::ReplicaMove;
+use millrace_common::ports::{Index, PeerId};
 use millrace_storage::log_dir::GroupRange;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -176,12 +177,12 @@ fn label_moves_with_its_replica_and_is_deleted_with_it() {
     let (engine, handle) = open_with_two_partitions(&dirs);
     let label = millrace_storage::log_dir::ReplicaLabel {
         history_id: 5,
-        rewind_index: 3,
+        rewind_index: Index(3),
         topic_id: millrace_wire::uuid::random(),
         topic: "orders".to_owned(),
         partition: 2,
-        peer: 3,
-        assigned_at: Some(4),
+        peer: PeerId(3),
+        assigned_at: Some(Index(4)),
         group_ranges: vec![
             GroupRange {
                 first: RaftGroupId(1),
@@ -206,7 +207,7 @@ fn label_moves_with_its_replica_and_is_deleted_with_it() {
     assert_eq!(engine.label(MOVED).as_deref(), Some(&label));
     engine.delete(MOVED).expect("delete");
     engine
-        .create_replicas_in(&target, &[(MOVED, vec![1])])
+        .create_replicas_in(&target, &[(MOVED, vec![PeerId(1)])])
         .expect("create");
     assert_eq!(engine.label(MOVED), None);
     drop(engine);

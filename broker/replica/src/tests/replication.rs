@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 use tempfile::TempDir;
 
 const BROKERS: [BrokerId; 3] = [0, 1, 2];
-const METADATA: [PeerId; 3] = [71, 72, 73];
+const METADATA: [PeerId; 3] = [PeerId(71), PeerId(72), PeerId(73)];
 const GROUP: RaftGroupId = RaftGroupId(1);
 
 /// The running engines, by broker id.
@@ -31,7 +31,7 @@ struct InProcessNetwork {
 impl Transport for InProcessNetwork {
     fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
-            let to = self.routes.get(&(group, message.to)).copied();
+            let to = self.routes.get(&(group, PeerId(message.to))).copied();
             let registry = self.registry.lock();
             let engine = to.and_then(|to| registry.get(&to)?.upgrade());
             drop(registry);
@@ -76,13 +76,13 @@ struct Cluster {
 }
 
 fn members() -> Vec<(PeerId, BrokerId)> {
-    [1, 2, 3].into_iter().zip(BROKERS).collect()
+    [1, 2, 3].map(PeerId).into_iter().zip(BROKERS).collect()
 }
 
 fn spec(broker: BrokerId) -> ReplicaSpec {
     ReplicaSpec {
         won_election: None,
-        peer: broker as PeerId + 1,
+        peer: PeerId(broker as u64 + 1),
         members: members(),
         config: TopicConfig::default(),
     }
@@ -100,7 +100,7 @@ impl Cluster {
         for broker in BROKERS {
             let engine = cluster.open(broker);
             engine
-                .create_replicas(&[(GROUP, vec![1, 2, 3])])
+                .create_replicas(&[(GROUP, vec![PeerId(1), PeerId(2), PeerId(3)])])
                 .expect("create");
             engine.bootstrap_metadata(&METADATA).expect("bootstrap");
         }
@@ -252,7 +252,7 @@ fn uncommitted_tail_does_not_stop_sealing_for_other_partitions() {
     };
     let pair = [0, 1].map(|broker| {
         let engine = &cluster.engines[&broker];
-        let created = engine.create_replicas(&[(PAIR, vec![1, 2])]);
+        let created = engine.create_replicas(&[(PAIR, vec![PeerId(1), PeerId(2)])]);
         created.expect("create");
         start_pair(engine, broker)
     });

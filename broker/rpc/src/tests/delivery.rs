@@ -13,16 +13,16 @@ use crate::handshake::accept;
 use crate::hello::Hello;
 use crate::reader::FrameReader;
 use crate::{FrameKind, Lane, PeerSettings, PeerTransport, RpcError};
-use millrace_common::ports::{RaftGroupId, Transport as _};
+use millrace_common::ports::{PeerId, RaftGroupId, Transport as _};
 
 const GROUP: RaftGroupId = RaftGroupId(5);
 /// The replica of `GROUP` on broker 2.
-const PEER: u64 = 22;
+const PEER: PeerId = PeerId(22);
 
 fn message(kind: MessageType, index: u64, bytes: usize) -> Message {
     let mut message = Message::default();
     message.set_msg_type(kind);
-    message.to = PEER;
+    message.to = PEER.0;
     message.from = 11;
     message.term = 3;
     message.index = index;
@@ -40,7 +40,7 @@ fn append(index: u64, bytes: usize) -> Message {
 
 fn transport(broker: &Broker, lane: Lane) -> PeerTransport {
     let mut transport = broker.peers.transport(lane);
-    transport.set_route(GROUP, [(11, 1), (PEER, 2)].into_iter());
+    transport.set_route(GROUP, [(PeerId(11), 1), (PEER, 2)].into_iter());
     transport
 }
 

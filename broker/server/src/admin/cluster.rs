@@ -147,9 +147,9 @@ fn metadata(families: &mut Vec<MetricFamily>, quorum: Option<&LocalQuorumStatus>
     };
     families.extend([
         each(&table::METADATA_LEADER, |quorum| quorum.is_leader.into()),
-        each(&table::METADATA_TERM, |quorum| quorum.term),
-        each(&table::METADATA_COMMITTED, |quorum| quorum.commit),
-        each(&table::METADATA_APPLIED, |quorum| quorum.applied),
+        each(&table::METADATA_TERM, |quorum| quorum.term.0),
+        each(&table::METADATA_COMMITTED, |quorum| quorum.commit.0),
+        each(&table::METADATA_APPLIED, |quorum| quorum.applied.0),
         each(&table::METADATA_IMAGE_BYTES, |quorum| {
             quorum.image_bytes as u64
         }),
@@ -211,14 +211,14 @@ fn peer_connections(families: &mut Vec<MetricFamily>, peers: &[PeerStats]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::RaftGroupId;
+    use millrace_common::ports::{PeerId, RaftGroupId, Term};
 
     fn partition(replicas: &[BrokerId], adding: &[BrokerId]) -> Partition {
         Partition {
             group: RaftGroupId(7),
             replicas: replicas.to_vec(),
-            peers: (1..=replicas.len() as u64).collect(),
-            last_peer: replicas.len() as u64,
+            peers: (1..=replicas.len() as u64).map(PeerId).collect(),
+            last_peer: PeerId(replicas.len() as u64),
             adding: adding.to_vec(),
             removing: Vec::new(),
             is_original: adding.is_empty(),
@@ -229,7 +229,7 @@ mod tests {
 
     fn lead(broker: BrokerId, in_sync: &[BrokerId]) -> Option<LeaderAndIsr> {
         Some(LeaderAndIsr {
-            term: 3,
+            term: Term(3),
             broker,
             in_sync: in_sync.into(),
         })

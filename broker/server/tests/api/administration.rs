@@ -3,6 +3,7 @@
 
 use crate::harness::{Broker, Client, error, name, text};
 use crate::share_delivery::member::set_config;
+use millrace_common::ports::PeerId;
 use millrace_config::DEAD_LETTER_TOPIC_CONFIG;
 use millrace_metadata::{Broker as Registered, MetadataCommand};
 use millrace_wire::ErrorCode;
@@ -48,7 +49,7 @@ async fn metadata_quorum_of_single_broker_is_described() {
         assert_eq!(error(partition.error_code), ErrorCode::None);
         assert_eq!(partition.leader_id, BrokerId(1));
         assert!(partition.leader_epoch >= 1);
-        let committed = broker.server.broker.metadata.image().version as i64;
+        let committed = broker.server.broker.metadata.image().version.0 as i64;
         assert!(
             partition.high_watermark > committed.min(last),
             "{partition:?}"
@@ -459,7 +460,7 @@ async fn election_is_not_needed_when_preferred_replica_leads() {
 async fn register_dead_broker(broker: &Broker) {
     let dead = Registered {
         id: 2,
-        metadata_replica: 2,
+        metadata_replica: PeerId(2),
         features: millrace_metadata::features::supported(),
         ..Registered::default()
     };

@@ -3,7 +3,7 @@
 use crate::support::multi_broker::{Brokers, TIMEOUT};
 use crate::support::wait::wait_until;
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::EntryId;
+use millrace_common::ports::{EntryId, Index, Term};
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_metadata::change::{ConfigsChanged, MetadataSnapshot};
 use millrace_metadata::features::MILLRACE_VERSION;
@@ -92,7 +92,10 @@ fn broker_that_lacks_a_finalized_level_exits_with_the_reason() {
         1,
     )
     .expect("open the directory");
-    let last = EntryId { term: 1, index: 1 };
+    let last = EntryId {
+        term: Term(1),
+        index: Index(1),
+    };
     let created = rewrite::create_at(&log_dir, GROUP, last, ConfState::default(), state.into());
     created.expect("create the metadata replica");
     drop(log_dir);

@@ -261,7 +261,7 @@ mod fake {
             append_time_ms: None,
         };
         let entry = Entry {
-            index: log.last_index() + 1,
+            index: log.last_index().0 + 1,
             term: 1,
             context: header.encode(),
             data: Bytes::from(vec![0; 100_000]),
@@ -291,7 +291,7 @@ mod fake {
         let families = Arc::new(FakeColumnFamilies::new());
         let log_dir = LogDir::open(Arc::new(disk.clone()), families, options, 1).expect("open");
         log_dir
-            .create(&[(RaftGroupId(1), vec![1])])
+            .create(&[(RaftGroupId(1), vec![millrace_replica::SOLE_PEER])])
             .expect("a group");
         let mut accepted = 0;
         while log_dir.space.has_free_space() {

@@ -153,26 +153,26 @@ fn replication_does_not_use_up_the_reserve_of_a_follower() {
             }
         });
         let start = |peer: PeerId| {
-            let engine = &engines[peer as usize - 1];
-            let created = engine.create_replicas(&[(group, vec![1, 2, 3])]);
+            let engine = &engines[peer.0 as usize - 1];
+            let created = engine.create_replicas(&[(group, vec![PeerId(1), PeerId(2), PeerId(3)])]);
             created.expect("the replica is created");
             let spec = ReplicaSpec {
                 won_election: None,
                 peer,
-                members: vec![(1, 1), (2, 2), (3, 3)],
+                members: vec![(PeerId(1), 1), (PeerId(2), 2), (PeerId(3), 3)],
                 config: config(),
             };
             let (_, started) = engine.start(vec![(group, spec)]).remove(0);
             started.expect("the replica starts")
         };
-        let candidates = [start(1), start(2)];
+        let candidates = [start(PeerId(1)), start(PeerId(2))];
         let leader = || {
             candidates
                 .iter()
                 .find(|one| one.positions().is_serving_leader())
         };
         wait_until("a leader", || leader().is_some());
-        let follower = start(3);
+        let follower = start(PeerId(3));
         let local = engines[2]
             .create(&[(RaftGroupId(2), config())])
             .expect("the partition is created")

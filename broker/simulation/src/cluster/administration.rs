@@ -9,12 +9,11 @@
 use super::{StartupStage, World};
 use crate::oracle::{CheckResult, violation};
 use millrace_cluster::isr::members::delays_shutdown;
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, Members, PeerId, RaftGroupId};
 use millrace_metadata::{
     BrokerId, BrokerState, GROUP, MetadataCommand, MetadataLimits, Partition, preview,
 };
 use millrace_raft::RaftRole;
-use raft::eraftpb::ConfState;
 use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +26,7 @@ const MAX_UNEXPLAINED_ROUNDS: usize = 600;
 struct Administrator<'a> {
     world: &'a mut World,
     /// The latest membership that any replica of each group has applied, with its applied index.
-    memberships: BTreeMap<RaftGroupId, (u64, ConfState)>,
+    memberships: BTreeMap<RaftGroupId, (Index, Members)>,
     /// The groups that had a live majority at the previous check, and so must still have one.
     available: BTreeSet<RaftGroupId>,
 }

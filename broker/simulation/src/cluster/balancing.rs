@@ -10,7 +10,7 @@ use crate::plan::BalancerPlan;
 use millrace_balancer::{
     self as planner, BrokerStatus, Mobility, PartitionStatus, Plan, PlannerInput,
 };
-use millrace_common::ports::{RaftGroupId, all_members};
+use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand, MetadataImage};
 use millrace_raft::RaftRole;
 use rand::Rng;
@@ -73,7 +73,7 @@ impl World {
     fn may_lose_metadata_replica(&self) -> bool {
         let is_lost = |peer| self.lost_peers.contains(&(GROUP, peer));
         self.brokers.iter().any(|broker| broker.is_corrupted)
-            || (self.members(GROUP)).is_none_or(|members| all_members(&members).any(is_lost))
+            || (self.members(GROUP)).is_none_or(|members| members.all().any(is_lost))
     }
 
     /// On the active controller, plans if necessary and starts the moves that may start.

@@ -4,7 +4,7 @@
 use super::{StartupStage, World};
 use crate::oracle::{CheckResult, violation};
 use crate::state_machine::{self, Command as SimCommand, into_metadata_result};
-use millrace_common::ports::Ack;
+use millrace_common::ports::{Ack, Index};
 use millrace_metadata::{GROUP, MetadataCommand, MetadataOutput, MetadataRejection, features};
 use millrace_raft::{RaftError, RaftRole, Reply};
 use parking_lot::Mutex;
@@ -32,7 +32,7 @@ pub struct PendingRequest {
     /// ID of the in-flight request.
     request: Option<u64>,
     /// After a successful response: a metadata image version that includes the change.
-    version: Option<u64>,
+    version: Option<Index>,
 }
 
 impl ControllerRequests {
@@ -61,7 +61,9 @@ impl World {
         command: MetadataCommand,
     ) -> CheckResult<bool> {
         let timed_out = !self.is_healed && self.rng.random_bool(0.05);
-        let version = self.image(broker).map_or(0, |image| image.version);
+        let version = self
+            .image(broker)
+            .map_or(Index::ZERO, |image| image.version);
         let process = self.process(broker);
         let pending = process.pending_request.get_or_insert(PendingRequest {
             command,

@@ -3,7 +3,7 @@
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
 use millrace_cluster::isr::members;
-use millrace_common::ports::{PeerId, RaftGroupId, all_members};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataImage};
 use millrace_raft::RaftStatus;
 use rand::Rng;
@@ -66,7 +66,7 @@ impl World {
         let members = &status.membership;
         status.is_membership_durable
             && members.voters_outgoing.is_empty()
-            && BTreeSet::from_iter(all_members(members)) == replicas
+            && BTreeSet::from_iter(members.all()) == replicas
             && members.voters.iter().all(|voter| staying.contains(voter))
             && members.voters.len().div_ceil(2) == staying.len().div_ceil(2)
     }

@@ -7,7 +7,7 @@ use millrace_cluster::isr::members;
 use millrace_cluster::quorum::voters::{
     BootstrapDecision, ControllerState, admit, decide_bootstrap,
 };
-use millrace_common::ports::{PeerId, all_members};
+use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, GROUP};
 use millrace_partition::TopicConfig;
 use millrace_raft::{RaftRole, Reply};
@@ -26,8 +26,8 @@ impl World {
                 return Ok(());
             }
         }
-        let is_member = all_members(&status.membership).any(|peer| peer == status.peer);
-        if is_member && status.leader != 0 {
+        let is_member = status.membership.all().any(|peer| peer == status.peer);
+        if is_member && status.leader != PeerId::NONE {
             self.process(broker).stage = StartupStage::Registering;
         } else if !is_member {
             let others: Vec<usize> = self.process(broker).up.keys().copied().collect();
@@ -91,7 +91,7 @@ impl World {
         else {
             return Ok(());
         };
-        let members: BTreeSet<PeerId> = all_members(&status.membership).collect();
+        let members: BTreeSet<PeerId> = status.membership.all().collect();
         if status.role != RaftRole::Leader || members.contains(&replica) {
             return Ok(());
         }

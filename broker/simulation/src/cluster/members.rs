@@ -9,7 +9,7 @@ use millrace_cluster::isr::members::{change, is_caught_up};
 use millrace_cluster::isr::planner::{MembershipPlanner, MembershipStep};
 use millrace_cluster::leadership::election_slots::is_own_slot;
 use millrace_cluster::quorum::voters::{VoteHandover, plan_handover, plan_voter_changes};
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand};
 use millrace_raft::{PeerProgress, RaftRole, Reply};
 use std::time::Duration;
@@ -23,7 +23,7 @@ const STEP_DURATION: Duration = Duration::from_millis(100);
 /// The leader's state for one partition and term.
 #[derive(Default)]
 pub struct LedPartition {
-    term: u64,
+    term: Term,
     planner: MembershipPlanner,
     pub wait: Option<ReassignmentWait>,
 }

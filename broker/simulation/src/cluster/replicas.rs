@@ -287,7 +287,7 @@ impl World {
         peer: PeerId,
         config: &TopicConfig,
     ) -> CheckResult {
-        let seed = self.seed ^ peer ^ (broker as u64) << 32;
+        let seed = self.seed ^ peer.0 ^ (broker as u64) << 32;
         match self.brokers[broker].add(group, peer, config, seed) {
             Ok(()) => {
                 self.brokers[broker].local_replicas.insert(group, peer);

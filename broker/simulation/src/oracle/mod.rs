@@ -9,7 +9,7 @@ use crate::state_machine::Observation;
 use bytes::Bytes;
 use history::History;
 use millrace_common::entry::{EntryHeader, EntryKind};
-use millrace_common::ports::{PeerId, RaftGroupId};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata as metadata;
 use millrace_tiered::Manifest;
 use millrace_wire::{Batch as WireBatch, BatchHeader};
@@ -40,7 +40,7 @@ pub struct CommittedBatch {
 #[derive(Default)]
 pub struct GroupModel {
     /// Term and checksum of each committed entry that the state machines saw, by index.
-    entries: BTreeMap<u64, (u64, u32)>,
+    entries: BTreeMap<Index, (Term, u32)>,
     pub batches: BTreeMap<i64, CommittedBatch>,
     pub next_offset: i64,
     pub log_start: i64,
@@ -49,8 +49,8 @@ pub struct GroupModel {
     pub manifest: Manifest,
     /// Objects below this sequence number may be deleted, because tiered storage was disabled.
     pub disabled_at_sequence: u64,
-    leaders: BTreeMap<u64, PeerId>,
-    votes: BTreeMap<(PeerId, u64), PeerId>,
+    leaders: BTreeMap<Term, PeerId>,
+    votes: BTreeMap<(PeerId, Term), PeerId>,
     /// Each producer's epoch and next expected sequence number.
     sequences: BTreeMap<i64, (i16, i32)>,
     pub history: History,
@@ -102,8 +102,10 @@ impl GroupModel {
         to <= self.next_offset && last.is_none_or(|(_, batch)| batch.header.next_offset() <= from)
     }
 
-    pub fn last_applied(&self) -> u64 {
-        self.entries.last_key_value().map_or(0, |(index, _)| *index)
+    pub fn last_applied(&self) -> Index {
+        self.entries
+            .last_key_value()
+            .map_or(Index::ZERO, |(index, _)| *index)
     }
 }
 
@@ -177,8 +179,8 @@ impl Oracle {
     fn on_applied(&mut self, group: RaftGroupId, peer: PeerId, entry: &Entry) -> CheckResult {
         let model = self.model_mut(group);
         let crc = crc32c::crc32c_append(crc32c::crc32c(&entry.context), &entry.data);
-        if let Some(known) = model.entries.get(&entry.index) {
-            if *known != (entry.term, crc) {
+        if let Some(known) = model.entries.get(&Index(entry.index)) {
+            if *known != (Term(entry.term), crc) {
                 return violation(format!(
                     "peer {peer} of group {group} applied a conflicting entry {} (term {}, \
                      previously {})",
@@ -193,7 +195,9 @@ impl Oracle {
                 entry.index
             ));
         }
-        model.entries.insert(entry.index, (entry.term, crc));
+        model
+            .entries
+            .insert(Index(entry.index), (Term(entry.term), crc));
         if group == metadata::GROUP {
             return Ok(());
         }
@@ -217,7 +221,7 @@ impl Oracle {
         &mut self,
         group: RaftGroupId,
         peer: PeerId,
-        term: u64,
+        term: Term,
         unapplied: &[Entry],
     ) -> CheckResult {
         let model = self.model_mut(group);
@@ -270,7 +274,7 @@ impl Oracle {
         let voter = message.from;
         let term = message.term;
         let votes = &mut self.model_mut(group).votes;
-        match votes.insert((voter, term), candidate) {
+        match votes.insert((PeerId(voter), Term(term)), PeerId(candidate)) {
             Some(other) if other != candidate => violation(format!(
                 "peer {voter} of group {group} voted for {other} and for {candidate} in term {term}"
             )),

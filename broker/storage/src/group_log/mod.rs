@@ -68,7 +68,7 @@ use super::error::Error;
 use super::log::{LogReader, Position, RecordLocation};
 use super::rows::{Applied, GroupRow};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Index, RaftGroupId};
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use parking_lot::Mutex;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -123,8 +123,8 @@ impl GroupLog {
             shared: Arc::new(Shared {
                 id,
                 reader,
-                truncated_index: AtomicU64::new(row.truncated_index),
-                last_index: AtomicU64::new(row.truncated_index),
+                truncated_index: AtomicU64::new(row.truncated_index.0),
+                last_index: AtomicU64::new(row.truncated_index.0),
                 has_rewound: AtomicBool::new(false),
                 inner: Mutex::new(Inner {
                     slots: Slots::after(row.truncated_index, row.truncated_term, row.next_offset),
@@ -150,10 +150,10 @@ impl GroupLog {
         let shared = &self.shared;
         shared
             .truncated_index
-            .store(slots.truncated_index, Ordering::Release);
+            .store(slots.truncated_index.0, Ordering::Release);
         shared
             .last_index
-            .store(slots.last_index(), Ordering::Release);
+            .store(slots.last_index().0, Ordering::Release);
     }
 
     /// Replays an entry from the shared log at startup. A gap is not yet an error: if a new leader
@@ -171,18 +171,18 @@ impl GroupLog {
         if entry.index > slots.last_index() + 1 {
             inner.gap = Some(Gap {
                 before: slots.last_index(),
-                after: entry.index,
+                after: Index(entry.index),
             });
             return Ok(());
         }
         // The same index and term identify the same entry (Log Matching). This is a copy made by a
         // relocation, which may be incomplete and so must not truncate the log.
-        if inner.gap.is_none() && slots.term_of(entry.index) == Some(entry.term) {
+        if inner.gap.is_none() && slots.term_of(Index(entry.index)) == Some(Term(entry.term)) {
             return Ok(());
         }
 
         inner.gap = None;
-        slots.truncate_from(entry.index);
+        slots.truncate_from(Index(entry.index));
         let pushed = slots.push_replayed(&entry, location);
         self.publish(slots);
         pushed
@@ -222,9 +222,9 @@ impl GroupLog {
 
         let last_term = inner.slots.term_of(last).unwrap_or_default();
         let hard_state = &mut inner.hard_state;
-        hard_state.commit = hard_state.commit.min(last);
+        hard_state.commit = hard_state.commit.min(last.0);
         if hard_state.term < last_term {
-            (hard_state.term, hard_state.vote) = (last_term, 0);
+            (hard_state.term, hard_state.vote) = (last_term.0, 0);
         }
         Ok(())
     }
@@ -238,7 +238,9 @@ impl GroupLog {
             inner.hard_state_at = Some(at.position);
         }
         for (entry, located) in entries.iter().zip(entry_locations) {
-            inner.slots.set_location(entry.index, entry.term, *located);
+            inner
+                .slots
+                .set_location(Index(entry.index), Term(entry.term), *located);
         }
     }
 
@@ -275,16 +277,16 @@ impl GroupLog {
     }
 
     pub fn first_index(&self) -> Index {
-        self.shared.truncated_index.load(Ordering::Acquire) + 1
+        Index(self.shared.truncated_index.load(Ordering::Acquire) + 1)
     }
 
     pub fn last_index(&self) -> Index {
-        self.shared.last_index.load(Ordering::Acquire)
+        Index(self.shared.last_index.load(Ordering::Acquire))
     }
 
     /// Returns the offset after the last entry.
     pub fn log_end(&self) -> Offset {
-        self.shared.inner.lock().slots.next_offset_at(u64::MAX)
+        self.shared.inner.lock().slots.next_offset_at(Index::MAX)
     }
 
     /// Returns the offset after entry `index`, which must be in the log or immediately precede it.

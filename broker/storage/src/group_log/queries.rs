@@ -209,7 +209,7 @@ impl GroupLog {
         let inner = self.shared.inner.lock();
         let slots = &inner.slots;
         let first = after.checked_sub(slots.truncated_index)? as usize;
-        let committed = bounds.applied.min(inner.hard_state.commit);
+        let committed = bounds.applied.min(Index(inner.hard_state.commit));
         let limit = committed.min(after.saturating_add(bounds.max_entries));
         let to_ref = if bounds.needs_locations {
             location_ref
@@ -258,7 +258,7 @@ impl GroupLog {
         let kept = slots.iter_from((through - slots.truncated_index) as usize);
         let is_durable = |slot: &Slot| slot.location().is_some_and(|at| at.position < synced);
         let durable = kept.take_while(|(_, slot)| is_durable(slot));
-        hard_state.commit = hard_state.commit.min(through + durable.count() as u64);
+        hard_state.commit = hard_state.commit.min(through.0 + durable.count() as u64);
         let is_unsynced = inner.hard_state_at.is_some_and(|at| at >= synced);
         if is_unsynced && hard_state.commit < inner.hard_state.commit {
             // The unsynced hard state may have a higher commit index, which replay would ignore
@@ -325,7 +325,7 @@ impl GroupLog {
 fn between(slots: &Slots, from: Offset, upto: Offset) -> impl Iterator<Item = &Slot> {
     let reached = slots
         .iter_from(slots.count_ending_by(from))
-        .take_while(move |(index, _)| slots.next_offset_at(index - 1) < upto);
+        .take_while(move |(index, _)| slots.next_offset_at(*index - 1) < upto);
     reached.filter_map(|(_, slot)| slot.has_records.then_some(slot))
 }
 

@@ -5,7 +5,7 @@ use crate::log::{Position, RecordLocation};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{Index, Term};
+use millrace_common::ports::{EntryId, Index, Term};
 use raft::eraftpb::{Entry, EntryType, Snapshot};
 use std::collections::VecDeque;
 
@@ -99,7 +99,7 @@ impl Slots {
     /// Iterates over the slots with their raft indexes, skipping the first `at` slots.
     pub fn iter_from(&self, at: usize) -> impl Iterator<Item = (Index, &Slot)> {
         let first = self.truncated_index + 1 + at as u64;
-        (first..).zip(self.slots.iter().skip(at))
+        first.through(Index::MAX).zip(self.slots.iter().skip(at))
     }
 
     pub fn front(&self) -> Option<&Slot> {
@@ -163,8 +163,8 @@ impl Slots {
         match self.payload(index) {
             Some(payload) => Some(StoredEntry::InMemory(Entry {
                 entry_type: payload.entry_type,
-                term: slot.term,
-                index,
+                term: slot.term.0,
+                index: index.0,
                 context: payload.context.clone(),
                 data: payload.data.clone(),
                 ..Entry::default()
@@ -175,10 +175,10 @@ impl Slots {
 
     /// Replaces the whole log with a snapshot.
     pub fn reset(&mut self, snapshot: &Snapshot) {
-        let metadata = snapshot.get_metadata();
+        let last = EntryId::of_snapshot(snapshot);
         let next = SnapshotHeader::decode(&snapshot.data)
             .map_or(self.truncated_next_offset, |header| header.next_offset);
-        *self = Slots::after(metadata.index, metadata.term, next);
+        *self = Slots::after(last.index, last.term, next);
     }
 
     /// Removes the entries from `index` onward.
@@ -207,7 +207,7 @@ impl Slots {
     }
 
     fn push_slot(&mut self, entry: &Entry) -> Result<(), String> {
-        let expected = self.next_offset_at(u64::MAX);
+        let expected = self.next_offset_at(Index::MAX);
         let header = EntryHeader::decode(&entry.context)
             .map_err(|error| format!("entry {}: {error}", entry.index))?;
         let records = header.filter(|header| header.has_records());
@@ -221,7 +221,7 @@ impl Slots {
             ));
         }
         self.slots.push_back(Slot {
-            term: entry.term,
+            term: Term(entry.term),
             next_offset: header.map_or(expected, |header| header.end_offset_after(expected)),
             max_timestamp_ms: records.map_or(-1, |header| header.max_timestamp_ms),
             segment: 0,
@@ -299,20 +299,20 @@ mod tests {
     use super::*;
 
     fn slots(entries: std::ops::Range<u64>) -> Slots {
-        let mut slots = Slots::after(entries.start - 1, 1, Offset(0));
+        let mut slots = Slots::after(Index(entries.start - 1), Term(1), Offset(0));
         for index in entries {
             slots
-                .push(&entry(index, 1))
+                .push(&entry(Index(index), Term(1)))
                 .expect("the entry continues the log");
         }
         slots
     }
 
-    fn entry(index: u64, term: u64) -> Entry {
+    fn entry(index: Index, term: Term) -> Entry {
         Entry {
-            index,
-            term,
-            data: Bytes::from(vec![index as u8; 10]),
+            index: index.0,
+            term: term.0,
+            data: Bytes::from(vec![index.0 as u8; 10]),
             ..Entry::default()
         }
     }
@@ -323,18 +323,19 @@ mod tests {
     }
 
     fn in_memory(slots: &Slots) -> Vec<u64> {
-        (0..=slots.last_index())
-            .filter(|index| slots.data(*index).is_some())
+        (0..=slots.last_index().0)
+            .filter(|index| slots.data(Index(*index)).is_some())
             .collect()
     }
 
     #[test]
     fn memory_is_released_after_a_busy_period() {
         let mut slots = slots(1..10_000);
-        (1..10_000).for_each(|index| slots.set_location(index, 1, location(index as u32)));
-        slots.evict(9_990);
+        (1..10_000)
+            .for_each(|index| slots.set_location(Index(index), Term(1), location(index as u32)));
+        slots.evict(Index(9_990));
         assert!(slots.payloads.capacity() < 100);
-        slots.truncate_through(9_997);
+        slots.truncate_through(Index(9_997));
         assert!(slots.slots.capacity() < 100);
         assert_eq!(in_memory(&slots), [9_998, 9_999]);
     }
@@ -342,37 +343,44 @@ mod tests {
     #[test]
     fn only_written_entries_are_evicted() {
         let mut slots = slots(3..8);
-        (3..6).for_each(|index| slots.set_location(index, 1, location(index as u32)));
-        slots.evict(4);
+        (3..6).for_each(|index| slots.set_location(Index(index), Term(1), location(index as u32)));
+        slots.evict(Index(4));
         assert_eq!(in_memory(&slots), [5, 6, 7]);
-        slots.evict(7);
+        slots.evict(Index(7));
         assert_eq!(in_memory(&slots), [6, 7]);
-        assert!(
-            matches!(slots.stored_entry(5), Some(StoredEntry::OnDisk(at)) if at == location(5))
-        );
-        assert!(
-            matches!(slots.stored_entry(6), Some(StoredEntry::InMemory(e)) if e == entry(6, 1))
-        );
+        let stored = slots.stored_entry(Index(5));
+        assert!(matches!(stored, Some(StoredEntry::OnDisk(at)) if at == location(5)));
+        let stored = slots.stored_entry(Index(6));
+        assert!(matches!(stored, Some(StoredEntry::InMemory(e)) if e == entry(Index(6), Term(1))));
     }
 
     #[test]
     fn payloads_stay_aligned_after_truncation_at_either_end() {
         let mut slots = slots(3..8);
-        slots.truncate_from(7);
-        slots.truncate_through(4);
+        slots.truncate_from(Index(7));
+        slots.truncate_through(Index(4));
         assert_eq!(in_memory(&slots), [5, 6]);
         slots
-            .push(&entry(7, 2))
+            .push(&entry(Index(7), Term(2)))
             .expect("the entry continues the log");
         // This location belongs to the replaced entry.
-        slots.set_location(7, 1, location(7));
-        assert!(slots.get(7).expect("the slot exists").location().is_none());
-        (5..7).for_each(|index| slots.set_location(index, 1, location(index as u32)));
-        slots.evict(6);
-        slots.truncate_from(6);
+        slots.set_location(Index(7), Term(1), location(7));
+        assert!(
+            slots
+                .get(Index(7))
+                .expect("the slot exists")
+                .location()
+                .is_none()
+        );
+        (5..7).for_each(|index| slots.set_location(Index(index), Term(1), location(index as u32)));
+        slots.evict(Index(6));
+        slots.truncate_from(Index(6));
         assert_eq!(in_memory(&slots), [0; 0]);
-        slots.truncate_through(6);
-        assert_eq!((slots.truncated_index, slots.last_index()), (5, 5));
+        slots.truncate_through(Index(6));
+        assert_eq!(
+            (slots.truncated_index, slots.last_index()),
+            (Index(5), Index(5))
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::GroupLog;
 use super::slots::StoredEntry;
 use crate::log::{self, LogReader, RecordLocation};
-use millrace_common::ports::{self, GroupWrite, Index, PeerId, Term};
+use millrace_common::ports::{self, GroupWrite, Index, Term};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
 use std::sync::atomic::Ordering;
@@ -27,7 +27,7 @@ impl GroupLog {
 
         let mut size = 0;
         let mut found = Vec::with_capacity((high - low) as usize);
-        for index in low..high {
+        for index in low.through(high - 1) {
             size += slots.bytes(index);
             if !found.is_empty() && size > max_bytes {
                 break;
@@ -51,7 +51,7 @@ impl GroupLog {
             StoredEntry::OnDisk(location) => location,
         };
         self.read_entry(index, location).map_err(|error| {
-            tracing::error!(group = %self.id(), index, %error, "cannot read an entry");
+            tracing::error!(group = %self.id(), index = index.0, %error, "cannot read an entry");
             // If the segment was sealed and recycled after the lookup, raft retries or sends a
             // snapshot. Any other error takes this replica offline, because a leader that cannot
             // read its log would starve its followers forever.
@@ -64,11 +64,22 @@ impl GroupLog {
         })
     }
 
+    /// Returns the term of entry `index`, which must be in the log or immediately precede it.
+    pub fn term_of(&self, index: Index) -> raft::Result<Term> {
+        let slots = &self.shared.inner.lock().slots;
+        if index < slots.truncated_index {
+            return Err(raft::Error::Store(StorageError::Compacted));
+        }
+        slots
+            .term_of(index)
+            .ok_or(raft::Error::Store(StorageError::Unavailable))
+    }
+
     /// Returns all entries after the truncation point, in order.
     pub(crate) fn tail_entries(&self) -> Result<Vec<Entry>, log::Error> {
         let stored: Vec<(Index, StoredEntry)> = {
             let slots = &self.shared.inner.lock().slots;
-            let indexes = slots.truncated_index + 1..=slots.last_index();
+            let indexes = slots.truncated_index.next().through(slots.last_index());
             let look_up = |index| {
                 let stored = slots.stored_entry(index);
                 (
@@ -117,39 +128,33 @@ impl raft::Storage for GroupLog {
 
     fn entries(
         &self,
-        low: Index,
-        high: Index,
+        low: u64,
+        high: u64,
         max_size: impl Into<Option<u64>>,
         context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        let found = self.lookup(low, high, max_size.into().unwrap_or(u64::MAX))?;
+        let found = self.lookup(Index(low), Index(high), max_size.into().unwrap_or(u64::MAX))?;
         found
             .into_iter()
             .map(|(index, stored)| self.load_entry(index, stored, context.can_async()))
             .collect()
     }
 
-    fn term(&self, index: Index) -> raft::Result<Term> {
-        let slots = &self.shared.inner.lock().slots;
-        if index < slots.truncated_index {
-            return Err(raft::Error::Store(StorageError::Compacted));
-        }
-        slots
-            .term_of(index)
-            .ok_or(raft::Error::Store(StorageError::Unavailable))
+    fn term(&self, index: u64) -> raft::Result<u64> {
+        Ok(self.term_of(Index(index))?.0)
     }
 
-    fn first_index(&self) -> raft::Result<Index> {
-        Ok(GroupLog::first_index(self))
+    fn first_index(&self) -> raft::Result<u64> {
+        Ok(GroupLog::first_index(self).0)
     }
 
-    fn last_index(&self) -> raft::Result<Index> {
-        Ok(GroupLog::last_index(self))
+    fn last_index(&self) -> raft::Result<u64> {
+        Ok(GroupLog::last_index(self).0)
     }
 
-    fn snapshot(&self, request_index: Index, _to: PeerId) -> raft::Result<Snapshot> {
+    fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         let mut inner = self.shared.inner.lock();
-        let needed = request_index.max(inner.slots.truncated_index);
+        let needed = Index(request_index).max(inner.slots.truncated_index);
         match inner.snapshot.take() {
             Some(snapshot) if snapshot.get_metadata().index >= needed => Ok(snapshot),
             _ => {
@@ -176,7 +181,7 @@ impl ports::GroupLog for GroupLog {
         }
         if let Some(first) = write.entries.first() {
             inner.rewinds += u64::from(first.index <= inner.slots.last_index());
-            inner.slots.truncate_from(first.index);
+            inner.slots.truncate_from(Index(first.index));
         }
         if inner.rewinds > rewinds {
             self.shared.has_rewound.store(true, Ordering::SeqCst);

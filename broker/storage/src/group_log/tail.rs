@@ -19,7 +19,7 @@ impl Inner {
     fn tail_version(&self) -> TailVersion {
         TailVersion {
             rewinds: self.rewinds,
-            commit: self.hard_state.commit,
+            commit: Index(self.hard_state.commit),
         }
     }
 }
@@ -60,7 +60,11 @@ impl GroupLog {
     }
 
     /// Reads written entries from index `from` onward, until they total `min_bytes`.
-    pub(crate) fn read_written(&self, from: u64, min_bytes: u64) -> Result<Vec<Entry>, log::Error> {
+    pub(crate) fn read_written(
+        &self,
+        from: Index,
+        min_bytes: u64,
+    ) -> Result<Vec<Entry>, log::Error> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         while bytes < min_bytes {
@@ -86,7 +90,7 @@ impl GroupLog {
             return false;
         }
         let slots = &mut inner.slots;
-        for (index, copy) in (slots.truncated_index + 1..).zip(copies) {
+        for (index, copy) in slots.truncated_index.next().through(Index::MAX).zip(copies) {
             let term = slots.term_of(index).unwrap_or_default();
             slots.set_location(index, term, *copy);
         }

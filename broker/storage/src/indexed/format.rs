@@ -11,6 +11,7 @@
 use crate::group_log::EntryRef;
 use crate::log::{Position, RecordLocation};
 use millrace_common::ids::Offset;
+use millrace_common::ports::Index;
 use millrace_common::varint;
 
 /// An upper bound on the encoded size of one entry.
@@ -24,7 +25,7 @@ pub(super) fn encode(entries: &[(Offset, EntryRef)]) -> Vec<u8> {
         let (index, location) = entry.on_disk().expect("an index is planned from locations");
         let current = [
             base.0,
-            index.cast_signed(),
+            index.0.cast_signed(),
             location.position.segment.cast_signed(),
             entry.max_timestamp_ms(),
         ];
@@ -58,7 +59,7 @@ pub(super) fn decode(mut data: &[u8]) -> Option<Vec<(Offset, EntryRef)>> {
             offset,
         };
         let entry = EntryRef::OnDisk {
-            index: index.cast_unsigned(),
+            index: Index(index.cast_unsigned()),
             max_timestamp_ms,
             location: RecordLocation { position, len },
             data_len: len.checked_sub(framing)?,
@@ -78,6 +79,7 @@ mod tests {
         fn index_round_trips(numbers: Vec<(i64, u64, u64, u32, u32, u32)>) {
             let entries = Vec::from_iter(numbers.into_iter().map(|(base, index, segment, offset, a, b)| {
                 let location = RecordLocation { position: Position { segment, offset }, len: a.max(b) };
+                let index = Index(index);
                 (Offset(base), EntryRef::OnDisk { index, location, data_len: a.min(b), max_timestamp_ms: !base })
             }));
             let fields = |(base, entry): &(Offset, EntryRef)| (*base, entry.on_disk(), entry.data_len(), entry.max_timestamp_ms());

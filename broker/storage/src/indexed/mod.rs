@@ -197,11 +197,11 @@ pub(crate) fn locate_for_salvage(
                 && group == id
             {
                 // A repeated index replaces only that entry, because it may be a relocated copy.
-                found.remove(&entry.index);
+                found.remove(&Index(entry.index));
                 let header = EntryHeader::decode(&entry.context).ok().flatten();
                 let offsets = run.base_offset..run.next_offset;
                 if header.is_some_and(|header| offsets.contains(&header.base_offset)) {
-                    found.insert(entry.index, location);
+                    found.insert(Index(entry.index), location);
                 }
             }
         });

@@ -335,7 +335,7 @@ mod tests {
         let offset = u64::from(location.position.offset);
         let bytes = reader.bytes(&segment, offset, location.len).unwrap();
         assert!(bytes.ends_with(&[7]), "the file was not recycled");
-        let read = reader.entry(&segment, location, &bytes, 0, RaftGroupId(1), 1);
+        let read = reader.entry(&segment, location, &bytes, 0, RaftGroupId(1), Index(1));
         assert_eq!(read, Err(Error::SegmentReleased { segment: 1 }));
     }
 }

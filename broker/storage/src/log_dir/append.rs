@@ -6,7 +6,7 @@ use crate::keys;
 use crate::log::{Position, SharedLog};
 use crate::rows::{Applied, GroupRow};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupWrite, RaftGroupId};
+use millrace_common::ports::{EntryId, GroupWrite, RaftGroupId};
 use raft::eraftpb::{HardState, Snapshot};
 
 type PendingWrite<'a> = (&'a GroupStorage, &'a GroupWrite);
@@ -102,15 +102,16 @@ fn row_of_snapshot(
         .unwrap_or_else(|| group.log.hard_state());
     hard_state.commit = metadata.index;
 
+    let last = EntryId::of_snapshot(snapshot);
     Ok(GroupRow {
         hard_state,
         hard_state_from: position,
-        truncated_index: metadata.index,
-        truncated_term: metadata.term,
+        truncated_index: last.index,
+        truncated_term: last.term,
         next_offset: header.next_offset,
         entries_from: position,
         conf_state: metadata.get_conf_state().clone(),
-        applied: Applied::from_index(metadata.index),
+        applied: Applied::from_index(last.index),
         state_machine: snapshot.data.clone(),
         base_end: None,
         cleanup: group.sealed.lock().row.cleanup,

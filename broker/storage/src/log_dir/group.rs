@@ -10,7 +10,7 @@ use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::entry::StateBase;
 use millrace_common::ids::Offset;
-use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId, RaftGroupId};
+use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId, RaftGroupId, Term};
 use parking_lot::{Mutex, MutexGuard, ReentrantMutex};
 use raft::eraftpb::{ConfState, HardState};
 
@@ -173,14 +173,14 @@ impl GroupStorage {
 /// Without voters, the group starts empty.
 pub(super) fn initial_row(voters: &[PeerId], position: Position) -> GroupRow {
     let (start, term) = match voters {
-        [] => (0, 0),
-        _ => (1, BOOTSTRAP_TERM),
+        [] => (Index::ZERO, Term::ZERO),
+        _ => (Index(1), BOOTSTRAP_TERM),
     };
     GroupRow {
         hard_state: HardState {
-            term,
+            term: term.0,
             vote: 0,
-            commit: start,
+            commit: start.0,
             ..HardState::default()
         },
         hard_state_from: position,
@@ -189,7 +189,7 @@ pub(super) fn initial_row(voters: &[PeerId], position: Position) -> GroupRow {
         next_offset: Offset(0),
         entries_from: position,
         conf_state: ConfState {
-            voters: voters.to_vec(),
+            voters: voters.iter().map(|voter| voter.0).collect(),
             ..ConfState::default()
         },
         cleanup: CleanupState::default(),

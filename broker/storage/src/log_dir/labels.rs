@@ -56,7 +56,17 @@ impl GroupRange {
 impl ReplicaLabel {
     /// A bit that is set in `peer` if the replica has lost entries or votes. It then matches no
     /// assigned peer, and can run again only under a new peer ID.
-    pub const RETIRED_PEER: PeerId = 1 << 63;
+    const RETIRED_BIT: u64 = 1 << 63;
+
+    /// Marks the replica as one that can run again only under a new peer ID.
+    pub fn retire_peer(&mut self) {
+        self.peer.0 |= Self::RETIRED_BIT;
+    }
+
+    /// Returns the peer ID under which the replica last ran, even if that ID is retired.
+    pub fn last_peer(&self) -> PeerId {
+        PeerId(self.peer.0 & !Self::RETIRED_BIT)
+    }
 
     pub fn origin(&self) -> ReplicaOrigin {
         ReplicaOrigin {
@@ -71,10 +81,10 @@ impl ReplicaLabel {
         rows::put_bytes(&mut out, self.topic_id.as_bytes());
         rows::put_bytes(&mut out, self.topic.as_bytes());
         out.put_u32(self.partition);
-        out.put_u64(self.peer);
-        out.put_u64(self.assigned_at.unwrap_or(u64::MAX));
+        out.put_u64(self.peer.0);
+        out.put_u64(self.assigned_at.unwrap_or(Index::MAX).0);
         out.put_u64(self.history_id);
-        out.put_u64(self.rewind_index);
+        out.put_u64(self.rewind_index.0);
         for range in &self.group_ranges {
             out.put_u64(range.first.0);
             out.put_u32(range.length);
@@ -89,10 +99,12 @@ impl ReplicaLabel {
             topic_id: Uuid::from_slice(rows::get_bytes(row)?).map_err(|_| RowError::Malformed)?,
             topic: String::from_utf8_lossy(rows::get_bytes(row)?).into_owned(),
             partition: rows::get_u32(row)?,
-            peer: rows::get_u64(row)?,
-            assigned_at: Some(rows::get_u64(row)?).filter(|index| *index != u64::MAX),
+            peer: PeerId(rows::get_u64(row)?),
+            assigned_at: Some(rows::get_u64(row)?)
+                .filter(|index| *index != u64::MAX)
+                .map(Index),
             history_id: rows::get_u64(row)?,
-            rewind_index: rows::get_u64(row)?,
+            rewind_index: Index(rows::get_u64(row)?),
             group_ranges: Vec::new(),
         };
         while !row.is_empty() {

@@ -192,7 +192,7 @@ impl LogDir {
                     && corrupt_groups.contains_key(group)
                 {
                     let entries = rejected.entry(*group).or_default();
-                    entries.push((entry.index, located));
+                    entries.push((Index(entry.index), located));
                 } else if let Some(group) = groups.get(&record.group())
                     && let Err(reason) = group.replay(located, record)
                 {

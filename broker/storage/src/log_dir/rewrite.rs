@@ -8,7 +8,6 @@ use crate::keys;
 use crate::rows::{Applied, GroupRow};
 use bytes::Bytes;
 use millrace_common::ports::{EntryId, Index, RaftGroupId, Term};
-use raft::Storage as _;
 use raft::eraftpb::{ConfState, HardState};
 
 /// A forced reconfiguration: the group's whole log becomes committed, with a later term and a new
@@ -48,8 +47,8 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
 
         let mut row = GroupRow {
             hard_state: HardState {
-                term: change.term,
-                commit: applied,
+                term: change.term.0,
+                commit: applied.0,
                 ..HardState::default()
             },
             // Supersede all hard states in the log.
@@ -64,7 +63,7 @@ pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Err
             row.next_offset = group.log.next_offset_at(last);
             row.truncated_term = group
                 .log
-                .term(last)
+                .term_of(last)
                 .map_err(|error| group_error(error.to_string()))?;
             row.truncated_index = applied;
             row.entries_from = position;
@@ -112,8 +111,8 @@ pub fn create_at(
     } = last_applied;
     let row = GroupRow {
         hard_state: HardState {
-            term,
-            commit: applied,
+            term: term.0,
+            commit: applied.0,
             ..HardState::default()
         },
         truncated_index: applied,

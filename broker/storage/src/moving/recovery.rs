@@ -86,7 +86,7 @@ impl DuplicatePolicy {
             let newest_member = all_members(&log.conf_state()).max()?;
             Some(CopyRank {
                 newest_member,
-                term: log.hard_state().term,
+                term: Term(log.hard_state().term),
                 last_index: log.last_index(),
                 dir_index: *at,
             })

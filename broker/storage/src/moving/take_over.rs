@@ -188,7 +188,7 @@ fn freeze_source(
     // This commit index is safe, because all entries are synced before the row is written.
     hard_state.commit = hard_state
         .commit
-        .clamp(checkpoint.applied, source.log.last_index());
+        .clamp(checkpoint.applied.0, source.log.last_index().0);
     let row = GroupRow {
         hard_state,
         conf_state: checkpoint.conf_state.clone(),

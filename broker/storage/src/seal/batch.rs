@@ -160,7 +160,7 @@ impl<'a> SealBatch<'a> {
                     report.bytes += selected.bytes();
                 } else {
                     // The entries stay in the raft log.
-                    update.through_index = 0;
+                    update.through_index = Index::ZERO;
                     update.aborted.clear();
                 }
             }

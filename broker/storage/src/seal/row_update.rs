@@ -95,7 +95,7 @@ impl<'a> RowUpdate<'a> {
         RowUpdate {
             group,
             checkpoint: None,
-            through_index: 0,
+            through_index: Index::ZERO,
             written: Vec::new(),
             removed: Vec::new(),
             aborted: Vec::new(),
@@ -149,7 +149,7 @@ impl<'a> RowUpdate<'a> {
         // The row supersedes earlier hard states in the log, so it must keep the commit index. A
         // replica that lost it could forget a committed membership change.
         let mut hard_state = cut.hard_state.clone();
-        hard_state.commit = hard_state.commit.max(checkpoint.applied);
+        hard_state.commit = hard_state.commit.max(checkpoint.applied.0);
         Some(GroupRow {
             hard_state,
             hard_state_from: position,

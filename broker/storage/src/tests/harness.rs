@@ -16,7 +16,7 @@ use crate::seal::{self, Checkpoint, SealReport, SealScope};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
+use millrace_common::ports::{GroupLog as _, GroupWrite, PeerId, RaftGroupId};
 use millrace_wire::batch::BatchHeader;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
@@ -107,7 +107,7 @@ impl Harness {
     }
 
     pub fn create(&self, ids: &[u64]) {
-        let new: Vec<_> = ids.iter().map(|id| (group(*id), vec![1])).collect();
+        let new: Vec<_> = ids.iter().map(|id| (group(*id), vec![PeerId(1)])).collect();
         self.log_dir.create(&new).expect("groups can be created");
     }
 
@@ -133,7 +133,7 @@ impl Harness {
         log.note_commit(&HardState {
             term: 1,
             vote: 1,
-            commit: log.last_index(),
+            commit: log.last_index().0,
             ..HardState::default()
         });
         Ok(base)
@@ -158,7 +158,7 @@ impl Harness {
         let index = log.last_index() + 1;
         let data = batch(base, records, bytes);
         let entry = Entry {
-            index,
+            index: index.0,
             term: 1,
             context: header.encode(),
             data,

@@ -11,7 +11,7 @@ use crate::runs::rewrite;
 use crate::seal::{self, SealScope};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{PeerId, RaftGroupId};
 use raft::Storage as _;
 
 #[test]
@@ -431,7 +431,10 @@ fn deletion_is_durable_and_keeps_other_groups() {
     assert_eq!(harness.log_dir.groups.ids(), [group(17)]);
     harness.check_contiguous(17, Offset(0), 1 << 20);
     assert!(
-        harness.log_dir.create(&[(group(17), vec![1])]).is_err(),
+        harness
+            .log_dir
+            .create(&[(group(17), vec![PeerId(1)])])
+            .is_err(),
         "an existing group cannot be created again"
     );
 }

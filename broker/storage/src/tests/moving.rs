@@ -12,7 +12,7 @@ use crate::retention;
 use crate::rows::MoveId;
 use crate::runs::rewrite;
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -342,9 +342,15 @@ fn move_does_not_restart_the_erase_delay() {
 #[test]
 fn duplicate_with_the_newest_member_is_kept() {
     let pair = DirPair::new();
-    let copies = [(&pair.a, vec![4, 2]), (&pair.b, vec![1, 2])];
+    let copies = [
+        (&pair.a, vec![PeerId(4), PeerId(2)]),
+        (&pair.b, vec![PeerId(1), PeerId(2)]),
+    ];
     for (harness, voters) in copies {
-        let new = [(group(7), voters.clone()), (group(8), vec![1, 2])];
+        let new = [
+            (group(7), voters.clone()),
+            (group(8), vec![PeerId(1), PeerId(2)]),
+        ];
         harness.log_dir.create(&new).expect("create groups");
     }
     let offline: Vec<_> = pair.resolve_moves().iter().map(|one| one.group).collect();
@@ -362,13 +368,13 @@ fn duplicate_from_before_a_rewind_is_not_dropped() {
     let pair = DirPair::new();
     for (harness, voter, rewind_index) in [(&pair.a, 4, 100), (&pair.b, 1, 0)] {
         let label = crate::log_dir::ReplicaLabel {
-            assigned_at: Some(rewind_index + 1),
-            rewind_index,
+            assigned_at: Some(Index(rewind_index + 1)),
+            rewind_index: Index(rewind_index),
             ..Default::default()
         };
         harness
             .log_dir
-            .create(&[(group(7), vec![voter])])
+            .create(&[(group(7), vec![PeerId(voter)])])
             .expect("create the group");
         harness
             .log_dir

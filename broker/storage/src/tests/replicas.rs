@@ -165,10 +165,10 @@ fn group_row_does_not_commit_unwritten_entries() {
     let next = log.last_index() + 1;
     // A follower can learn that an entry is committed before it has written it.
     log.stage(&GroupWrite {
-        entries: vec![entry(next, Offset(3), 0)],
+        entries: vec![entry(next.0, Offset(3), 0)],
         ..GroupWrite::default()
     });
-    log.note_commit(&hard_state(next));
+    log.note_commit(&hard_state(next.0));
     seal::committed(&harness.log_dir, &[checkpoint]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
@@ -188,8 +188,8 @@ fn crash_between_entries_and_their_commit_is_not_corruption() {
             .log;
         let next = log.last_index() + 1;
         let write = GroupWrite {
-            entries: vec![entry(next, Offset(1), 9000)],
-            hard_state: Some(hard_state(next)),
+            entries: vec![entry(next.0, Offset(1), 9000)],
+            hard_state: Some(hard_state(next.0)),
             snapshot: None,
         };
         log.stage(&write);

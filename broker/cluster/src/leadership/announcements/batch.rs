@@ -9,7 +9,7 @@
 
 use crate::leadership::LeaderAndIsr;
 use bytes::Bytes;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use millrace_common::varint;
 use millrace_metadata::BrokerId;
 
@@ -43,7 +43,7 @@ pub struct AnnouncementBatch {
     /// The incarnation of the sender.
     pub incarnation: u64,
     /// The version of the sender's metadata image.
-    pub metadata_version: u64,
+    pub metadata_version: Index,
     pub after: u64,
     pub upto: u64,
     pub announcements: Vec<Announcement>,
@@ -54,7 +54,7 @@ impl AnnouncementBatch {
         let mut out = Vec::new();
         for number in [
             self.incarnation,
-            self.metadata_version,
+            self.metadata_version.0,
             self.after,
             self.upto,
         ] {
@@ -70,7 +70,7 @@ impl AnnouncementBatch {
         } in self.announcements
         {
             varint::put(&mut out, group.0 - previous);
-            varint::put(&mut out, leader.term);
+            varint::put(&mut out, leader.term.0);
             varint::put(
                 &mut out,
                 2 * leader.in_sync.len() as u64 + u64::from(has_ended),
@@ -87,7 +87,7 @@ impl AnnouncementBatch {
     pub fn from_binary(from: BrokerId, mut body: &[u8]) -> Option<AnnouncementBatch> {
         let mut batch = AnnouncementBatch {
             incarnation: varint::get(&mut body)?,
-            metadata_version: varint::get(&mut body)?,
+            metadata_version: Index(varint::get(&mut body)?),
             after: varint::get(&mut body)?,
             upto: varint::get(&mut body)?,
             announcements: Vec::new(),
@@ -108,7 +108,7 @@ impl AnnouncementBatch {
             batch.announcements.push(Announcement {
                 group: RaftGroupId(group),
                 leader: LeaderAndIsr {
-                    term,
+                    term: Term(term),
                     broker: from,
                     in_sync: in_sync.into(),
                 },
@@ -122,12 +122,13 @@ impl AnnouncementBatch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_common::ports::Term;
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
 
     const FROM: BrokerId = 5;
 
-    fn announcement(group: u64, term: u64, in_sync: &[BrokerId], has_ended: bool) -> Announcement {
+    fn announcement(group: u64, term: Term, in_sync: &[BrokerId], has_ended: bool) -> Announcement {
         Announcement {
             group: RaftGroupId(group),
             leader: LeaderAndIsr {
@@ -147,8 +148,9 @@ mod tests {
         ) {
             let announcements = led
                 .iter()
-                .map(|(group, (term, isr, ended))| announcement(*group, *term, isr, *ended))
+                .map(|(group, (term, isr, ended))| announcement(*group, Term(*term), isr, *ended))
                 .collect();
+            let metadata_version = Index(metadata_version);
             let batch =
                 AnnouncementBatch { incarnation, metadata_version, after, upto, announcements };
             let mut unsorted = batch.clone();

@@ -2,7 +2,7 @@
 
 use super::batch::{Announcement, AnnouncementBatch};
 use crate::leadership::LeaderCache;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::HashMap;
 use std::time::Duration;
@@ -29,7 +29,7 @@ struct UnconfirmedAnnouncement {
     announcement: Announcement,
     received_at: Instant,
     /// The version of the sender's metadata. No older image can refute the announcement.
-    metadata_version: u64,
+    metadata_version: Index,
 }
 
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use super::inbox::UNCONFIRMED_TTL;
 use super::*;
 use crate::leadership::{LeaderAndIsr, LeaderCache};
 use crate::test_metadata::image_with_groups;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use parking_lot::Mutex;
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ const INCARNATION: u64 = 10;
 /// Enough partitions for three batches.
 const GROUPS: Range<u64> = 1..3 * MAX_BATCH_ANNOUNCEMENTS as u64 + 1;
 
-fn leader(term: u64, in_sync: &[BrokerId]) -> LeaderAndIsr {
+fn leader(term: Term, in_sync: &[BrokerId]) -> LeaderAndIsr {
     LeaderAndIsr {
         term,
         broker: SENDER,
@@ -27,7 +27,7 @@ fn leader(term: u64, in_sync: &[BrokerId]) -> LeaderAndIsr {
 fn batch(positions: Range<u64>, leader: LeaderAndIsr) -> AnnouncementBatch {
     AnnouncementBatch {
         incarnation: INCARNATION,
-        metadata_version: 0,
+        metadata_version: Index::ZERO,
         after: positions.start,
         upto: positions.end,
         announcements: vec![Announcement::current(RaftGroupId(1), leader)],
@@ -135,7 +135,7 @@ impl Harness {
     }
 
     fn lead(&self, groups: Range<u64>, in_sync: &[BrokerId]) {
-        let led = groups.map(|group| (RaftGroupId(group), leader(1, in_sync)));
+        let led = groups.map(|group| (RaftGroupId(group), leader(Term(1), in_sync)));
         self.leaders.store_own(led.collect());
     }
 
@@ -215,15 +215,18 @@ async fn batch_that_overtakes_the_handshake_is_soon_sent_again() {
 #[test]
 fn overtaken_batch_does_not_restore_an_older_isr() {
     let mut broker = ReceivingBroker::new(1..2);
-    assert_eq!(broker.receive(batch(0..2, leader(3, &[1]))), Some(2));
-    assert_eq!(broker.receive(batch(0..1, leader(3, &[1, 2]))), Some(2));
-    assert_eq!(broker.first_leader(), Some(leader(3, &[1])));
+    assert_eq!(broker.receive(batch(0..2, leader(Term(3), &[1]))), Some(2));
+    assert_eq!(
+        broker.receive(batch(0..1, leader(Term(3), &[1, 2]))),
+        Some(2)
+    );
+    assert_eq!(broker.first_leader(), Some(leader(Term(3), &[1])));
 }
 
 #[test]
 fn leadership_ends_with_the_process_that_announced_it() {
     let mut broker = ReceivingBroker::new(1..2);
-    broker.receive(batch(0..1, leader(3, &[1])));
+    broker.receive(batch(0..1, leader(Term(3), &[1])));
     for (other, incarnation) in [(SENDER, INCARNATION), (2, 20), (2, 21)] {
         broker.inbox.on_process(&broker.leaders, other, incarnation);
     }
@@ -234,38 +237,38 @@ fn leadership_ends_with_the_process_that_announced_it() {
         .inbox
         .on_process(&broker.leaders, SENDER, incarnation);
     assert_eq!(
-        broker.receive(batch(0..2, leader(4, &[1]))),
+        broker.receive(batch(0..2, leader(Term(4), &[1]))),
         None,
         "a late batch"
     );
     assert_eq!(broker.first_leader(), None);
-    assert_eq!(broker.leaders.last_term(RaftGroupId(1)), Some(3));
+    assert_eq!(broker.leaders.last_term(RaftGroupId(1)), Some(Term(3)));
 
     broker.receive(AnnouncementBatch {
         incarnation,
-        ..batch(0..1, leader(3, &[1]))
+        ..batch(0..1, leader(Term(3), &[1]))
     });
-    assert_eq!(broker.first_leader(), Some(leader(3, &[1])));
+    assert_eq!(broker.first_leader(), Some(leader(Term(3), &[1])));
 }
 
 #[test]
 fn announcement_is_accepted_once_the_metadata_confirms_the_replica() {
     let mut broker = ReceivingBroker::new(0..0);
-    broker.receive(batch(0..1, leader(3, &[1, 2])));
+    broker.receive(batch(0..1, leader(Term(3), &[1, 2])));
     broker.set_image(image_with_groups(1..2, &[2, 3]));
     assert_eq!(broker.first_leader(), None);
     broker.set_image(image_with_groups(1..2, &[1, 2]));
-    assert_eq!(broker.first_leader(), Some(leader(3, &[1, 2])));
+    assert_eq!(broker.first_leader(), Some(leader(Term(3), &[1, 2])));
 }
 
 #[test]
 fn unconfirmed_announcement_does_not_restore_an_older_isr() {
     let mut broker = ReceivingBroker::new(0..0);
-    broker.receive(batch(0..1, leader(3, &[1, 2])));
+    broker.receive(batch(0..1, leader(Term(3), &[1, 2])));
     broker.image = image_with_groups(1..2, &[1, 2]);
-    broker.receive(batch(1..2, leader(3, &[1])));
+    broker.receive(batch(1..2, leader(Term(3), &[1])));
     broker.set_image(image_with_groups(1..2, &[1, 2]));
-    assert_eq!(broker.first_leader(), Some(leader(3, &[1])));
+    assert_eq!(broker.first_leader(), Some(leader(Term(3), &[1])));
 }
 
 #[tokio::test(start_paused = true)]
@@ -273,12 +276,12 @@ async fn unconfirmed_announcement_expires_only_after_the_metadata_has_caught_up(
     for (local_version, is_kept) in [(8, true), (9, false)] {
         let mut broker = ReceivingBroker::new(0..0);
         broker.receive(AnnouncementBatch {
-            metadata_version: 9,
-            ..batch(0..1, leader(3, &[1]))
+            metadata_version: Index(9),
+            ..batch(0..1, leader(Term(3), &[1]))
         });
         tokio::time::advance(UNCONFIRMED_TTL).await;
         let mut image = MetadataImage::default();
-        image.version = local_version;
+        image.version = Index(local_version);
         broker.set_image(image);
         broker.set_image(image_with_groups(1..2, &[1]));
         assert_eq!(broker.first_leader().is_some(), is_kept);

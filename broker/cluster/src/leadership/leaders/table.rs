@@ -170,7 +170,7 @@ mod tests {
         let mut table = LeaderTable::default();
         let [first, second] = [1, 2].map(|group| {
             let leader = LeaderAndIsr {
-                term: 1,
+                term: Term(1),
                 broker: 1,
                 in_sync: [1, 2, 3].into(),
             };

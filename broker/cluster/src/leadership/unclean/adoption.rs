@@ -41,7 +41,7 @@ impl Leadership {
                 down.map(|broker| format!("broker {broker} is down"))
             };
         }
-        let highest = terms.into_iter().max().unwrap_or(0);
+        let highest = terms.into_iter().max().unwrap_or(Term::ZERO);
         let term = highest.saturating_add(SKIPPED_TERMS);
         leader_epoch_of(term.saturating_add(1)).ok_or(UncleanElectionError::EpochsExhausted)?;
         Ok((term, risk))

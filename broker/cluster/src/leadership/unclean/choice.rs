@@ -71,13 +71,13 @@ mod tests {
     use super::*;
 
     /// Returns the report of a replica in a group of five, whose peer ID is its broker's ID.
-    fn report(broker: u8, last_term: u64, last_index: u64) -> ReplicaReport {
+    fn report(broker: u8, last_term: Term, last_index: Index) -> ReplicaReport {
         ReplicaReport {
             broker: broker.into(),
-            peer: broker.into(),
+            peer: PeerId(broker.into()),
             last_term,
             last_index,
-            voters: [vec![1, 2, 3, 4, 5], Vec::new()],
+            voters: [(1..=5).map(PeerId).collect(), Vec::new()],
             ..ReplicaReport::default()
         }
     }
@@ -88,31 +88,44 @@ mod tests {
 
     #[test]
     fn most_complete_log_survives() {
-        assert_eq!(choice(&[report(1, 2, 9), report(2, 2, 10)]), "Ok(2)");
-        assert_eq!(choice(&[report(1, 2, 99), report(2, 3, 10)]), "Ok(2)");
-        assert_eq!(choice(&[report(2, 2, 9), report(1, 2, 9)]), "Ok(2)");
+        assert_eq!(
+            choice(&[report(1, Term(2), Index(9)), report(2, Term(2), Index(10))]),
+            "Ok(2)"
+        );
+        assert_eq!(
+            choice(&[report(1, Term(2), Index(99)), report(2, Term(3), Index(10))]),
+            "Ok(2)"
+        );
+        assert_eq!(
+            choice(&[report(2, Term(2), Index(9)), report(1, Term(2), Index(9))]),
+            "Ok(2)"
+        );
     }
 
     #[test]
     fn replica_that_is_being_filled_never_survives() {
         let empty = ReplicaReport {
             voters: Default::default(),
-            ..report(6, 0, 0)
+            ..report(6, Term::ZERO, Index::ZERO)
         };
         let importing = ReplicaReport {
             has_unfinished_import: true,
-            ..report(2, 2, 10)
+            ..report(2, Term(2), Index(10))
         };
-        let reports = [empty, importing, report(1, 2, 9)];
+        let reports = [empty, importing, report(1, Term(2), Index(9))];
         assert_eq!(choice(&reports), "Ok(1)");
         assert_eq!(choice(&reports[..2]), "Err(NoSurvivor)");
     }
 
     #[test]
     fn election_is_left_to_raft_while_a_majority_runs() {
-        let mut reports = [report(1, 2, 10), report(2, 2, 9), report(3, 2, 9)];
+        let mut reports = [
+            report(1, Term(2), Index(10)),
+            report(2, Term(2), Index(9)),
+            report(3, Term(2), Index(9)),
+        ];
         assert_eq!(choice(&reports), "Err(NotNeeded)");
-        reports[0].voters[1] = vec![1, 7, 8];
+        reports[0].voters[1] = vec![PeerId(1), PeerId(7), PeerId(8)];
         assert_eq!(
             choice(&reports),
             "Ok(1)",

@@ -108,7 +108,10 @@ impl Leadership {
             .map(|report| report.term)
             .chain(self.leaders.last_term(partition.group))
             .chain(partition.unclean_election.map(|election| election.term));
-        let term = known_terms.max().unwrap_or(0).saturating_add(SKIPPED_TERMS);
+        let term = known_terms
+            .max()
+            .unwrap_or(Term::ZERO)
+            .saturating_add(SKIPPED_TERMS);
         let leader_epoch =
             leader_epoch_of(term.saturating_add(1)).ok_or(UncleanElectionError::EpochsExhausted)?;
 

@@ -4,6 +4,7 @@
 
 use super::local::ReplicaContents::{self, Empty, Restored, Used};
 use super::{History, HistoryClaim, HistoryError, LocalHistory, must_stop};
+use millrace_common::ports::PeerId;
 use tempfile::{TempDir, tempdir};
 
 fn start(directory: &TempDir, contents: ReplicaContents) -> LocalHistory {
@@ -16,7 +17,7 @@ fn claim(history: History) -> HistoryClaim {
     HistoryClaim {
         history,
         is_established: true,
-        replica: 7,
+        replica: PeerId(7),
         brokers: 3,
         fenced_replicas: Vec::new(),
     }

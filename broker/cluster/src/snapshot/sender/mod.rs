@@ -21,7 +21,7 @@ pub(super) use window::SendWindows;
 use super::progress::{RoundOutcome, Target};
 use super::{Inner, SnapshotTransfer};
 use error::TransferError;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use queue::{Priority, QueuedTransfer};
 use raft::eraftpb::Message;
@@ -54,7 +54,7 @@ impl SnapshotTransfer {
             return;
         }
 
-        let target = (group, message.to);
+        let target = (group, PeerId(message.to));
         let members = message.get_snapshot().get_metadata().get_conf_state();
         let priority = if inner.catch_ups.lock().on_queued(target, Instant::now()) {
             Priority::FurtherRound
@@ -144,7 +144,7 @@ impl Inner {
         if let Some(reason) = stall {
             tracing::warn!(
                 %group,
-                replica,
+                replica = replica.0,
                 reason = reason.explanation(),
                 error = result.as_ref().err().map(tracing::field::display),
                 "follower is not catching up"
@@ -157,14 +157,14 @@ impl Inner {
         if error.is_unexpected() && self.warnings.try_acquire().is_some() {
             tracing::warn!(
                 %group,
-                replica = to,
+                replica = to.0,
                 %error,
                 "snapshot transfer to a follower failed"
             )
         } else {
             tracing::debug!(
                 %group,
-                replica = to,
+                replica = to.0,
                 %error,
                 "snapshot transfer to a follower stopped"
             )

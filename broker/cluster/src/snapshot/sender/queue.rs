@@ -216,7 +216,7 @@ impl TransferQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_common::ports::RaftGroupId;
+    use millrace_common::ports::{PeerId, RaftGroupId};
 
     const LIMITS: TransferLimits = TransferLimits::DEFAULT;
     const MIB: u64 = 1 << 20;
@@ -227,7 +227,7 @@ mod tests {
     fn add(queue: &mut TransferQueue, group: u64, missing_bytes: u64, priority: Priority) {
         let mut snapshot = Message::default();
         snapshot.index = missing_bytes;
-        queue.add((RaftGroupId(group), 2), snapshot, priority);
+        queue.add((RaftGroupId(group), PeerId(2)), snapshot, priority);
     }
 
     /// Answers all probes, and returns the transfers that start.

@@ -64,7 +64,7 @@ impl<'a> SourceReplica<'a> {
         group: RaftGroupId,
         snapshot: &Message,
     ) -> Result<SourceReplica<'a>, TransferError> {
-        let handle = leader_handle(inner, group, snapshot.from)?;
+        let handle = leader_handle(inner, group, PeerId(snapshot.from))?;
         let header =
             SnapshotHeader::decode(&snapshot.get_snapshot().data).ok_or(TransferError::NoHeader)?;
         let mark = blocking(READ_TIMEOUT, move || handle.purge_mark())
@@ -73,8 +73,8 @@ impl<'a> SourceReplica<'a> {
         Ok(SourceReplica {
             inner,
             group,
-            from: snapshot.from,
-            to: snapshot.to,
+            from: PeerId(snapshot.from),
+            to: PeerId(snapshot.to),
             header,
             mark,
         })

@@ -191,7 +191,7 @@ impl TestNetwork {
             None => {}
         }
         if let Some(engine) = self.node(from).and_then(|node| node.engine.upgrade()) {
-            engine.snapshot_sent(group, peer, is_delivered);
+            engine.snapshot_sent(group, PeerId(peer), is_delivered);
         }
     }
 }
@@ -224,7 +224,7 @@ struct InProcessRaftTransport {
 impl Transport for InProcessRaftTransport {
     fn send(&mut self, group: RaftGroupId, messages: Vec<Message>) {
         for message in messages {
-            let Some(to) = self.routes.get(&(group, message.to)).copied() else {
+            let Some(to) = self.routes.get(&(group, PeerId(message.to))).copied() else {
                 continue;
             };
             if !SnapshotTransfer::is_snapshot(&message) {
@@ -279,7 +279,7 @@ impl Network for InProcessRaftTransport {
 }
 
 pub fn peer_of(broker: BrokerId) -> PeerId {
-    broker as PeerId + 1
+    PeerId(broker as u64 + 1)
 }
 
 pub fn spec(broker: BrokerId) -> ReplicaSpec {

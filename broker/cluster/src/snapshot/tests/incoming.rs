@@ -6,7 +6,7 @@ use crate::snapshot::limits::TransferLimits;
 use crate::snapshot::protocol::{Announcement, Import, TransferId};
 use futures_util::FutureExt as _;
 use millrace_common::ids::Offset;
-use millrace_common::ports::RaftGroupId;
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use std::sync::Arc;
 
@@ -20,8 +20,8 @@ async fn admit(
     let transfer = TransferId { group, attempt: 1 };
     let announcement = Announcement {
         transfer,
-        from: 1,
-        to: 2,
+        from: PeerId(1),
+        to: PeerId(2),
         next_offset: 100,
         log_start: 0,
         purged_to: 0,

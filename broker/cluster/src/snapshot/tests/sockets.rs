@@ -33,7 +33,7 @@ impl Broker {
         let secrets = Secrets::new(vec![b"a secret that is long enough".to_vec()]);
         let settings = ClusterSettings {
             peers: rpc::PeerSettings::new(id, "mill", secrets.expect("a secret")),
-            metadata_replica: 100 + peer_of(id),
+            metadata_replica: peer_of(id) + 100,
             metadata_directory: dir.path().to_owned(),
             controllers: controllers.to_vec(),
             bootstrap: Vec::new(),

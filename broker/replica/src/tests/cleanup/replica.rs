@@ -6,7 +6,8 @@ use crate::compaction::{self, CompactionParams};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{
-    BOOTSTRAP_TERM, GroupLog as _, GroupWrite, PreparedCommand, RaftGroupId, StateMachine as _,
+    BOOTSTRAP_TERM, GroupLog as _, GroupWrite, PeerId, PreparedCommand, RaftGroupId,
+    StateMachine as _, Term,
 };
 use millrace_partition::{
     Append, AppendOrigin, Command, Partition, Positions, SetLogStart, TopicConfig,
@@ -42,7 +43,7 @@ pub struct FakeReplica {
     families: FakeColumnFamilies,
     pub log_dir: LogDir,
     partition: Partition,
-    term: u64,
+    term: Term,
     /// All committed entries, for replay after a restart.
     entries: Vec<Entry>,
     delete_horizon_ms: i64,
@@ -63,10 +64,10 @@ impl FakeReplica {
             Arc::new(disk.clone()),
             Arc::new(families.clone()),
             options,
-            BOOTSTRAP_TERM,
+            BOOTSTRAP_TERM.0,
         )
         .expect("open");
-        log_dir.create(&[(GROUP, vec![1])]).expect("create");
+        log_dir.create(&[(GROUP, vec![PeerId(1)])]).expect("create");
         let mut replica = FakeReplica {
             now_ms: 1_700_000_000_000,
             partition: Partition::new(config.clone(), MAX_ENTRY_BYTES),
@@ -92,7 +93,7 @@ impl FakeReplica {
             Arc::new(self.disk.clone()),
             Arc::new(self.families.clone()),
             options,
-            self.term,
+            self.term.0,
         )
         .expect("reopen");
         let state = self
@@ -290,8 +291,8 @@ impl FakeReplica {
         let term = self.term;
         let index = log.last_index() + 1;
         let entry = Entry {
-            term,
-            index,
+            term: term.0,
+            index: index.0,
             context,
             data,
             ..Entry::default()
@@ -304,9 +305,9 @@ impl FakeReplica {
         self.log_dir.append(&[(GROUP, write)]).expect("append");
         self.log_dir.log.sync().expect("sync");
         log.note_commit(&HardState {
-            term,
+            term: term.0,
             vote: 1,
-            commit: index,
+            commit: index.0,
             ..HardState::default()
         });
         self.partition.apply(&entry).expect("apply");

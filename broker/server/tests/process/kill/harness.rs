@@ -5,7 +5,7 @@ use super::ports::{CrashInjector, CrashingColumnFamilies, CrashingDisk};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
-use millrace_common::ports::{GroupLog as _, GroupWrite, RaftGroupId};
+use millrace_common::ports::{GroupLog as _, GroupWrite, PeerId, RaftGroupId};
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::Error;
 use millrace_storage::disk::OsDisk;
@@ -70,7 +70,7 @@ impl Harness {
     }
 
     pub fn create(&self, id: u64) -> Result<(), Error> {
-        self.log_dir.create(&[(RaftGroupId(id), vec![1])])
+        self.log_dir.create(&[(RaftGroupId(id), vec![PeerId(1)])])
     }
 
     /// Appends one entry to each group, given as ID and value size, in a single batch. Durable on
@@ -89,7 +89,7 @@ impl Harness {
                 append_time_ms: None,
             };
             let entry = Entry {
-                index: log.last_index() + 1,
+                index: log.last_index().0 + 1,
                 term: 1,
                 context: header.encode(),
                 data: batch(base, *value_bytes),

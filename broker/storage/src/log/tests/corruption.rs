@@ -4,6 +4,7 @@ use super::*;
 use crate::log::format::{
     self, BLOCK_HEADER_LEN, BlockHeader, SEGMENT_HEADER_LEN, SEGMENT_HEADER_USED, SegmentHeader,
 };
+use millrace_common::ports::Index;
 use proptest::prelude::{any, prop_assert, prop_assert_eq, prop_oneof, proptest};
 use std::ops::Range;
 
@@ -93,12 +94,15 @@ fn a_reader_finds_a_flipped_bit() {
     let (mut log, _) = open(&disk).unwrap();
     let located = log.append(&[entry(1, 100)]).unwrap()[0];
     let reader = log.reader();
-    reader.read(located, RaftGroupId(1), 1).unwrap();
+    reader.read(located, RaftGroupId(1), Index(1)).unwrap();
     let offset = u64::from(located.position.offset);
     disk.flip_bit(FIRST, offset + 60, 3);
     let reason = "the record's checksum does not match";
     let expected = Error::corrupt(FIRST, offset, reason);
-    assert_eq!(reader.read(located, RaftGroupId(1), 1), Err(expected));
+    assert_eq!(
+        reader.read(located, RaftGroupId(1), Index(1)),
+        Err(expected)
+    );
 }
 
 #[test]

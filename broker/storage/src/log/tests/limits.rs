@@ -1,6 +1,7 @@
 //! Tests of size limits, I/O failures, full disks and spare segments.
 
 use super::*;
+use millrace_common::ports::Index;
 
 const GROUP: RaftGroupId = RaftGroupId(1);
 
@@ -204,16 +205,16 @@ fn reading_a_released_segment_reports_the_release() {
     let first = log.append(&[entry(1, MAX_DATA)]).unwrap()[0];
     let reader = log.reader();
     let second = log.append(&[entry(2, MAX_DATA)]).unwrap()[0];
-    reader.read(first, GROUP, 1).unwrap();
+    reader.read(first, GROUP, Index(1)).unwrap();
     log.release_below(2).unwrap();
     let released = Err(Error::SegmentReleased { segment: 1 });
-    assert_eq!(reader.read(first, GROUP, 1), released);
-    reader.read(second, GROUP, 2).unwrap();
+    assert_eq!(reader.read(first, GROUP, Index(1)), released);
+    reader.read(second, GROUP, Index(2)).unwrap();
     // Recycle the file as a segment with another number.
     for index in 3..=5 {
         log.append(&[entry(index, MAX_DATA)]).unwrap();
     }
-    assert_eq!(reader.read(first, GROUP, 1), released);
+    assert_eq!(reader.read(first, GROUP, Index(1)), released);
 }
 
 #[test]

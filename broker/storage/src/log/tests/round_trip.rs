@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::disk::OsDisk;
+use millrace_common::ports::Index;
 use proptest::test_runner::Config;
 use proptest::{prop_assert, prop_assert_eq, proptest};
 
@@ -26,7 +27,7 @@ fn check_reads(log: &SharedLog, appended: &Replayed) {
     let reader = log.reader();
     for (located, record) in appended {
         if let Record::Entry { group, entry } = record {
-            let read = reader.read(*located, *group, entry.index).unwrap();
+            let read = reader.read(*located, *group, Index(entry.index)).unwrap();
             assert_eq!(&read, entry);
         }
     }
@@ -91,8 +92,8 @@ fn batched_read_matches_single_reads() {
     }
     assert!(log.active_segment() > 1);
     let reader = log.reader();
-    let entries: Vec<(u64, RecordLocation)> = (1..).zip(located).collect();
-    let run = |entries: &[(u64, RecordLocation)], limit: usize| {
+    let entries: Vec<(Index, RecordLocation)> = (1..).map(Index).zip(located).collect();
+    let run = |entries: &[(Index, RecordLocation)], limit: usize| {
         let mut found = Vec::new();
         let read = reader.read_entries(entries, RaftGroupId(1), &mut |data| {
             found.push(data);
@@ -100,7 +101,7 @@ fn batched_read_matches_single_reads() {
         });
         read.map(|()| found)
     };
-    let single = |(index, located): &(u64, RecordLocation)| {
+    let single = |(index, located): &(Index, RecordLocation)| {
         let entry = reader.read(*located, RaftGroupId(1), *index);
         entry.unwrap().data
     };
@@ -124,15 +125,15 @@ fn read_verifies_group_index_and_length() {
         let read = reader.read(located, RaftGroupId(group), index);
         assert!(matches!(read, Err(Error::Corrupt { .. })), "{read:?}");
     };
-    reader.read(located[0], RaftGroupId(1), 1).unwrap();
-    corrupt(located[0], 2, 1);
-    corrupt(located[0], 1, 2);
-    corrupt(located[1], 1, 1);
+    reader.read(located[0], RaftGroupId(1), Index(1)).unwrap();
+    corrupt(located[0], 2, Index(1));
+    corrupt(located[0], 1, Index(2));
+    corrupt(located[1], 1, Index(1));
     let mut longer = located[0];
     longer.len += 1;
-    corrupt(longer, 1, 1);
+    corrupt(longer, 1, Index(1));
     longer.len = u32::MAX;
-    corrupt(longer, 1, 1);
+    corrupt(longer, 1, Index(1));
 }
 
 #[test]

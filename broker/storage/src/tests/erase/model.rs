@@ -254,12 +254,12 @@ impl ErasureModel {
         let mut snapshot = raft::eraftpb::Snapshot::default();
         snapshot.data = Bytes::copy_from_slice(&header.encode());
         let metadata = snapshot.mut_metadata();
-        (metadata.index, metadata.term) = (index, log.hard_state().term);
+        (metadata.index, metadata.term) = (index.0, log.hard_state().term);
         metadata.set_conf_state(log.conf_state());
         let write = GroupWrite {
             snapshot: Some(snapshot),
             hard_state: Some(HardState {
-                commit: index,
+                commit: index.0,
                 ..log.hard_state()
             }),
             ..GroupWrite::default()

@@ -5,7 +5,7 @@
 //! brokers keep the replicas that the backup does not account for as strays.
 
 use crate::recover::OfflineLogDirs;
-use millrace_common::ports::{EntryId, RaftGroupId, StateMachine as _};
+use millrace_common::ports::{EntryId, PeerId, RaftGroupId, StateMachine as _};
 use millrace_metadata::backup::Backup;
 use millrace_metadata::{GROUP, MetadataImage, RewindMode};
 use millrace_process::clock;
@@ -56,7 +56,7 @@ pub fn restore(
 
     let now_ms = clock::now_ms().unsigned_abs();
     state_machine.amend(|image| {
-        image.rewind(mode, meta.metadata_replica, header.index, now_ms);
+        image.rewind(mode, PeerId(meta.metadata_replica), header.index, now_ms);
         image.last_rewind.expects_fenced_brokers = mode == RewindMode::KeepRecords;
     });
     let image = state_machine.image();

@@ -1,7 +1,7 @@
 //! Reads the metadata from a broker's first log directory. It is read-only, and works while the
 //! broker is running.
 
-use millrace_common::ports::{EntryId, Index, StateMachine as _};
+use millrace_common::ports::{EntryId, Index, StateMachine as _, Term};
 use millrace_metadata::backup::{Backup, BackupHeader};
 use millrace_metadata::{GROUP, MetadataStateMachine};
 use millrace_rocksdb::directory::{ReadOnlyLogDir, SegmentFile};
@@ -66,7 +66,8 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, EntryId), String> {
         index: row.truncated_index,
     };
     let entries = entries(&directory, row)?;
-    for (next, (index, entry)) in (row.truncated_index + 1..).zip(entries) {
+    for (index, entry) in entries {
+        let next = last.index.next();
         if index != next {
             return Err(format!(
                 "metadata log entry {next} is missing; try again, and if the error persists, stop \
@@ -74,7 +75,7 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, EntryId), String> {
             ));
         }
         last = EntryId {
-            term: entry.term,
+            term: Term(entry.term),
             index,
         };
         if index > row.applied.index() && entry.get_entry_type() == EntryType::EntryNormal {
@@ -112,8 +113,8 @@ fn entries(directory: &ReadOnlyLogDir, row: &GroupRow) -> Result<BTreeMap<Index,
                 && located.position >= row.entries_from
                 && entry.index > row.truncated_index
             {
-                entries.split_off(&entry.index);
-                entries.insert(entry.index, entry);
+                entries.split_off(&Index(entry.index));
+                entries.insert(Index(entry.index), entry);
             }
         });
         let findings = findings.map_err(|error| error.to_string())?;

@@ -263,7 +263,7 @@ fn add_to_tail(
         return;
     }
     let tail = tails.entry(*group).or_default();
-    let id = (entry.index, entry.term);
+    let id = (Index(entry.index), Term(entry.term));
     if tail.binary_search_by_key(&id, |(id, _)| *id).is_ok() {
         return;
     }
@@ -317,12 +317,12 @@ fn check_gap<W: Write>(
     for ((index, _), _) in tail {
         if *index != expected {
             let name = names.get(group).unwrap_or_else(|| format!("group {group}"));
-            let missing = index - 1;
+            let missing = *index - 1;
             printer.report_error(&format!(
                 "{name}: entries {expected} to {missing} are missing from the log; it is corrupt, \
                  or a running broker changed it during the dump (if so, try again)"
             ));
         }
-        expected = index + 1;
+        expected = index.next();
     }
 }

@@ -8,14 +8,14 @@ use super::execute::{rewound_metadata, single_voter};
 use super::report::BrokerReport;
 use super::survey::{OfflineLogDirs, reject_root_unless_owner};
 use crate::backup::BrokerArgs;
-use millrace_common::ports::{EntryId, StateMachine as _};
+use millrace_common::ports::{EntryId, StateMachine as _, Term};
 use millrace_config::BrokerConfig;
 use millrace_metadata::GROUP;
 use millrace_metadata::backup::{Backup, BackupHeader, write_atomically};
 use millrace_process::clock;
 use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
 use millrace_storage::log_dir::rewrite;
-use millrace_storage::log_dir::{GroupRewrite, LogDir, ReplicaLabel};
+use millrace_storage::log_dir::{GroupRewrite, LogDir};
 use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -129,7 +129,7 @@ fn mark_strays(path: &Path, log_dir: &LogDir) -> Result<(), String> {
             .as_deref()
             .cloned()
             .unwrap_or_default();
-        label.peer |= ReplicaLabel::RETIRED_PEER;
+        label.retire_peer();
         label.assigned_at = None;
         (group, label)
     });
@@ -145,7 +145,7 @@ fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     else {
         return Ok(());
     };
-    let term = start.log.hard_state().term;
+    let term = Term(start.log.hard_state().term);
     let index = start.log.last_index();
     if index == 0 {
         // An earlier run has emptied the replica, and its backup must be kept.

@@ -19,7 +19,6 @@ use millrace_process::clock;
 use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage, RecoveryStep};
 use millrace_storage::log_dir::rewrite;
 use millrace_storage::log_dir::{GroupRewrite, GroupStartState};
-use raft::Storage as _;
 use raft::eraftpb::{ConfState, EntryType};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -73,7 +72,7 @@ pub fn execute(
     for order in &recovery.steps {
         if let RecoveryAction::Rejoin { metadata_replica } = order.action {
             let mut meta = log_dirs.meta.clone();
-            meta.metadata_replica = metadata_replica;
+            meta.metadata_replica = metadata_replica.0;
             meta.write(directory).map_err(|error| failed(&error))?;
         }
     }
@@ -109,7 +108,7 @@ fn rewrite(
         return Ok(None);
     }
     let found = (
-        log.term(log.last_index()).unwrap_or_default(),
+        log.term_of(log.last_index()).unwrap_or_default(),
         log.last_index(),
     );
     if found != (*last_term, *last_index) {
@@ -144,7 +143,7 @@ fn rewrite(
 
 pub(super) fn single_voter(peer: PeerId) -> ConfState {
     ConfState {
-        voters: vec![peer],
+        voters: vec![peer.0],
         ..ConfState::default()
     }
 }
@@ -156,7 +155,7 @@ pub(super) fn rewound_metadata(
 ) -> Result<(bytes::Bytes, Rewind), String> {
     let state_machine: Option<MetadataStateMachine> = log_dirs.metadata()?;
     let mut state_machine = state_machine.ok_or("the metadata replica is missing")?;
-    let survivor = log_dirs.meta.metadata_replica;
+    let survivor = PeerId(log_dirs.meta.metadata_replica);
     let now_ms = clock::now_ms().unsigned_abs();
     state_machine.amend(|image| {
         image.fenced_replicas.extend(fenced);

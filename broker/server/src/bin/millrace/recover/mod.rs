@@ -18,6 +18,7 @@ mod survey;
 
 pub use survey::OfflineLogDirs;
 
+use millrace_common::ports::PeerId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_process::clock;
@@ -81,7 +82,8 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     let lost: BTreeSet<BrokerId> = options.lost.iter().copied().collect();
     print::overview(out, &report, &lost).map_err(write_error)?;
     let me = report.broker;
-    let plan = plan::plan(me, &all_reports(options, report)?, &lost, random_replica_id)?;
+    let new_replica = || PeerId(random_replica_id());
+    let plan = plan::plan(me, &all_reports(options, report)?, &lost, new_replica)?;
     print::plan(out, &plan, (me, &lost), options.verbose).map_err(write_error)?;
     if config.remote_storage_url.is_some() && !lost.is_empty() {
         print::tiered_storage_advice(out).map_err(write_error)?;

@@ -311,7 +311,7 @@ fn order(
 
     let action = if finding.chosen == me {
         let terms = group.replicas.iter().map(|(_, replica)| replica.term);
-        let highest = terms.max().unwrap_or(0).max(replica.last_term);
+        let highest = terms.max().unwrap_or(Term::ZERO).max(replica.last_term);
         let members = group.members.iter();
         let fenced = if is_metadata {
             peers_to_fence(group, replica, reports)

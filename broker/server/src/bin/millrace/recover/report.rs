@@ -68,13 +68,14 @@ pub struct Membership {
 impl Membership {
     pub fn from_conf_state(state: &ConfState) -> Membership {
         Membership {
-            voters: state.voters.iter().copied().collect(),
-            outgoing: state.voters_outgoing.iter().copied().collect(),
+            voters: state.voters.iter().copied().map(PeerId).collect(),
+            outgoing: state.voters_outgoing.iter().copied().map(PeerId).collect(),
             learners: state
                 .learners
                 .iter()
                 .chain(&state.learners_next)
                 .copied()
+                .map(PeerId)
                 .collect(),
         }
     }
@@ -149,12 +150,24 @@ mod tests {
         let has = |voters: &[PeerId], outgoing: &[PeerId], surviving: &[PeerId]| {
             membership(voters, outgoing).has_majority(|peer| surviving.contains(&peer))
         };
-        assert!(has(&[1, 2, 3], &[], &[1, 2]));
-        assert!(!has(&[1, 2, 3], &[], &[1]));
-        assert!(!has(&[1, 2], &[], &[1]));
-        assert!(has(&[1], &[], &[1]));
-        assert!(!has(&[], &[], &[1]));
-        assert!(!has(&[1, 2, 4], &[1, 2, 3, 5, 6], &[1, 2]));
-        assert!(has(&[1, 2, 4], &[1, 2, 3], &[1, 2]));
+        assert!(has(
+            &[PeerId(1), PeerId(2), PeerId(3)],
+            &[],
+            &[PeerId(1), PeerId(2)]
+        ));
+        assert!(!has(&[PeerId(1), PeerId(2), PeerId(3)], &[], &[PeerId(1)]));
+        assert!(!has(&[PeerId(1), PeerId(2)], &[], &[PeerId(1)]));
+        assert!(has(&[PeerId(1)], &[], &[PeerId(1)]));
+        assert!(!has(&[], &[], &[PeerId(1)]));
+        assert!(!has(
+            &[PeerId(1), PeerId(2), PeerId(4)],
+            &[PeerId(1), PeerId(2), PeerId(3), PeerId(5), PeerId(6)],
+            &[PeerId(1), PeerId(2)]
+        ));
+        assert!(has(
+            &[PeerId(1), PeerId(2), PeerId(4)],
+            &[PeerId(1), PeerId(2), PeerId(3)],
+            &[PeerId(1), PeerId(2)]
+        ));
     }
 }

@@ -3,7 +3,7 @@
 use super::report::{BrokerReport, FORMAT, Membership, PartitionReport, ReplicaReport};
 use millrace_cluster::reconcile::evidence;
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{PeerId, RaftGroupId, StateMachine as _};
+use millrace_common::ports::{Index, PeerId, RaftGroupId, StateMachine as _, Term};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{self as metadata, MetadataStateMachine, UncleanElection};
 use millrace_replica::survivor_membership;
@@ -160,7 +160,7 @@ impl OfflineLogDirs {
             format: FORMAT,
             cluster_id: self.meta.cluster_id.clone(),
             broker: self.meta.node_id,
-            metadata_replica: self.meta.metadata_replica,
+            metadata_replica: PeerId(self.meta.metadata_replica),
             metadata: None,
             brokers: BTreeMap::new(),
             partitions: Vec::new(),
@@ -282,7 +282,7 @@ pub fn for_each_entry(
         let context = GetEntriesContext::empty(false);
         let entries = start
             .log
-            .entries(next, last + 1, Some(READ_CHUNK_BYTES), context)
+            .entries(next.0, last.0 + 1, Some(READ_CHUNK_BYTES), context)
             .map_err(|error| format!("entry {next} cannot be read: {error}"))?;
         if entries.is_empty() {
             return Err(format!("entry {next} is missing"));
@@ -303,12 +303,12 @@ fn replica(
     let log = &start.log;
     let state = log.hard_state();
     let last_index = log.last_index();
-    let committed_index = state.commit.max(start.applied).min(last_index);
+    let committed_index = Index(state.commit).max(start.applied).min(last_index);
     let header = SnapshotHeader::decode(&start.state_machine);
     Ok(ReplicaReport {
         peer,
-        term: state.term,
-        last_term: log.term(last_index).map_err(|error| error.to_string())?,
+        term: Term(state.term),
+        last_term: log.term_of(last_index).map_err(|error| error.to_string())?,
         last_index,
         committed_index,
         log_start: header.map_or(0, |header| header.log_start.0),
@@ -326,7 +326,7 @@ fn memberships(
 ) -> Result<Vec<Membership>, String> {
     let (first, first_term) = match (start.log.conf_state(), won_election) {
         (stored, Some(election)) => (survivor_membership(stored, election), election.term),
-        (stored, None) => (stored, 0),
+        (stored, None) => (stored, Term::ZERO),
     };
 
     let mut found = vec![Membership::from_conf_state(&first)];
@@ -378,7 +378,7 @@ impl ConfChangeApplier {
     fn from(first: &ConfState) -> raft::Result<ConfChangeApplier> {
         let config = Config {
             // An unused ID. This node never votes or sends messages.
-            id: PeerId::MAX,
+            id: u64::MAX,
             ..Config::default()
         };
         let storage = MemStorage::new_with_conf_state(first.clone());
