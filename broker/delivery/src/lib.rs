@@ -36,6 +36,7 @@ use millrace_cluster::reconcile::Replicas;
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_common::metrics::Refusals;
+use millrace_common::ports::Index;
 use millrace_config::{BrokerConfig, GroupSettings, ShareGroupConfig};
 use millrace_limits::{AllowanceRule, Ledger, MemoryBudget, Pool, Reservation, WorkPool};
 use millrace_metadata::{ConfigResource, MetadataHandle};
@@ -97,7 +98,7 @@ pub struct ShareService {
 /// The parsed settings of groups, for one version of the metadata.
 #[derive(Default)]
 struct ConfigCache {
-    version: u64,
+    version: Index,
     /// All groups without overrides use the empty name, so the metadata bounds this map.
     by_group: HashMap<String, Arc<ShareGroupConfig>>,
 }

@@ -6,7 +6,7 @@ use raft::eraftpb::{Entry, HardState, Message, MessageType};
 use super::node::Node;
 use millrace_common::invariant;
 use millrace_common::invariant::Violation;
-use millrace_common::ports::GroupLog;
+use millrace_common::ports::{GroupLog, Index};
 
 /// Checks the hard state that is to replace `old`, before any message that depends on it is sent.
 pub(super) fn check_hard_state(old: &HardState, new: &HardState) -> Result<(), Violation> {
@@ -35,21 +35,20 @@ pub(super) fn check_hard_state(old: &HardState, new: &HardState) -> Result<(), V
 /// Checks that `entry` is the next one to apply after index `applied`, and is committed and durable.
 pub(super) fn check_applicable(
     node: &Node<impl GroupLog>,
-    applied: u64,
+    applied: Index,
     entry: &Entry,
 ) -> Result<(), Violation> {
-    let log = &node.raft.raft_log;
-    let index = entry.index;
+    let index = Index(entry.index);
 
     invariant!(
-        index == applied + 1,
+        index == applied.next(),
         "entry {index} is to be applied after entry {applied}"
     );
     invariant!(
-        index <= log.committed && index <= log.persisted,
+        index <= node.committed() && index <= node.persisted(),
         "entry {index} is to be applied, but the log is committed up to {} and durable up to {}",
-        log.committed,
-        log.persisted
+        node.committed(),
+        node.persisted()
     );
     Ok(())
 }
@@ -61,7 +60,7 @@ pub(super) fn check_single_leader(
 ) -> Result<(), Violation> {
     let is_rival = node.is_leader()
         && message.get_msg_type() == MessageType::MsgAppend
-        && message.term == node.raft.term
+        && message.term == node.term()
         // A replica from before an unclean election or a recovery is no longer a member.
         && node.raft.prs().get(message.from).is_some();
 

@@ -52,9 +52,9 @@ impl WritePipeline {
                 commit: 0,
                 ..hard_state.clone()
             },
-            durable_term: hard_state.term,
+            durable_term: Term(hard_state.term),
             hard_state,
-            last_change_index: node.raft.raft_log.last_index(),
+            last_change_index: node.last_index(),
             ..Self::default()
         }
     }
@@ -141,7 +141,7 @@ impl WritePipeline {
                 hold_messages(&mut last.messages, when_durable);
                 last.snapshot = snapshot.or(last.snapshot.take());
                 if must_write {
-                    last.hard_state_term = self.hard_state.term;
+                    last.hard_state_term = Term(self.hard_state.term);
                 }
             }
             _ if must_write => self.unsynced.push_back(UnsyncedReady {
@@ -149,7 +149,7 @@ impl WritePipeline {
                 number,
                 messages: when_durable,
                 snapshot,
-                hard_state_term: self.hard_state.term,
+                hard_state_term: Term(self.hard_state.term),
             }),
             _ => {
                 node.on_persist_ready(number);
@@ -165,7 +165,7 @@ impl WritePipeline {
     fn new_write(&mut self, entries: Vec<Entry>, snapshot: Option<Snapshot>) -> GroupWrite {
         let is_change = |entry: &&Entry| entry.get_entry_type() != EntryType::EntryNormal;
         if let Some(last) = entries.iter().rfind(is_change) {
-            self.last_change_index = last.index;
+            self.last_change_index = Index(last.index);
         }
 
         let hard_state = self.must_write_hard_state().then(|| {
@@ -231,7 +231,7 @@ impl WritePipeline {
         if !self.slow_write.tick() {
             return;
         }
-        let term = node.raft.term;
+        let term = node.term();
         let durable = self.durable_term;
         let is_due = |message: &mut Message| {
             is_heartbeat_response(message) && message.term == term && term <= durable

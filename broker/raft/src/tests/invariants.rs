@@ -5,8 +5,9 @@ use raft::eraftpb::{HardState, Message, MessageType};
 use super::network::{Cluster, GROUP};
 use crate::invariants::check_hard_state;
 use crate::{RaftError, RaftRole};
+use millrace_common::ports::PeerId;
 
-fn offline_reason(cluster: &Cluster, peer: u64) -> Option<String> {
+fn offline_reason(cluster: &Cluster, peer: PeerId) -> Option<String> {
     match cluster.status(peer).role {
         RaftRole::Offline(reason) => Some(reason.to_string()),
         _ => None,
@@ -16,24 +17,24 @@ fn offline_reason(cluster: &Cluster, peer: u64) -> Option<String> {
 #[test]
 fn entry_that_breaks_the_state_machine_is_not_acknowledged() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.elect(1);
-    let ledger = cluster.worker(1).machine_mut(GROUP).unwrap();
+    cluster.elect(PeerId(1));
+    let ledger = cluster.worker(PeerId(1)).machine_mut(GROUP).unwrap();
     ledger.violates_at = Some("a".to_owned());
 
-    let response = cluster.append(1, "a", 2);
+    let response = cluster.append(PeerId(1), "a", 2);
     cluster.settle();
 
     let reason = "invariant violated: the ledger is wrong";
     assert_eq!(response.get(), Some(Err(RaftError::Faulty(reason.into()))));
-    assert_eq!(offline_reason(&cluster, 1).as_deref(), Some(reason));
-    assert_eq!(offline_reason(&cluster, 2), None);
+    assert_eq!(offline_reason(&cluster, PeerId(1)).as_deref(), Some(reason));
+    assert_eq!(offline_reason(&cluster, PeerId(2)), None);
 }
 
 #[test]
 fn leader_goes_offline_if_a_member_leads_the_same_term() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
-    cluster.elect(1);
-    let term = cluster.status(1).term.into();
+    cluster.elect(PeerId(1));
+    let term = cluster.status(PeerId(1)).term.0;
     let append_from = |from| Message {
         msg_type: MessageType::MsgAppend,
         from,
@@ -43,11 +44,11 @@ fn leader_goes_offline_if_a_member_leads_the_same_term() {
     };
 
     cluster.deliver(append_from(9));
-    assert_eq!(offline_reason(&cluster, 1), None);
+    assert_eq!(offline_reason(&cluster, PeerId(1)), None);
 
     cluster.deliver(append_from(2));
     let reason = format!("invariant violated: peers 1 and 2 both lead term {term}");
-    assert_eq!(offline_reason(&cluster, 1), Some(reason));
+    assert_eq!(offline_reason(&cluster, PeerId(1)), Some(reason));
 }
 
 #[test]

@@ -323,9 +323,9 @@ async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
     let buggy = replica(0, "buggy");
     let rival_append = Message {
         msg_type: MessageType::MsgAppend,
-        from: replica(1, "buggy").peer().into(),
-        to: buggy.peer().into(),
-        term: buggy.positions().term.into(),
+        from: replica(1, "buggy").peer().0,
+        to: buggy.peer().0,
+        term: buggy.positions().term.0,
         ..Message::default()
     };
     let replicas = &harness.server(0).broker.replicas;

@@ -25,7 +25,7 @@ pub(super) fn check_write(
 
     for entry in &write.entries {
         invariant!(
-            entry.index == previous.index + 1 && entry.term >= previous.term,
+            entry.index == previous.index.next() && entry.term >= previous.term,
             "entry {} of term {} follows entry {} of term {}",
             entry.index,
             entry.term,
@@ -33,8 +33,8 @@ pub(super) fn check_write(
             previous.term
         );
         previous = Predecessor {
-            index: entry.index,
-            term: entry.term,
+            index: Index(entry.index),
+            term: Term(entry.term),
             next_offset: next_offset_after(entry, previous.next_offset).map_err(Violation::new)?,
         };
     }
@@ -66,8 +66,8 @@ fn predecessor(
         );
         let header = SnapshotHeader::decode(&snapshot.data);
         return Ok(Predecessor {
-            index: metadata.index,
-            term: metadata.term,
+            index: Index(metadata.index),
+            term: Term(metadata.term),
             next_offset: header.map_or(slots.truncated_next_offset, |header| header.next_offset),
         });
     }
@@ -82,7 +82,7 @@ fn predecessor(
             "entry {} would be replaced, although the commit index is {committed}",
             first.index
         );
-        index = first.index - 1;
+        index = Index(first.index - 1);
     }
     Ok(Predecessor {
         index,

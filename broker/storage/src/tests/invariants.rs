@@ -20,14 +20,14 @@ fn three_records() -> (Harness, GroupLog) {
 
     let start = harness.log_dir.groups.start_state(group(1));
     let mut log = start.expect("start").log;
-    log.note_commit(&hard_state(log.last_index().into()));
+    log.note_commit(&hard_state(log.last_index().0));
     (harness, log)
 }
 
 #[test]
 fn write_that_does_not_continue_the_log_has_no_effect() {
     let (harness, mut log) = three_records();
-    let last: u64 = log.last_index().into();
+    let last = log.last_index().0;
     let append = |entries| GroupWrite {
         entries,
         ..GroupWrite::default()
