@@ -2437,10 +2437,19 @@ spec:
                             volumes grow only with `size`.
                           maxLength: 32
                           type: string
+                        replaceAfterNodeLossSeconds:
+                          description: |-
+                            For local disks: how long the Kubernetes node of a volume must be gone before the operator
+                            replaces the volume with an empty one, which the other brokers refill. It does so only while
+                            every partition has a live majority. If unset, the broker waits for its node.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 1
+                          type: integer
                         size:
                           default: 10Gi
-                          description: Size of each volume, such as `100Gi`. Cannot
-                            be lowered below the existing volumes.
+                          description: Size of each volume, such as `100Gi`. A lower
+                            size applies only to new volumes.
                           maxLength: 32
                           type: string
                         storageClass:
@@ -3144,10 +3153,19 @@ spec:
                       volumes grow only with `size`.
                     maxLength: 32
                     type: string
+                  replaceAfterNodeLossSeconds:
+                    description: |-
+                      For local disks: how long the Kubernetes node of a volume must be gone before the operator
+                      replaces the volume with an empty one, which the other brokers refill. It does so only while
+                      every partition has a live majority. If unset, the broker waits for its node.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1
+                    type: integer
                   size:
                     default: 10Gi
-                    description: Size of each volume, such as `100Gi`. Cannot be lowered
-                      below the existing volumes.
+                    description: Size of each volume, such as `100Gi`. A lower size
+                      applies only to new volumes.
                     maxLength: 32
                     type: string
                   storageClass:
@@ -4371,7 +4389,7 @@ spec:
                 type: string
               stableRevisions:
                 description: |-
-                  Revisions of the pods when all nodes were last up to date and ready. Nodes return to these
+                  Revisions of the nodes when all nodes were last up to date and ready. Nodes return to these
                   revisions without a soak.
                 items:
                   type: string
@@ -4430,23 +4448,6 @@ spec:
             after it
           reason: FieldValueInvalid
           rule: self.metadata.name.size() <= 36 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec
-          message: volumes cannot shrink; set storage.size to at least status.pools[].volumes.size
-          reason: FieldValueForbidden
-          rule: '!has(oldSelf.status) || !has(oldSelf.status.pools) || oldSelf.status.pools.all(s,
-            !has(s.volumes) || !(has(self.spec.pools) ? self.spec.pools.exists(p,
-            p.name == s.name && (isQuantity(p.storage.size) && quantity(p.storage.size).compareTo(quantity(s.volumes.size))
-            < 0)) : s.name == ''broker'' && (has(self.spec.storage) ? (isQuantity(self.spec.storage.size)
-            && quantity(self.spec.storage.size).compareTo(quantity(s.volumes.size))
-            < 0) : (isQuantity(''10Gi'') && quantity(''10Gi'').compareTo(quantity(s.volumes.size))
-            < 0))) || (has(oldSelf.spec.pools) ? oldSelf.spec.pools.exists(p, p.name
-            == s.name && (isQuantity(p.storage.size) && quantity(p.storage.size).compareTo(quantity(s.volumes.size))
-            < 0)) : s.name == ''broker'' && (has(oldSelf.spec.storage) ? (isQuantity(oldSelf.spec.storage.size)
-            && quantity(oldSelf.spec.storage.size).compareTo(quantity(s.volumes.size))
-            < 0) : (isQuantity(''10Gi'') && quantity(''10Gi'').compareTo(quantity(s.volumes.size))
-            < 0))) || !(has(oldSelf.spec.pools) ? oldSelf.spec.pools.exists(p, p.name
-            == s.name && true) : s.name == ''broker'' && (has(oldSelf.spec.storage)
-            ? true : true)))'
         - fieldPath: .spec
           message: storageClass cannot be changed for existing volumes; restore the
             previous value, or add a pool with the new class
@@ -8129,10 +8130,11 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, list, create, patch, delete]
-  # Deletes pods to restart brokers, and annotates pods with their rack and addresses.
+  # Deletes pods to restart brokers, creates the pod that tries a change first, and annotates pods
+  # with their rack and addresses.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, watch, patch, delete]
+    verbs: [list, watch, create, patch, delete]
   # Expands volumes, deletes those of drained brokers, and finds the previous cluster of a retained
   # volume.
   - apiGroups: [""]
@@ -8166,6 +8168,10 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [nodes]
+    verbs: [get, list]
+  # Finds the node of a local volume, for storage.replaceAfterNodeLossSeconds.
+  - apiGroups: [""]
+    resources: [persistentvolumes]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

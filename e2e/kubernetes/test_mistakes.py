@@ -26,8 +26,13 @@ def test_storage_is_corrected_before_volumes_exist_but_not_afterwards(kafka):
     assert kafka.status()["pools"][0]["volumes"] == {"size": "1Gi", "storageClass": "standard"}
     with pytest.raises(CommandError, match="cannot be changed for existing volumes"):
         kafka.change(storage={"storageClass": "other"})
-    with pytest.raises(CommandError, match="volumes cannot shrink"):
+
+    # A smaller size is accepted, so that a commit that raised it can be reverted.
+    with kafka.no_restarts():
         kafka.change(storage={"size": "500Mi"})
+        kafka.wait_until_ready(mentions="keeps 1Gi")
+        kafka.change(storage={"size": "1Gi"})
+        kafka.wait_until_ready()
 
 
 def test_size_that_the_class_cannot_provide_is_taken_back(kafka):
@@ -103,6 +108,19 @@ def test_image_that_cannot_be_pulled_stops_the_rollout_and_is_named(kafka):
     kafka.change(image=None, upgrade=None)
     kafka.wait_until_ready()
     assert len(kafka.restarted_since(before)) == 1
+
+
+def test_pod_that_would_be_refused_restarts_no_broker(kafka, operator):
+    with kafka.no_restarts():
+        kafka.change(template={"pod": {"priorityClassName": "nope"}})
+        kafka.wait_until_not_ready("RolloutFailed", mentions="no PriorityClass with name nope")
+        wait_for_value(
+            "the stalled clusters",
+            lambda: operator.metric("cluster_stalled", namespace=kafka.namespace),
+            1,
+        )
+        kafka.change(template=None)
+        kafka.wait_until_ready()
 
 
 @pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)

@@ -72,6 +72,7 @@ pub struct Metrics {
     held: Family<HolderLabels, Gauge>,
     stalled: Family<ClusterLabels, Gauge>,
     evictions_blocked: Family<ClusterLabels, Gauge>,
+    replaced_volumes: Family<ClusterLabels, Counter>,
     node_loss_unsafe: Family<ClusterLabels, Gauge>,
     zone_loss_unsafe: Family<ClusterLabels, Gauge>,
     pools: Mutex<Vec<(String, Pool)>>,
@@ -138,6 +139,13 @@ impl Default for Metrics {
             evictions_blocked.clone(),
         );
 
+        let replaced_volumes = Family::default();
+        registry.register(
+            "cluster_replaced_volumes",
+            "Number of local volumes of a KafkaCluster that were replaced because their node is gone",
+            replaced_volumes.clone(),
+        );
+
         let node_loss_unsafe = Family::default();
         registry.register(
             "cluster_node_loss_unsafe",
@@ -171,6 +179,7 @@ impl Default for Metrics {
             held,
             stalled,
             evictions_blocked,
+            replaced_volumes,
             node_loss_unsafe,
             zone_loss_unsafe,
             pools: Mutex::default(),
@@ -219,6 +228,11 @@ impl Metrics {
         gauge.set(i64::from(is_blocked));
     }
 
+    pub fn record_replaced_volume(&self, cluster: &ObjectKey) {
+        let labels = ClusterLabels::new(cluster);
+        self.replaced_volumes.get_or_create(&labels).inc();
+    }
+
     /// Exports a cluster's conditions on the loss of a node or a zone, unless they are unknown.
     pub fn set_fault_tolerance(&self, cluster: &ObjectKey, conditions: &[Condition]) {
         let labels = ClusterLabels::new(cluster);
@@ -241,6 +255,7 @@ impl Metrics {
         let labels = ClusterLabels::new(cluster);
         self.stalled.remove(&labels);
         self.evictions_blocked.remove(&labels);
+        self.replaced_volumes.remove(&labels);
         self.node_loss_unsafe.remove(&labels);
         self.zone_loss_unsafe.remove(&labels);
     }

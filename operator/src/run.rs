@@ -16,7 +16,7 @@ use crate::untrusted::memory;
 use crate::workload::WorkloadContext;
 use crate::{api_client, connect, connector, gateway, mirror, schema, stream, topic, user};
 use anyhow::{Context as _, bail};
-use futures_util::future::{select_all, try_join4};
+use futures_util::future::{select_all, try_join5};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::Api;
 use kube::runtime::reflector;
@@ -220,23 +220,25 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
         client: api_client::fenced(transport, fence, Arc::default()),
         namespaces: common.namespaces(),
     };
-    let release_all = try_join4(
+    let release_all = try_join5(
         release::release::<KafkaTopic>(&scope),
         release::release::<KafkaUser>(&scope),
         release::release::<KafkaStream>(&scope),
         release::release::<KafkaConnector>(&scope),
+        cluster::release_pods(&scope),
     );
     let released = tokio::select! {
         () = elector.keep_renewing() => bail!("an operator has acquired the lease again"),
         released = release_all => released,
     };
     elector.release().await;
-    let (topics, users, streams, connectors) = released.context("remove the finalizers")?;
+    let (topics, users, streams, connectors, pods) = released.context("remove the finalizers")?;
     tracing::info!(
         topics,
         users,
         streams,
         connectors,
+        pods,
         "removed the operator's finalizers"
     );
     Ok(())

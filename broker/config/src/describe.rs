@@ -223,7 +223,8 @@ fn entry(row: &'static Setting, value: Option<Value>, synonyms: Vec<SynonymEntry
         name: row.name,
         value: visible_value(row, value.as_ref()),
         source: source.unwrap_or(ConfigSource::Default),
-        is_read_only: !matches!(row.scope, Scope::Topic(_) | Scope::Group(_)) && !row.scope.is_dynamic(),
+        is_read_only: !matches!(row.scope, Scope::Topic(_) | Scope::Group(_))
+            && !row.scope.is_dynamic(),
         is_sensitive: row.is_sensitive(),
         kind: row.kind,
         doc: row.doc,

@@ -130,7 +130,7 @@ impl Membership {
             Ok(Some(index)) => self.pending = Some(PendingChange { index, reply }),
             Ok(None) => reply.send(Err(RaftError::Overloaded)),
             Err(fault) => {
-                reply.send(Err(RaftError::Faulty(fault.0.clone())));
+                reply.send(Err(RaftError::Faulty(fault.to_string().into())));
                 return Err(fault);
             }
         }

@@ -3,8 +3,8 @@
 use raft::eraftpb::{Message, MessageType};
 
 use super::election::may_campaign;
-use super::liveness;
 use super::fault::ReplicaFault;
+use super::liveness;
 use super::node::Node;
 use super::ready::WritePipeline;
 use millrace_common::ports::GroupLog;

@@ -129,7 +129,7 @@ impl<S: StateMachine> Proposals<S> {
         };
 
         if let Err(fault) = self.propose_prepared(node, machine) {
-            reply.send(Err(RaftError::Faulty(fault.0.clone())));
+            reply.send(Err(RaftError::Faulty(fault.to_string().into())));
             return Err(fault);
         }
 
@@ -209,7 +209,7 @@ impl<S: StateMachine> Proposals<S> {
                 Ok(())
             }
             Err(fault) => {
-                proposal.fail(|| RaftError::Faulty(fault.0.clone()));
+                proposal.fail(|| RaftError::Faulty(fault.to_string().into()));
                 Err(fault)
             }
         }

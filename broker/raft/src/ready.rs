@@ -7,8 +7,8 @@ use raft::Ready;
 use raft::eraftpb::{Entry, EntryType, HardState, Message, Snapshot};
 
 use super::batch::{BatchPosition, LogBatch};
-use super::heartbeat_responses::{SlowWriteState, hold_messages, is_heartbeat_response};
 use super::fault::ReplicaFault;
+use super::heartbeat_responses::{SlowWriteState, hold_messages, is_heartbeat_response};
 use super::invariants::check_hard_state;
 use super::node::Node;
 use super::quiescence::mark_heartbeats;

@@ -14,11 +14,11 @@ use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 use super::batch::LogBatch;
 use super::election::LeaderChange;
 use super::election_queue::{ElectionQueue, Priority};
+use super::fault::ReplicaFault;
 use super::group::RaftGroup;
 use super::guard::OpenError;
 use super::liveness::UNAVAILABLE;
 use super::membership::MembershipChangeError;
-use super::fault::ReplicaFault;
 use super::node::Node;
 use super::quiescence;
 use super::reply::{RaftError, Reply};
@@ -794,9 +794,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
                 && group.replica.fault().is_none()
             {
                 (self.on_fault)(group.replica.node.group(), &fault);
-                group
-                    .replica
-                    .go_offline(&fault, &mut self.transport);
+                group.replica.go_offline(&fault, &mut self.transport);
                 self.after_event(slot, Ok(()));
             }
         }

@@ -1,8 +1,8 @@
 //! [`LogDirHost`] runs one log directory: its storage, raft workers, log thread and partitions.
 
 use super::catch_up::ImportQueue;
-use super::faults::FaultyReplicas;
 use super::failure::MetadataFailure;
+use super::faults::FaultyReplicas;
 use super::full_disk;
 use super::handle::PartitionHandle;
 use super::metadata_host::MetadataHost;

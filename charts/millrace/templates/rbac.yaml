@@ -124,10 +124,11 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, list, create, patch, delete]
-  # Deletes pods to restart brokers, and annotates pods with their rack and addresses.
+  # Deletes pods to restart brokers, creates the pod that tries a change first, and annotates pods
+  # with their rack and addresses.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, watch, patch, delete]
+    verbs: [list, watch, create, patch, delete]
   # Expands volumes, deletes those of drained brokers, and finds the previous cluster of a retained
   # volume.
   - apiGroups: [""]
@@ -174,6 +175,10 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [nodes]
+    verbs: [get, list]
+  # Finds the node of a local volume, for storage.replaceAfterNodeLossSeconds.
+  - apiGroups: [""]
+    resources: [persistentvolumes]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,10 +1,12 @@
 {{- /*
-Several kinds have a finalizer. This hook removes those finalizers after the operator is
-uninstalled. It has its own roles, because the operator's are deleted by then.
+Several kinds have a finalizer, and so has a pod that a canary is replacing. This hook removes those
+finalizers after the operator is uninstalled. It has its own roles, because the operator's are
+deleted by then.
 */ -}}
 {{- $name := printf "%s-uninstall" (include "millrace.name" .) }}
 {{- $rules := list
-    (dict "apiGroups" (list "millrace.dev") "resources" (list "kafkatopics" "kafkausers" "kafkastreams" "kafkaconnectors") "verbs" (list "list" "patch")) }}
+    (dict "apiGroups" (list "millrace.dev") "resources" (list "kafkatopics" "kafkausers" "kafkastreams" "kafkaconnectors") "verbs" (list "list" "patch"))
+    (dict "apiGroups" (list "") "resources" (list "pods") "verbs" (list "list" "patch")) }}
 {{- $roles := list }}
 {{- range .Values.watchNamespaces }}
   {{- $roles = append $roles (dict "kind" "Role" "name" $name "namespace" . "rules" $rules) }}

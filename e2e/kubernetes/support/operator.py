@@ -85,6 +85,17 @@ class Operator:
             self.install()
 
     @contextmanager
+    def stopped(self):
+        require_whole_cluster("stop the operator")
+        try:
+            self.namespace.kubectl("scale", f"deployment/{RELEASE}", "--replicas=0")
+            self.wait_until_running(0)
+            yield
+        finally:
+            self.namespace.kubectl("scale", f"deployment/{RELEASE}", "--replicas=1")
+            self.wait_until_running()
+
+    @contextmanager
     def uninstalled(self):
         require_whole_cluster("uninstall the operator")
         try:
@@ -117,7 +128,7 @@ class Operator:
     def metric(self, name, pod=None, namespace=None):
         """Returns the sum of a metric's series, by default the leader's for all namespaces."""
         if namespace:
-            labels = f'{{.*namespace="{namespace.name}".*}}'
+            labels = f'{{kafka_cluster="{namespace.name}/.*"}}'
         else:
             require_whole_cluster("read a metric of all namespaces")
             labels = "(?:{.*})?"

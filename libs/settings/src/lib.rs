@@ -13,5 +13,7 @@ pub mod suggest;
 pub mod table;
 pub mod value;
 
-pub use setting::{GroupMirroring, Importance, Scope, Setting, Support, Synonym, TopicMirroring, Validator};
+pub use setting::{
+    GroupMirroring, Importance, Scope, Setting, Support, Synonym, TopicMirroring, Validator,
+};
 pub use value::{ConfigType, InvalidValue, Value};

@@ -26,7 +26,7 @@ pub(crate) const DEFAULT_NODE_POOL: &str = "broker";
 /// The number of brokers if `spec.replicas` is unset.
 pub(crate) const DEFAULT_REPLICAS: i32 = 3;
 /// The volume size if `storage.size` is unset.
-pub(crate) const DEFAULT_SIZE: &str = "10Gi";
+const DEFAULT_SIZE: &str = "10Gi";
 
 /// Desired state of the Kafka cluster.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -250,7 +250,7 @@ impl NodePool {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::storage()))]
 pub struct Storage {
-    /// Size of each volume, such as `100Gi`. Cannot be lowered below the existing volumes.
+    /// Size of each volume, such as `100Gi`. A lower size applies only to new volumes.
     #[serde(default = "default_size")]
     #[schemars(schema_with = "size")]
     pub size: Quantity,
@@ -269,6 +269,12 @@ pub struct Storage {
     /// `Retain`.
     #[serde(default)]
     pub deletion_policy: VolumeDeletionPolicy,
+    /// For local disks: how long the Kubernetes node of a volume must be gone before the operator
+    /// replaces the volume with an empty one, which the other brokers refill. It does so only while
+    /// every partition has a live majority. If unset, the broker waits for its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub replace_after_node_loss_seconds: Option<i32>,
 }
 
 /// Whether volumes are retained or deleted with their cluster.
@@ -381,7 +387,7 @@ pub struct KafkaClusterStatus {
     /// Progress of the current rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<RollStatus>,
-    /// Revisions of the pods when all nodes were last up to date and ready. Nodes return to these
+    /// Revisions of the nodes when all nodes were last up to date and ready. Nodes return to these
     /// revisions without a soak.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable_revisions: Vec<String>,
@@ -594,6 +600,7 @@ impl Default for KafkaClusterSpec {
 impl Default for Storage {
     fn default() -> Storage {
         Storage {
+            replace_after_node_loss_seconds: None,
             size: default_size(),
             max_size: None,
             storage_class: None,

@@ -1,10 +1,13 @@
 //! Asks the API server whether an object could be created again, before the operator deletes it.
 
+use super::unavailable_kind;
 use crate::cluster::Error;
 use crate::objects::Manifest;
 use axum::http::{Request, StatusCode, header};
-use kube::core::DynamicObject;
+use k8s_openapi::api::core::v1::Pod;
+use kube::core::{ApiResource, DynamicObject};
 use kube::{Client, Resource as _};
+use serde_json::Value;
 
 /// Creates the object as a dry run, and returns the error that a real creation would get.
 ///
@@ -15,14 +18,56 @@ pub async fn check_creation(
     namespace: &str,
     manifest: &Manifest,
 ) -> Result<(), Error> {
+    let kind = manifest.kind;
+    match dry_run(
+        client,
+        namespace,
+        &kind.resource(),
+        kind.name(),
+        &manifest.body,
+    )
+    .await
+    {
+        Err(Error::Api(kube::Error::Api(status)))
+            if kind.add_on().is_some() && status.code == 404 =>
+        {
+            Err(unavailable_kind(manifest, &status))
+        }
+        result => result,
+    }
+}
+
+/// Like [`check_creation`], for a pod.
+pub async fn check_pod_creation(
+    client: &Client,
+    namespace: &str,
+    pod: &Value,
+) -> Result<(), Error> {
+    dry_run(
+        client,
+        namespace,
+        &ApiResource::erase::<Pod>(&()),
+        "Pod",
+        pod,
+    )
+    .await
+}
+
+async fn dry_run(
+    client: &Client,
+    namespace: &str,
+    resource: &ApiResource,
+    kind: &'static str,
+    body: &Value,
+) -> Result<(), Error> {
     // `PostParams` cannot ask for strict validation, without which a misspelled field would pass.
-    let collection = DynamicObject::url_path(&manifest.kind.resource(), Some(namespace));
+    let collection = DynamicObject::url_path(resource, Some(namespace));
     let request = Request::post(format!("{collection}?dryRun=All&fieldValidation=Strict"))
         .header(header::CONTENT_TYPE, "application/json")
-        .body(manifest.body.to_string().into_bytes())
+        .body(body.to_string().into_bytes())
         .map_err(kube::Error::HttpError)?;
 
-    let kind = manifest.kind.name();
+    let name = body["metadata"]["name"].as_str().unwrap_or_default();
     match client.request_text(request).await {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
@@ -30,10 +75,10 @@ pub async fn check_creation(
         Err(kube::Error::Api(status)) if status.code == StatusCode::BAD_REQUEST.as_u16() => {
             Err(Error::Rejected {
                 kind,
-                name: manifest.name.clone(),
+                name: name.to_owned(),
                 reason: status.message,
             })
         }
-        Err(error) => Err(Error::for_object(kind, &manifest.name, error)),
+        Err(error) => Err(Error::for_object(kind, name, error)),
     }
 }

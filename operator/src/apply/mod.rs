@@ -19,7 +19,7 @@ mod owner;
 mod services;
 
 pub use delete::delete;
-pub use dry_run::check_creation;
+pub use dry_run::{check_creation, check_pod_creation};
 pub use fields::applied_fields;
 pub use objects::ObjectApi;
 pub use owner::{Owner, Ownership};

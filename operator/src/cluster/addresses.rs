@@ -9,6 +9,7 @@ use crate::objects::names::{self, CLUSTER_DOMAIN};
 use crate::observed::ClusterSnapshot;
 use k8s_openapi::api::core::v1::{NodeAddress, Service};
 use millrace_client::address::Address;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of nodes in the bootstrap address of a `nodePort` listener.
@@ -37,26 +38,49 @@ struct ListenerAddresses {
     bootstrap: Vec<Address>,
     /// The addresses that the operator assigns, as far as they are known.
     brokers: BTreeMap<i32, Address>,
+    /// The addresses that a change on trial will bring, as far as they are known.
+    upcoming: Vec<Address>,
 }
 
 impl Addresses {
     pub fn resolve(plan: &ClusterPlan<'_>, assignments: &Assignments) -> Addresses {
         let mut all = Addresses::default();
-        for listener in &plan.cluster.spec.listeners {
-            let mut resolver = Resolver {
+        let pending_service = OnceCell::new();
+
+        for listener in plan.bootstrap_listeners() {
+            let resolver = |listener| Resolver {
                 plan,
                 listener,
                 assignments,
-                pending_service: &mut all.pending_service,
+                pending_service: &pending_service,
             };
-            let assigned = plan.brokers().filter(|_| listener.has_assigned_addresses());
-            let brokers = assigned.filter_map(|(id, pod)| Some((id, resolver.broker(id, &pod)?)));
-            let addresses = ListenerAddresses {
-                brokers: brokers.collect(),
-                bootstrap: resolver.bootstrap().unwrap_or_default(),
-            };
+            let mut addresses = ListenerAddresses::default();
+            for (id, pod) in plan.brokers() {
+                // During a trial, the canary's listener differs from that of the others.
+                let mut own = plan.listeners_of(id).iter();
+                let own = own.find(|own| own.name == listener.name && own.has_assigned_addresses());
+                if let Some(own) = own
+                    && let Some(address) = resolver(own).broker(id, &pod)
+                {
+                    addresses.brokers.insert(id, address);
+                }
+            }
+            addresses.bootstrap = (resolver(listener).bootstrap()).unwrap_or_default();
+
+            let mut desired = plan.cluster.spec.listeners.iter();
+            if let Some(desired) = desired.find(|it| it.name == listener.name && *it != listener) {
+                // A Service gets another type only together with its broker, so it cannot be awaited.
+                let ignored = OnceCell::new();
+                let mut resolver = resolver(desired);
+                if desired.kind != listener.kind {
+                    resolver.pending_service = &ignored;
+                }
+                addresses.upcoming = resolver.all();
+            }
             all.by_listener.insert(listener.name.clone(), addresses);
         }
+
+        all.pending_service = pending_service.into_inner();
         all
     }
 
@@ -77,35 +101,42 @@ impl Addresses {
     }
 
     /// Returns the names that a listener's certificate needs. They include the addresses that
-    /// outdated brokers still advertise.
+    /// outdated brokers still advertise, and those that a rollout will bring.
     pub fn certificate_hosts(
         &self,
         plan: &ClusterPlan<'_>,
         listener: &Listener,
         snapshot: &ClusterSnapshot,
     ) -> BTreeSet<String> {
-        let mut hosts = match listener.kind {
-            ListenerType::Internal => internal_hosts(plan),
-            _ => service_hosts(plan, &names::listener_service(&plan.name(), &listener.name)),
-        };
+        // During a trial, most brokers may still have the listener's previous type.
+        let working = plan.bootstrap_listeners().iter();
+        let versions = working.filter(|other| other.name == listener.name);
+        let mut hosts = BTreeSet::new();
+        for version in versions.chain([listener]) {
+            hosts.extend(match version.kind {
+                ListenerType::Internal => internal_hosts(plan),
+                _ => service_hosts(plan, &names::listener_service(&plan.name(), &version.name)),
+            });
+            let bootstrap = version.configuration.bootstrap.iter();
+            hosts.extend(bootstrap.flat_map(|it| it.alternative_names.clone()));
+        }
+
         let known = self
             .by_listener
             .get(&listener.name)
             .into_iter()
-            .flat_map(|it| it.bootstrap.iter().chain(it.brokers.values()));
+            .flat_map(|it| {
+                it.bootstrap
+                    .iter()
+                    .chain(it.brokers.values())
+                    .chain(&it.upcoming)
+            });
         hosts.extend(known.map(|address| address.host.clone()));
         let advertised = snapshot
             .pods
             .values()
             .filter_map(|pod| pod.addresses.get(&listener.name));
         hosts.extend(advertised.filter_map(|text| Some(Address::parse(text).ok()?.host)));
-        hosts.extend(
-            listener
-                .configuration
-                .bootstrap
-                .iter()
-                .flat_map(|it| it.alternative_names.clone()),
-        );
         hosts
     }
 
@@ -161,11 +192,24 @@ struct Resolver<'a> {
     plan: &'a ClusterPlan<'a>,
     listener: &'a Listener,
     assignments: &'a Assignments,
-    pending_service: &'a mut Option<String>,
+    /// The first Service that has no address yet.
+    pending_service: &'a OnceCell<String>,
 }
 
 impl Resolver<'_> {
-    fn broker(&mut self, id: i32, pod: &str) -> Option<Address> {
+    fn all(&self) -> Vec<Address> {
+        let mut all = self.bootstrap().unwrap_or_default();
+        if self.listener.has_assigned_addresses() {
+            all.extend(
+                self.plan
+                    .brokers()
+                    .filter_map(|(id, pod)| self.broker(id, &pod)),
+            );
+        }
+        all
+    }
+
+    fn broker(&self, id: i32, pod: &str) -> Option<Address> {
         let service = names::broker_service(&self.plan.name(), &self.listener.name, id);
         let port = self.port(self.listener.configured_port(id), &service)?;
         let host = match (self.listener.configured_host(id), self.listener.kind) {
@@ -179,7 +223,7 @@ impl Resolver<'_> {
         Some(Address::new(host, port))
     }
 
-    fn bootstrap(&mut self) -> Option<Vec<Address>> {
+    fn bootstrap(&self) -> Option<Vec<Address>> {
         let plan = self.plan;
         let listener = self.listener;
         let service = match listener.kind {
@@ -207,7 +251,7 @@ impl Resolver<'_> {
         ))
     }
 
-    fn port(&mut self, configured: Option<i32>, service: &str) -> Option<u16> {
+    fn port(&self, configured: Option<i32>, service: &str) -> Option<u16> {
         let port = match (configured, self.listener.kind) {
             (Some(port), _) => port,
             (None, ListenerType::NodePort) => self.read_service(service, |it| {
@@ -222,7 +266,7 @@ impl Resolver<'_> {
         port.try_into().ok()
     }
 
-    fn load_balancer_host(&mut self, service: &str) -> Option<String> {
+    fn load_balancer_host(&self, service: &str) -> Option<String> {
         self.read_service(service, |service| {
             let load_balancer = service.status.as_ref()?.load_balancer.as_ref()?;
             let ingress = load_balancer.ingress.as_ref()?.first()?;
@@ -239,10 +283,10 @@ impl Resolver<'_> {
     }
 
     /// Records the Service as pending if it lacks the value.
-    fn read_service<T>(&mut self, name: &str, read: impl Fn(&Service) -> Option<T>) -> Option<T> {
+    fn read_service<T>(&self, name: &str, read: impl Fn(&Service) -> Option<T>) -> Option<T> {
         let value = self.assignments.services.get(name).and_then(read);
         if value.is_none() {
-            self.pending_service.get_or_insert_with(|| name.to_owned());
+            self.pending_service.get_or_init(|| name.to_owned());
         }
         value
     }

@@ -2,7 +2,7 @@
 //! disruptions are safe. It writes nothing.
 
 use super::addresses::Addresses;
-use super::canary::RolloutInputs;
+use super::canary::{RolloutInputs, RolloutStage};
 use super::context::ClusterReconciler;
 use super::observe::Observations;
 use super::planning::PlannedCluster;
@@ -10,7 +10,7 @@ use super::roll::{self, PodStates};
 use super::stable_revisions::StableRevisions;
 use super::{evictions, spread, status};
 use crate::object_key::ObjectKey;
-use crate::objects::ClusterPlan;
+use crate::objects::{ClusterPlan, Trial};
 use crate::observed::ClusterSnapshot;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
@@ -39,7 +39,10 @@ impl BrokerAssessment {
         if !new.is_disjoint(&existing) {
             plan.budgeted_nodes = &existing - new;
         }
-        plan.deferred_nodes = &(new & &gate.held) - &existing;
+        plan.deferred_nodes = &gate.deferred - &existing;
+        if gate.stage == RolloutStage::Open {
+            plan.trial = Trial::default();
+        }
         plan.spreading_pools = spread::spreading_pools(plan, stranded, snapshot);
     }
 }
@@ -61,6 +64,7 @@ impl ClusterReconciler {
             plan,
             snapshot,
             pod_states: &pod_states,
+            moved: &addresses.outdated_brokers(snapshot),
             stable: StableRevisions::of(plan.cluster),
             serving: &observations.health.serving,
             default_soak_seconds: self.settings.rollout_soak_seconds,
@@ -142,10 +146,11 @@ impl ClusterReconciler {
     ) -> PodStates {
         let mut revisions = plan.revisions();
         // A broker with a changed address is treated like one with another revision.
-        for id in addresses.outdated_brokers(snapshot) {
-            revisions
-                .entry(id)
-                .and_modify(|revision| revision.push_str("+address"));
+        let moved = addresses.outdated_brokers(snapshot);
+        for (id, revision) in &mut revisions {
+            if moved.contains(id) || plan.withholds_addresses_from(*id) {
+                revision.push_str("+address");
+            }
         }
         let desired = revisions
             .iter()

@@ -56,8 +56,8 @@ impl BucketCredentials {
         }
     }
 
-    /// Updates the copy. Credentials that have left the spec are kept until `is_rolled_out`,
-    /// because the container of an outdated pod reads them again if it restarts.
+    /// Updates the copy. The pods read keys that name a version, and earlier versions are kept until
+    /// `is_rolled_out`, so that a pod with an earlier template starts with what worked for it.
     pub async fn write_copy(
         &self,
         client: &Client,
@@ -71,10 +71,19 @@ impl BucketCredentials {
         let store = SecretStore::of_cluster(client, cluster);
         let name = names::environment_secret(&cluster.name_any());
         let current = store.read_owned(&name).await?;
+
+        let mut data = self.variables.clone();
+        let described = self.describe();
+        for (name, value) in &self.variables {
+            data.insert(described.key(name), value.clone());
+        }
+        if !is_rolled_out {
+            let earlier = current.data.iter().filter(|(key, _)| key.contains('.'));
+            data.extend(earlier.map(|(key, value)| (key.clone(), value.clone())));
+        }
+
         if !is_empty || !current.data.is_empty() {
-            store
-                .write(&current, &self.variables, Default::default())
-                .await?;
+            store.write(&current, &data, Default::default()).await?;
         }
         Ok(())
     }

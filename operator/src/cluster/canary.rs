@@ -1,12 +1,13 @@
 //! Decides how far a new revision may spread. `roll.rs` then decides which restarts are safe.
 //!
-//! A desired revision is *on trial* unless it is one of the current [`StableRevisions`]. It goes to
-//! one node, the *canary*, which must stay healthy for the soak time. The other nodes follow in
+//! A node's desired revision is *on trial* unless it is one of the current [`StableRevisions`]. It
+//! goes to one node, the *canary*, which must stay healthy for the soak time. Until then, the
+//! StatefulSets [keep the template that worked](crate::objects::Trial). The other nodes follow in
 //! batches, and each batch waits until all updated nodes are ready. A scale-up waits like a batch.
 //!
-//! A restart that brings a node no revision on trial is never held. That covers a reverted trial, a
-//! new address and a missing rack. The rollback of a finished rollout is a trial, because the old
-//! image may be gone by then, but it neither soaks nor pauses.
+//! A restart that brings a node no revision on trial is never held. That covers a reverted trial, an
+//! address that Kubernetes has changed, and a missing rack. The rollback of a finished rollout is a
+//! trial, because the old image may be gone by then, but it neither soaks nor pauses.
 //!
 //! Only the soak timer is in memory, so a restart of the operator repeats the soak.
 
@@ -14,7 +15,7 @@ use super::restart_override::RestartOverride;
 use super::roll::PodStates;
 use super::stable_revisions::StableRevisions;
 use crate::api::cluster::RollStatus;
-use crate::objects::ClusterPlan;
+use crate::objects::{ClusterPlan, pod_revision};
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,15 +30,22 @@ const BLOCKED_SCALE_UP_DELAY: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RolloutGate {
     pub stage: RolloutStage,
-    /// The nodes that must not get their desired revision yet.
+    /// The nodes that must not restart yet.
     pub held: BTreeSet<i32>,
+    /// The nodes that become canaries if they restart. Others return with their StatefulSet's
+    /// template.
+    pub candidates: BTreeSet<i32>,
+    /// The new nodes of a scale-up that must not start yet.
+    pub deferred: BTreeSet<i32>,
+    /// Whether the rollout waits for a canary that is not healthy.
+    pub is_canary_unhealthy: bool,
     /// The unavailable nodes that the rollout does not wait for: new ones, and those declared dead.
     pub skipped: BTreeSet<i32>,
     /// The maximum number of available nodes that may restart now.
     pub max_batch: Option<usize>,
     /// Whether the user has overridden the brokers' approval.
     pub is_forced: bool,
-    /// The desired revisions of the node pools.
+    /// The desired node revisions.
     pub revisions: BTreeSet<String>,
     /// The stable revisions for the next status.
     pub stable: StableRevisions,
@@ -87,6 +95,8 @@ pub struct RolloutInputs<'a> {
     pub plan: &'a ClusterPlan<'a>,
     pub snapshot: &'a ClusterSnapshot,
     pub pod_states: &'a PodStates,
+    /// The brokers whose pods have other addresses than they would get now.
+    pub moved: &'a BTreeSet<i32>,
     pub stable: StableRevisions,
     /// The nodes that serve, according to the latest answer from the brokers.
     pub serving: &'a BTreeSet<i32>,
@@ -98,14 +108,14 @@ pub struct RolloutInputs<'a> {
 struct TrialNodes<'a> {
     updated: Vec<&'a ObservedPod>,
     outdated: Vec<&'a ObservedPod>,
-    /// Whether a pod is missing or terminating. Its replacement will have the revision on trial.
-    is_replacing: bool,
+    /// The nodes whose pods are missing or terminating.
+    replacing: Vec<i32>,
 }
 
 impl RolloutInputs<'_> {
     /// Advances the soak, and returns the limits on the next restarts.
     pub fn gate(&self, soak: &mut SoakTimer, now: Instant) -> RolloutGate {
-        let desired = self.plan.revisions();
+        let desired = self.plan.node_revisions();
         let revisions = BTreeSet::from_iter(desired.values().cloned());
         if soak.revisions != revisions {
             *soak = SoakTimer::default();
@@ -124,26 +134,52 @@ impl RolloutInputs<'_> {
         let trial = self.trial_nodes(&on_trial, &skipped);
         let stage = self.stage(&trial, soak, now);
 
-        let mut held = self.held_nodes(&trial, &stage);
+        // A node that is down may need the change to come up, and the canary may need that node for
+        // a quorum. An untried change still reaches it only if the user insists.
+        let admits_down_nodes =
+            forced.is_some() || self.stable.current.is_empty() || self.is_rollback(&revisions);
+        let mut held = self.held_nodes(&trial, &stage, admits_down_nodes);
+
+        let mut deferred = BTreeSet::new();
         if self.holds_scale_up(&stage, soak, now) {
-            held.extend(
+            deferred.extend(
                 on_trial
                     .keys()
                     .filter(|id| self.pod_states.new.contains(id)),
             );
         }
+        held.extend(&deferred);
+
+        let mut candidates = BTreeSet::new();
+        if stage != RolloutStage::Open {
+            let protected = on_trial
+                .keys()
+                .filter(|id| self.plan.keeps_template_of(**id));
+            for &id in protected {
+                if !held.contains(&id) && !skipped.contains(&id) {
+                    candidates.insert(id);
+                } else if self.moved.contains(&id) {
+                    held.remove(&id);
+                } else {
+                    held.insert(id);
+                }
+            }
+        }
 
         // A pool whose nodes are all skipped has not proven its revision.
         let mut stable = self.stable.clone();
-        if trial.outdated.is_empty() && down == 0 {
+        if trial.outdated.is_empty() && stage == RolloutStage::Open && down == 0 {
             let mut proven = revisions.clone();
             proven.retain(|revision| stable.current.contains(revision));
-            proven.extend(trial.updated.iter().map(|pod| pod.revision.clone()));
+            proven.extend(trial.updated.iter().map(|pod| on_trial[&pod.id].clone()));
             stable.record(&proven);
         }
 
         RolloutGate {
             held,
+            candidates,
+            deferred,
+            is_canary_unhealthy: self.is_canary_unhealthy(&stage),
             skipped,
             max_batch: self.max_batch(&stage, down),
             is_forced: forced.is_some(),
@@ -151,6 +187,41 @@ impl RolloutInputs<'_> {
             revisions,
             stable,
         }
+    }
+
+    fn is_canary_unhealthy(&self, stage: &RolloutStage) -> bool {
+        match stage {
+            RolloutStage::Starting => !self.plan.trial.kept_sets.is_empty(),
+            RolloutStage::Soaking { canary, .. } => !self.serving.contains(canary),
+            _ => false,
+        }
+    }
+
+    fn is_rollback(&self, revisions: &BTreeSet<String>) -> bool {
+        let StableRevisions { current, previous } = &self.stable;
+        revisions
+            .iter()
+            .all(|revision| current.contains(revision) || previous.contains(revision))
+    }
+
+    /// Returns whether a pod has the node `revision`, including its addresses.
+    fn is_updated(&self, pod: &ObservedPod, revision: &str) -> bool {
+        let has_addresses = if self.plan.keeps_template_of(pod.id) {
+            !self.plan.withholds_addresses_from(pod.id)
+        } else {
+            self.stable.current.is_empty() || !self.moved.contains(&pod.id)
+        };
+        pod.revision == pod_revision(revision) && has_addresses
+    }
+
+    /// Returns whether a pod still has a change that was never rolled out in full.
+    fn has_abandoned_change(&self, pod: &ObservedPod) -> bool {
+        let stable = &self.stable.current;
+        let is_stable_canary = |revision| stable.contains(revision);
+        !stable
+            .iter()
+            .any(|known| pod_revision(known) == pod.revision)
+            || !pod.canary_revision.as_ref().is_none_or(is_stable_canary)
     }
 
     fn stored_roll(&self) -> Option<&RollStatus> {
@@ -192,9 +263,9 @@ impl RolloutInputs<'_> {
         let mut trial = TrialNodes::default();
         for (id, revision) in on_trial.iter().filter(|(id, _)| !skipped.contains(id)) {
             match pods.get(id).filter(|pod| !pod.is_terminating) {
-                Some(pod) if pod.revision == *revision => trial.updated.push(pod),
+                Some(pod) if self.is_updated(pod, revision) => trial.updated.push(pod),
                 Some(pod) => trial.outdated.push(pod),
-                None => trial.is_replacing = true,
+                None => trial.replacing.push(*id),
             }
         }
         trial
@@ -203,7 +274,8 @@ impl RolloutInputs<'_> {
     fn stage(&self, trial: &TrialNodes<'_>, soak: &mut SoakTimer, now: Instant) -> RolloutStage {
         // The timer is put back only if the canary is still healthy.
         let healthy_since = soak.healthy_since.take();
-        if trial.outdated.is_empty() {
+        let returns_outdated = |id: &i32| self.plan.keeps_template_of(*id);
+        if trial.outdated.is_empty() && !trial.replacing.iter().any(returns_outdated) {
             return RolloutStage::Open;
         }
 
@@ -214,7 +286,7 @@ impl RolloutInputs<'_> {
                 return RolloutStage::Failed { node, cause };
             }
         }
-        if trial.is_replacing || trial.updated.iter().any(|pod| !pod.is_ready) {
+        if !trial.replacing.is_empty() || trial.updated.iter().any(|pod| !pod.is_ready) {
             return RolloutStage::Starting;
         }
         let mut updated = trial.updated.iter();
@@ -234,12 +306,7 @@ impl RolloutInputs<'_> {
             soak.is_complete |= now - since >= duration;
         }
 
-        let StableRevisions { current, previous } = &self.stable;
-        let is_rollback = soak
-            .revisions
-            .iter()
-            .all(|revision| current.contains(revision) || previous.contains(revision));
-
+        let is_rollback = self.is_rollback(&soak.revisions);
         if !is_rollback && !soak.is_complete && !duration.is_zero() {
             let canary = canary.id;
             RolloutStage::Soaking { canary, duration }
@@ -252,32 +319,54 @@ impl RolloutInputs<'_> {
         }
     }
 
-    fn held_nodes(&self, trial: &TrialNodes<'_>, stage: &RolloutStage) -> BTreeSet<i32> {
-        // The best first node still has the revision of an abandoned rollout. The next best is a
-        // broker, because a dedicated controller gets no traffic from clients.
-        let brokers = BTreeSet::from_iter(self.plan.brokers().map(|(id, _)| id));
-        let rank = |pod: &ObservedPod| {
-            let is_abandoned = !self.stable.current.contains(&pod.revision);
-            let is_broker = brokers.contains(&pod.id);
-            (trial.is_pool_untried(pod), is_abandoned, is_broker)
-        };
-        let best_rank = trial.outdated.iter().copied().map(rank).max();
-
-        // A node that is down may need the new revision to come up, and the canary may need that
-        // node for a quorum. It therefore does not wait, unless there is evidence against the
-        // revision.
+    fn held_nodes(
+        &self,
+        trial: &TrialNodes<'_>,
+        stage: &RolloutStage,
+        admits_down_nodes: bool,
+    ) -> BTreeSet<i32> {
         let is_suspect = self.pod_states.any_may_serve
             && trial
                 .updated
                 .iter()
                 .any(|pod| pod.startup_problem.is_some());
+        let is_out_of_turn = |pod: &ObservedPod| admits_down_nodes && !pod.is_ready;
+        let first_nodes = self.first_nodes(trial);
+
         let held = trial.outdated.iter().filter(|pod| match stage {
             RolloutStage::Open => false,
-            RolloutStage::FirstNode => pod.is_ready && Some(rank(pod)) != best_rank,
-            RolloutStage::Starting | RolloutStage::Soaking { .. } => pod.is_ready || is_suspect,
+            RolloutStage::FirstNode => !first_nodes.contains(&pod.id) && !is_out_of_turn(pod),
+            RolloutStage::Starting | RolloutStage::Soaking { .. } => {
+                is_suspect || !is_out_of_turn(pod)
+            }
             RolloutStage::Paused | RolloutStage::Failed { .. } => true,
         });
         held.map(|pod| pod.id).collect()
+    }
+
+    /// Returns the nodes from which the brokers' approval chooses the one that restarts first.
+    fn first_nodes(&self, trial: &TrialNodes<'_>) -> BTreeSet<i32> {
+        // The best first node has an abandoned change, or is down, so that no further node is put at
+        // risk. The next best is a broker, because a dedicated controller gets no client traffic.
+        let brokers = BTreeSet::from_iter(self.plan.brokers().map(|(id, _)| id));
+        let rank = |pod: &ObservedPod| {
+            (
+                trial.is_pool_untried(pod),
+                self.has_abandoned_change(pod),
+                !self.has_started_empty(pod),
+                !pod.is_ready,
+                brokers.contains(&pod.id),
+            )
+        };
+        let best_rank = trial.outdated.iter().copied().map(rank).max();
+        let mut best = trial.outdated.clone();
+        best.retain(|pod| Some(rank(pod)) == best_rank);
+
+        // Nodes that are down need no approval, and would all restart together.
+        if best.first().is_some_and(|pod| !pod.is_ready) {
+            best.truncate(1);
+        }
+        best.iter().map(|pod| pod.id).collect()
     }
 
     fn max_batch(&self, stage: &RolloutStage, down: usize) -> Option<usize> {

@@ -33,8 +33,23 @@ pub struct Progress {
 
 impl Progress {
     pub fn is_in_progress(&self) -> bool {
-        let is_blocked = matches!(self.roll_action, RollAction::Blocked(_));
+        let is_blocked = matches!(
+            self.roll_action,
+            RollAction::Blocked(_) | RollAction::Refused { .. }
+        );
         is_blocked || self.has_written || self.waiting_for.is_some()
+    }
+
+    /// Records what the replacement of a lost volume waits for, or why it is refused.
+    pub fn add_node_loss(
+        &mut self,
+        result: Result<Option<String>, Error>,
+        rejections: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        if let Some(cause) = self.absorb(result, rejections)?.flatten() {
+            self.waiting_for.get_or_insert(cause);
+        }
+        Ok(())
     }
 
     /// Returns the result's value. An error that only needs time or the user is recorded instead,
@@ -140,7 +155,9 @@ impl ClusterReconciler {
         // Until the StatefulSet update is in effect, recreated pods would use the old template.
         let is_observed = snapshot.sets.values().all(|set| set.is_generation_observed);
         if is_applied && !progress.has_written && is_observed {
-            progress.roll_action = self.roll(plan.cluster, pod_states, snapshot).await?;
+            let refusal = self.create_canary_pods(state).await?;
+            progress.waiting_for = progress.waiting_for.or(refusal);
+            progress.roll_action = self.roll(plan, pod_states, snapshot).await?;
         }
         Ok(progress)
     }
@@ -243,7 +260,7 @@ impl ClusterReconciler {
 
         // Deletions come last, because an error in another object would also stop the recreation.
         if can_start_pods {
-            for pool in plan.pools.iter().filter(|pool| !pool.is_removed()) {
+            for pool in volumes::changeable_pools(&plan) {
                 volumes::delete_outdated(&self.client, &plan, pool, snapshot).await?;
             }
             progress.has_written |= !successors.is_empty();

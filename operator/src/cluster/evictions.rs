@@ -48,10 +48,13 @@ pub fn without_waiting_changes(
         let Some((_, set)) = snapshot.set_of(&pod.pool) else {
             continue;
         };
+        let is_changed =
+            desired.get(&pod.id) != Some(&set.revision) || plan.withholds_addresses_from(pod.id);
+
         if set.revision != pod.revision {
             // An evicted pod would get the StatefulSet's revision, even if the spec was reverted.
             states.outdated.insert(pod.id);
-        } else if desired.get(&pod.id) != Some(&set.revision) {
+        } else if !set.has_trial && is_changed {
             states.outdated.remove(&pod.id);
         }
     }

@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 pub const PARTITIONS_OFFLINE: &str = "PartitionsOffline";
+const UNDER_REPLICATED: &str = "UnderReplicated";
 
 const OFFLINE_GRACE: Duration = Duration::from_secs(10);
 const UNKNOWN_GRACE: Duration = Duration::from_secs(20);
@@ -107,7 +108,7 @@ impl HealthHistory {
                 let listed = &health.under_replicated;
                 let message = describe("under-replicated", listed, health.under_replicated_count);
                 add(
-                    "UnderReplicated",
+                    UNDER_REPLICATED,
                     UNDER_REPLICATED_GRACE,
                     names(listed),
                     message,
@@ -130,6 +131,12 @@ impl HealthHistory {
     /// Returns the most severe problem, however new it is.
     pub fn problem(&self) -> Option<&ConditionDetail> {
         self.problems.first().map(|problem| &problem.detail)
+    }
+
+    /// Returns the most severe problem other than the missing replicas of brokers that are down.
+    pub fn problem_beyond_under_replication(&self) -> Option<&ConditionDetail> {
+        let mut details = self.problems.iter().map(|problem| &problem.detail);
+        details.find(|detail| detail.reason != UNDER_REPLICATED)
     }
 
     /// Returns the problems that have outlasted their grace periods, the most severe first.

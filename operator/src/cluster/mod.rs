@@ -9,6 +9,7 @@ mod assessment;
 mod broker_admin;
 mod bucket_credentials;
 mod canary;
+mod canary_pods;
 mod cert_manager;
 mod changes;
 mod claim_metadata;
@@ -23,6 +24,7 @@ mod health;
 mod identity;
 mod kafka_sync;
 mod keystores;
+mod lost_nodes;
 mod node_pools;
 mod observe;
 mod planning;
@@ -44,6 +46,7 @@ mod upgrade;
 mod volume_growth;
 mod volumes;
 
+pub use canary_pods::release_all as release_pods;
 pub use context::DependentTriggers;
 pub use error::Error;
 
@@ -114,19 +117,22 @@ pub async fn run(
         () = runtime.stop.cancelled() => return,
     }
 
-    // Each change goes both to the controller and to the task that gives new pods their racks.
+    // Each change goes to the controller, to the task that gives new pods their racks, and to the
+    // task that cleans up after deleted clusters.
     let rack_triggers = TriggerQueue::default();
     let rack_changes = rack_triggers.clone().stream();
-    let changes = triggers
-        .clone()
-        .stream()
-        .inspect(move |key| rack_triggers.add(key.clone()));
+    let cleanup_triggers = TriggerQueue::default();
+    let followers = [rack_triggers, cleanup_triggers.clone()];
+    let changes = triggers.clone().stream().inspect(move |key| {
+        followers.iter().for_each(|queue| queue.add(key.clone()));
+    });
 
     let clusters = writer.as_reader();
     let context = Arc::new(context);
     tokio::select! {
         () = run_controller(runtime, writer, changes, context.clone()) => {}
         () = racks::annotate_promptly(&context, &clusters, rack_changes) => {}
+        () = context.release_orphaned_pods(&clusters, cleanup_triggers) => {}
         () = context.poll_health(&triggers) => {}
     }
 }

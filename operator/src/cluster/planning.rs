@@ -1,17 +1,19 @@
 //! The first stage of a reconcile: combines the spec with the existing objects into a plan.
 //!
 //! This stage also makes the few writes that cannot wait for a valid spec: the racks of starting
-//! pods, the cluster IDs of claims, and the retention of volumes and CAs.
+//! pods, the cluster IDs of claims, the retention of volumes and CAs, and the release of pods that
+//! were reserved for a canary.
 
 use super::addresses::Addresses;
 use super::bucket_credentials::BucketCredentials;
 use super::context::ClusterReconciler;
 use super::identity::{self, ClusterId};
-use super::{Error, claims, credentials, node_pools, pod_annotations, racks, volumes};
+use super::stable_revisions::StableRevisions;
+use super::{Error, canary_pods, claims, credentials, node_pools, pod_annotations, racks, volumes};
 use crate::api::cluster::ScaleDownPhase;
 use crate::api::{KafkaCluster, validation};
 use crate::object_key::ObjectKey;
-use crate::objects::{ClusterPlan, Kind, TlsMode};
+use crate::objects::{ClusterPlan, Kind, TlsMode, Trial};
 use crate::observed::ClusterSnapshot;
 use std::collections::BTreeSet;
 
@@ -89,7 +91,9 @@ impl ClusterReconciler {
             eviction_blocker: None,
             budgeted_nodes: BTreeSet::new(),
             deferred_nodes: BTreeSet::new(),
+            trial: Trial::default(),
         };
+        plan.trial = Trial::find(&plan, &snapshot, &StableRevisions::of(cluster).current);
         volumes::enforce_retention(&self.client, &plan, &snapshot).await?;
         credentials::enforce_retention(&self.client, cluster).await?;
 
@@ -113,6 +117,13 @@ impl ClusterReconciler {
             .chain(pools.rejections)
             .chain(rack_rejection)
             .collect();
+
+        // A node that will not get the change returns with the template that worked.
+        let mut awaited = plan.trial.canaries.clone();
+        if is_read_only {
+            awaited.clear();
+        }
+        canary_pods::release_others(&self.client, &key.namespace, &snapshot, &awaited).await?;
 
         Ok(PlannedCluster {
             plan,

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use kube::api::{Api, ListParams, Patch};
 use kube::core::PartialObjectMeta;
 use kube::{Client, ResourceExt as _};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Reads the Services and nodes that the cluster's listeners depend on.
@@ -20,7 +20,8 @@ pub async fn fetch_assignments(
     plan: &ClusterPlan<'_>,
     snapshot: &ClusterSnapshot,
 ) -> Result<Assignments, Error> {
-    let has_type = |kind| plan.assigned_listeners().any(|it| it.kind == kind);
+    let listeners = [plan.bootstrap_listeners(), &plan.cluster.spec.listeners];
+    let has_type = |kind| listeners.into_iter().flatten().any(|it| it.kind == kind);
     let mut assignments = Assignments::default();
     if has_type(ListenerType::NodePort) || has_type(ListenerType::LoadBalancer) {
         let services: Api<Service> = Api::namespaced(client.clone(), &plan.namespace());
@@ -80,19 +81,31 @@ pub async fn annotate(
     pod: &ObservedPod,
     annotations: BTreeMap<String, String>,
 ) -> Result<(), Error> {
+    let metadata = json!({ "uid": pod.uid, "annotations": annotations });
+    patch_metadata(client, namespace, name, metadata).await?;
+    Ok(())
+}
+
+/// Returns false if the pod is gone, or has been replaced with another.
+pub async fn patch_metadata(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    metadata: Value,
+) -> Result<bool, kube::Error> {
     let pods: Api<PartialObjectMeta<Pod>> = Api::namespaced(client.clone(), namespace);
-    let parameters = merge_parameters();
-    let patch = json!({ "metadata": { "uid": pod.uid, "annotations": annotations } });
-    match pods.patch(name, &parameters, &Patch::Merge(&patch)).await {
-        Ok(_) => Ok(()),
+    // Unlike a merge patch, this one keeps the finalizers of others.
+    let patch = Patch::Strategic(json!({ "metadata": metadata }));
+    match pods.patch(name, &merge_parameters(), &patch).await {
+        Ok(_) => Ok(true),
         // The API server reports another UID as an invalid change of an immutable field.
         Err(kube::Error::Api(status))
             if status.is_not_found()
                 || status.is_conflict()
                 || status.message.contains("metadata.uid") =>
         {
-            Ok(())
+            Ok(false)
         }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }

@@ -30,7 +30,7 @@ use crate::apply::Owner;
 use crate::clients::ClusterEndpoint;
 use crate::controller::{Failure, Reconciler, is_stale_write};
 use crate::object_key::ObjectKey;
-use crate::objects::{ClusterPlan, Kind, names, tls_routes};
+use crate::objects::{ClusterPlan, Kind, names, served_listeners};
 use crate::pki::Certificate;
 use crate::route_status;
 use crate::scheduler::Action;
@@ -163,7 +163,10 @@ impl ClusterReconciler {
                 addresses: &planned.addresses,
                 bucket_credentials: &planned.bucket_credentials,
             };
-            let progress = self.make_changes(&state, &mut rejections).await?;
+            let mut progress = self.make_changes(&state, &mut rejections).await?;
+            let health = &assessment.observations.health;
+            let node_loss = self.replace_lost_volume(&state, health).await;
+            progress.add_node_loss(node_loss, &mut rejections)?;
             racks::replace_stranded_pods(&self.client, &key.namespace, &planned.stranded, snapshot)
                 .await?;
             scale_down = self.scale_down(&state).await?;
@@ -201,7 +204,7 @@ impl ClusterReconciler {
         let cluster = plan.cluster;
         let key = ObjectKey::of(cluster);
 
-        let routes = tls_routes(plan, snapshot);
+        let routes = served_listeners::routes(plan, snapshot);
         let owner = Owner::new(cluster, names::labels(&key.name));
         let route_problem =
             route_status::find_problem(&self.client, &owner, Kind::TlsRoute, &routes).await?;
@@ -237,7 +240,9 @@ impl ClusterReconciler {
             .await?;
 
         self.metrics.set_fault_tolerance(&key, &status.conditions);
-        self.metrics.set_stalled(&key, status::is_stuck(&status));
+        let is_stalled =
+            status::is_stuck(&status) || assessment.pod_states.gate.is_canary_unhealthy;
+        self.metrics.set_stalled(&key, is_stalled);
         // A read-only reconcile leaves the disruption budget as it was.
         if !planned.is_read_only {
             let budget = (Kind::PodDisruptionBudget, plan.name());
@@ -288,7 +293,7 @@ fn requeue_interval(
         progress, upgrade, ..
     } = outcome;
 
-    let has_routes = !tls_routes(plan, snapshot).is_empty();
+    let has_routes = !served_listeners::routes(plan, snapshot).is_empty();
     let is_draining = !planned.is_read_only
         && outcome
             .scale_down

@@ -1,16 +1,17 @@
 //! Restarts brokers by deleting their pods, which the StatefulSet recreates from the current
-//! template. The brokers decide how many can restart at the same time.
+//! template. A canary gets its pod from `canary_pods.rs` instead. The brokers decide how many can restart at the same time.
 
-use super::Error;
 use super::context::ClusterReconciler;
 use super::roll::{self, PodStates, RollAction};
 use super::roll_conditions::blocker_suffix;
+use super::{Error, canary_pods};
 use crate::api::KafkaCluster;
 use crate::api::cluster::RollBlocker;
 use crate::api::rollout::FORCE_RESTART_ANNOTATION;
 use crate::apply::delete;
 use crate::events::EventInfo;
 use crate::object_key::ObjectKey;
+use crate::objects::ClusterPlan;
 use crate::observed::ClusterSnapshot;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Resource as _;
@@ -20,7 +21,7 @@ use std::collections::BTreeSet;
 impl ClusterReconciler {
     pub async fn roll(
         &self,
-        cluster: &KafkaCluster,
+        plan: &ClusterPlan<'_>,
         pod_states: &PodStates,
         snapshot: &ClusterSnapshot,
     ) -> Result<RollAction, Error> {
@@ -39,16 +40,30 @@ impl ClusterReconciler {
             self.fetch_restart_impact(brokers, snapshot)
         })
         .await;
-        if let RollAction::Blocked(blockers) = &action
+        let mut overridden = None;
+        if let RollAction::Blocked(blockers) = &mut action
             && let Some(broker) = roll::forced_broker(&pod_states)
         {
-            self.audit_forced_restart(cluster, broker, blockers).await;
+            overridden = Some((broker, std::mem::take(blockers)));
             action = RollAction::Restart([broker].into());
         }
+        let RollAction::Restart(batch) = &action else {
+            return Ok(action);
+        };
 
-        if let RollAction::Restart(batch) = &action {
-            self.restart(cluster, batch, snapshot).await?;
+        let canaries = batch & &pod_states.gate.candidates;
+        for &node in &canaries {
+            let refusal = canary_pods::find_refusal(&self.client, plan, node, snapshot).await?;
+            if let Some(cause) = refusal {
+                return Ok(RollAction::Refused { node, cause });
+            }
         }
+
+        if let Some((broker, blockers)) = overridden {
+            self.audit_forced_restart(plan.cluster, broker, &blockers)
+                .await;
+        }
+        self.restart(plan, batch, &canaries, snapshot).await?;
         Ok(action)
     }
 
@@ -80,10 +95,12 @@ impl ClusterReconciler {
 
     async fn restart(
         &self,
-        cluster: &KafkaCluster,
+        plan: &ClusterPlan<'_>,
         batch: &BTreeSet<i32>,
+        canaries: &BTreeSet<i32>,
         snapshot: &ClusterSnapshot,
     ) -> Result<(), Error> {
+        let cluster = plan.cluster;
         let key = ObjectKey::of(cluster);
         let pods = ApiResource::erase::<Pod>(&());
         let namespace = &key.namespace;
@@ -93,6 +110,13 @@ impl ClusterReconciler {
             .iter()
             .filter(|(_, pod)| batch.contains(&pod.id))
         {
+            if canaries.contains(&pod.id) {
+                let revision = &plan.node_revisions()[&pod.id];
+                if !canary_pods::reserve(&self.client, namespace, name, pod, revision).await? {
+                    continue;
+                }
+            }
+
             let same_pod = Preconditions {
                 uid: Some(pod.uid.clone()),
                 resource_version: None,

@@ -53,6 +53,11 @@ pub enum RollAction {
     Restart(BTreeSet<i32>),
     /// No broker can restart safely now.
     Blocked(Vec<RollBlocker>),
+    /// The API server would refuse the canary's pod, so its broker keeps running.
+    Refused {
+        node: i32,
+        cause: String,
+    },
 }
 
 /// Classifies the pods. `desired` maps each broker ID to its desired revision. Pods of other

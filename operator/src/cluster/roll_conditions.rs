@@ -2,6 +2,7 @@
 
 use super::canary::RolloutStage;
 use super::readiness::{ConditionDetail, format_brokers};
+use super::roll::RollAction;
 use super::status::StatusInputs;
 use crate::api::cluster::{RollBlocker, RollPhase, RollStatus};
 use crate::api::rollout::FORCE_RESTART_ANNOTATION;
@@ -9,18 +10,22 @@ use kube::ResourceExt as _;
 
 impl StatusInputs<'_> {
     pub fn rollout_failure_detail(&self) -> Option<ConditionDetail> {
-        let RolloutStage::Failed { node, cause } = &self.pod_states.gate.stage else {
-            return None;
+        let message = match (&self.pod_states.gate.stage, self.roll_action) {
+            (RolloutStage::Failed { node, cause }, _) => format!(
+                "the rollout has stopped at broker {node}: {cause}. Revert or correct the change, \
+                 or delete that broker's pod to try again"
+            ),
+            (_, RollAction::Refused { node, cause }) => format!(
+                "the rollout has stopped before restarting broker {node}: {cause}. Revert or \
+                 correct the change, or remove the cause"
+            ),
+            _ => return None,
         };
-        let message = format!(
-            "the rollout has stopped at broker {node}: {cause}. Revert or correct the change, or \
-             delete that broker's pod to try again"
-        );
         Some(ConditionDetail::new("RolloutFailed", message))
     }
 
     pub fn held_scale_up_detail(&self) -> Option<ConditionDetail> {
-        let held = Vec::from_iter(&self.pod_states.new & &self.pod_states.gate.held);
+        let held = Vec::from_iter(self.pod_states.gate.deferred.iter().copied());
         let message = format!(
             "the scale-up adds {} once the rollout continues or is reverted",
             format_brokers(&held)
@@ -32,7 +37,7 @@ impl StatusInputs<'_> {
     pub fn roll_detail(&self, roll: &RollStatus) -> Option<ConditionDetail> {
         let pending = format_brokers(&roll.pending);
         Some(match &self.pod_states.gate.stage {
-            RolloutStage::Failed { .. } => return None,
+            _ if roll.phase == RollPhase::Failed => return None,
             RolloutStage::Soaking { canary, duration } => {
                 let mut message =
                     format!("broker {canary} must stay healthy for {duration:?}; next: {pending}");

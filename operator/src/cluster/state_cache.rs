@@ -3,6 +3,7 @@
 
 use super::dynamic_config::DynamicConfig;
 use super::health::HealthHistory;
+use super::lost_nodes::NodeLosses;
 use super::observe::Observations;
 use super::spread::StrandedPods;
 use super::volume_growth::DiskReport;
@@ -41,6 +42,7 @@ struct ClusterState {
     /// Brokers already restarted to pick up their rack. Each is restarted for this at most once.
     restarted_for_rack: BTreeSet<i32>,
     stranded_pods: StrandedPods,
+    node_losses: NodeLosses,
     topic_inputs: Option<TopicInputs>,
     user_inputs: Option<UserInputs>,
 }
@@ -149,6 +151,16 @@ impl StateCache {
         let mut clusters = self.clusters.lock();
         let state = clusters.entry(ObjectKey::of(plan.cluster)).or_default();
         state.stranded_pods.update(plan, snapshot, Instant::now())
+    }
+
+    pub fn take_node_losses(&self, cluster: &ObjectKey) -> NodeLosses {
+        let mut clusters = self.clusters.lock();
+        std::mem::take(&mut clusters.entry(cluster.clone()).or_default().node_losses)
+    }
+
+    pub fn record_node_losses(&self, cluster: &ObjectKey, losses: NodeLosses) {
+        let mut clusters = self.clusters.lock();
+        clusters.entry(cluster.clone()).or_default().node_losses = losses;
     }
 
     pub fn observations(&self, cluster: &ObjectKey) -> Observations {

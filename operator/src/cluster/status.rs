@@ -188,7 +188,7 @@ impl StatusInputs<'_> {
             _ => Vec::new(),
         };
         let phase = match (&gate.stage, self.roll_action) {
-            (RolloutStage::Failed { .. }, _) => RollPhase::Failed,
+            (RolloutStage::Failed { .. }, _) | (_, RollAction::Refused { .. }) => RollPhase::Failed,
             (RolloutStage::Soaking { .. }, _) => RollPhase::Soaking,
             (RolloutStage::Paused, _) => RollPhase::Paused,
             (_, RollAction::Blocked(_)) if batch.is_empty() => RollPhase::Blocked,

@@ -110,11 +110,19 @@ pub fn keep_current_size(pool: &mut PlannedNodePool, snapshot: &ClusterSnapshot)
     }
 }
 
-/// Returns the names of the StatefulSets whose claim templates are outdated.
-pub fn outdated_sets<'a>(plan: &ClusterPlan<'_>, snapshot: &'a ClusterSnapshot) -> Vec<&'a String> {
+/// Returns the node pools whose StatefulSets may be recreated. During a trial, a StatefulSet is the
+/// only record of the pod template that worked.
+pub fn changeable_pools<'a>(
+    plan: &'a ClusterPlan<'_>,
+) -> impl Iterator<Item = &'a PlannedNodePool> {
     plan.pools
         .iter()
-        .filter(|pool| !pool.is_removed())
+        .filter(|pool| !pool.is_removed() && !plan.trial.kept_sets.contains_key(&pool.spec.name))
+}
+
+/// Returns the names of the StatefulSets whose claim templates are outdated.
+pub fn outdated_sets<'a>(plan: &ClusterPlan<'_>, snapshot: &'a ClusterSnapshot) -> Vec<&'a String> {
+    changeable_pools(plan)
         .filter_map(|pool| {
             let (name, set) = snapshot.set_of(&pool.spec.name)?;
             is_template_outdated(plan, pool, &set.claim_template).then_some(name)
@@ -149,11 +157,41 @@ pub async fn delete_outdated(
         return Ok(());
     };
 
-    let remove = async |resource, name: &str, uid: &str, resource_version, propagation| {
-        let preconditions = Preconditions {
-            uid: Some(uid.to_owned()),
-            resource_version,
-        };
+    // A claim template is immutable, so delete the StatefulSet and leave its pods running.
+    if is_template_outdated(plan, pool, &set.claim_template) {
+        let resource = Kind::StatefulSet.resource();
+        let same_set = same_object(&set.object.uid, None);
+        delete(
+            client,
+            &resource,
+            namespace,
+            name,
+            same_set,
+            PropagationPolicy::Orphan,
+        )
+        .await?;
+        return Ok(());
+    }
+
+    for (name, claim) in claims_of(pool, snapshot) {
+        if claim.is_blank() && is_outdated(claim, storage) {
+            delete_with_pod(client, namespace, name, claim, snapshot).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Deletes a claim and its broker's pod, so that the StatefulSet recreates both. Returns false if
+/// the claim has changed since it was observed, for example by being bound.
+pub async fn delete_with_pod(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    claim: &ObservedClaim,
+    snapshot: &ClusterSnapshot,
+) -> Result<bool, Error> {
+    let remove = async |resource: ApiResource, name: &str, preconditions| {
+        let propagation = PropagationPolicy::Background;
         delete(
             client,
             &resource,
@@ -165,51 +203,34 @@ pub async fn delete_outdated(
         .await
     };
 
-    // A claim template is immutable, so delete the StatefulSet and leave its pods running.
-    if is_template_outdated(plan, pool, &set.claim_template) {
-        let resource = Kind::StatefulSet.resource();
-        remove(
-            resource,
-            name,
-            &set.object.uid,
-            None,
-            PropagationPolicy::Orphan,
-        )
-        .await?;
-        return Ok(());
+    let same_claim = same_object(&claim.uid, claim.resource_version.clone());
+    if !remove(
+        ApiResource::erase::<PersistentVolumeClaim>(&()),
+        name,
+        same_claim,
+    )
+    .await?
+    {
+        return Ok(false);
     }
 
-    for (name, claim) in claims_of(pool, snapshot) {
-        if claim.is_blank() && is_outdated(claim, storage) {
-            // The resource version rules out that the claim has been bound in the meantime.
-            let resource = ApiResource::erase::<PersistentVolumeClaim>(&());
-            let version = claim.resource_version.clone();
-            if remove(
-                resource,
-                name,
-                &claim.uid,
-                version,
-                PropagationPolicy::Background,
-            )
-            .await?
-                && let Some((name, pod)) = snapshot
-                    .pods
-                    .iter()
-                    .find(|(_, pod)| Some(pod.id) == claim.id)
-            {
-                let resource = ApiResource::erase::<Pod>(&());
-                remove(
-                    resource,
-                    name,
-                    &pod.uid,
-                    None,
-                    PropagationPolicy::Background,
-                )
-                .await?;
-            }
-        }
+    let mut pods = snapshot.pods.iter();
+    if let Some((name, pod)) = pods.find(|(_, pod)| Some(pod.id) == claim.id) {
+        remove(
+            ApiResource::erase::<Pod>(&()),
+            name,
+            same_object(&pod.uid, None),
+        )
+        .await?;
     }
-    Ok(())
+    Ok(true)
+}
+
+fn same_object(uid: &str, resource_version: Option<String>) -> Preconditions {
+    Preconditions {
+        uid: Some(uid.to_owned()),
+        resource_version,
+    }
 }
 
 /// Compares with the class that the spec had, because Kubernetes fills in the default class.
@@ -219,7 +240,7 @@ fn is_outdated(claim: &ObservedClaim, storage: &Storage) -> bool {
         || (claim.specified_class != *class && claim.class != *class)
 }
 
-/// Summarizes the node pool's volumes, against which the API server validates edits of `storage`.
+/// Summarizes the node pool's volumes, against which the API server validates edits of the class.
 pub fn status(pool: &PlannedNodePool, snapshot: &ClusterSnapshot) -> Option<VolumesStatus> {
     let claims = Vec::from_iter(bound_claims(pool, snapshot).map(|(_, claim)| claim));
     let sizes = claims

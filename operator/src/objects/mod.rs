@@ -31,6 +31,7 @@ pub mod test_util;
 mod tests;
 mod tiered_storage;
 mod tls_routes;
+mod trial;
 
 pub use inter_broker::{TLS_MODE_ANNOTATION, TlsMode};
 pub use kind::Kind;
@@ -47,7 +48,7 @@ pub use stateful_set::{
     ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION, STORAGE_CLASS_ANNOTATION,
 };
 pub use tiered_storage::CredentialVariables;
-pub use tls_routes::build as tls_routes;
+pub use trial::{CANARY_ANNOTATION, CANARY_FINALIZER, TRIAL_ANNOTATION, Trial, pod_revision};
 
 use crate::api::KafkaCluster;
 use crate::api::cluster::{NodePool, VolumeDeletionPolicy};
@@ -83,6 +84,7 @@ pub struct ClusterPlan<'a> {
     pub budgeted_nodes: BTreeSet<i32>,
     /// The new nodes that stay out of their StatefulSets while their revision is on trial.
     pub deferred_nodes: BTreeSet<i32>,
+    pub trial: Trial,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -53,6 +53,16 @@ pub fn add_required(plan: &ClusterPlan<'_>, pool: &PlannedNodePool, template: Va
     super::merge_json(template, patch)
 }
 
+/// Undoes [`add_required`].
+pub fn remove_required(mut template: Value) -> Value {
+    let annotations = template["metadata"]["annotations"].as_object_mut();
+    let was_added = annotations.is_some_and(|all| all.remove(REQUIRED_SPREAD_ANNOTATION).is_some());
+    if was_added && let Some(all) = template["spec"]["topologySpreadConstraints"].as_array_mut() {
+        all.pop();
+    }
+    template
+}
+
 /// Selects the pods that are spread together. Brokers and dedicated controllers must each be in
 /// every rack.
 fn peers(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {

@@ -10,13 +10,16 @@ use serde_json::{Value, json};
 pub const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 pub fn build(plan: &ClusterPlan<'_>) -> Vec<Manifest> {
-    let mut all = vec![headless(plan), bootstrap(plan)];
-    for listener in &plan.cluster.spec.listeners {
-        if listener.kind != ListenerType::Internal {
-            all.extend(listener_services(plan, listener));
-        }
-    }
-    all
+    [vec![headless(plan), bootstrap(plan)], for_listeners(plan)].concat()
+}
+
+/// Returns the Services of the listeners that have their own.
+pub fn for_listeners(plan: &ClusterPlan<'_>) -> Vec<Manifest> {
+    let listeners = plan.cluster.spec.listeners.iter();
+    listeners
+        .filter(|listener| listener.kind != ListenerType::Internal)
+        .flat_map(|listener| listener_services(plan, listener))
+        .collect()
 }
 
 /// Publishes the brokers' addresses before they are ready, because they must reach each other to

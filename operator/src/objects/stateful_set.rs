@@ -1,5 +1,5 @@
 //! A node pool's StatefulSet. Its pods start in parallel, and only the operator restarts them for
-//! updates (`OnDelete`).
+//! updates (`OnDelete`). During a [trial](super::trial), it keeps its current templates.
 
 use super::pod::{self, DATA_VOLUME};
 use super::{ClusterPlan, Kind, Manifest, PlannedNodePool, merge, names, rack_spread, revision};
@@ -18,10 +18,13 @@ pub const ADDED_METADATA_ANNOTATION: &str = "millrace.dev/added-metadata";
 
 pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
     let name = names::node_pool(&plan.name(), &pool.spec.name);
-    let template = pod::template(plan, pool);
-    let revision = revision::compute(plan, pool, &template);
-    let revision_patch =
-        json!({ "metadata": { "annotations": { (REVISION_ANNOTATION): revision } } });
+    let (template, claims) = match plan.trial.kept_sets.get(&pool.spec.name) {
+        Some(set) => {
+            let (template, claims) = set.templates();
+            (rack_spread::remove_required(template), claims)
+        }
+        None => (desired_template(plan, pool), json!([claim(plan, pool)])),
+    };
 
     // The constraint comes and goes without a restart, so the revision does not cover it.
     let template = rack_spread::add_required(plan, pool, template);
@@ -45,11 +48,19 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Manifest {
             "revisionHistoryLimit": 1,
             "selector": { "matchLabels": names::node_pool_selector(&plan.name(), &pool.spec.name) },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": when_deleted, "whenScaled": "Retain" },
-            "template": merge::merge_json(template, revision_patch),
-            "volumeClaimTemplates": [claim(plan, pool)],
+            "template": template,
+            "volumeClaimTemplates": claims,
         },
     });
     plan.manifest(Kind::StatefulSet, name, fields)
+}
+
+/// Returns the pod template that the spec asks for, annotated with its revision.
+pub fn desired_template(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {
+    let template = pod::template(plan, pool);
+    let revision = revision::compute(plan, pool, &template);
+    let annotation = json!({ "metadata": { "annotations": { (REVISION_ANNOTATION): revision } } });
+    merge::merge_json(template, annotation)
 }
 
 fn claim(plan: &ClusterPlan<'_>, pool: &PlannedNodePool) -> Value {

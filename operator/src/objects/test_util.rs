@@ -51,6 +51,7 @@ pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
         eviction_blocker: None,
         budgeted_nodes: Default::default(),
         deferred_nodes: Default::default(),
+        trial: Default::default(),
     }
 }
 

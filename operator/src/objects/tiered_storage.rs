@@ -17,6 +17,13 @@ pub struct CredentialVariables {
     pub version: String,
 }
 
+impl CredentialVariables {
+    /// Returns the key of the operator's Secret that holds this version of a variable.
+    pub fn key(&self, name: &str) -> String {
+        format!("{name}.{}", self.version)
+    }
+}
+
 /// Returns the settings of every node. Controllers need them to upload the metadata.
 pub fn settings(plan: &ClusterPlan<'_>) -> Vec<(String, String)> {
     let Some(tiered) = &plan.cluster.spec.tiered_storage else {
@@ -48,11 +55,12 @@ pub fn settings(plan: &ClusterPlan<'_>) -> Vec<(String, String)> {
 
 /// Returns the variables of the broker container. Unlike `envFrom`, a list of names admits no key
 /// that is added to the Secret later. The keys are optional, so that the container of an outdated
-/// pod can still restart after one of its keys has been removed.
+/// pod can still restart after the Secret was lost.
 pub fn env(plan: &ClusterPlan<'_>) -> Vec<Value> {
     let secret = names::environment_secret(&plan.name());
     let variable = |name: &String| {
-        let key = json!({ "name": secret, "key": name, "optional": true });
+        let key =
+            json!({ "name": secret, "key": plan.bucket_credentials.key(name), "optional": true });
         json!({ "name": name, "valueFrom": { "secretKeyRef": key } })
     };
     plan.bucket_credentials.names.iter().map(variable).collect()

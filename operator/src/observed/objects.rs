@@ -1,12 +1,13 @@
 //! Summaries of the objects that the operator creates, with just enough detail to detect changes.
 
 use super::CLUSTER_LABEL;
+use crate::api::listener::Listener;
 use crate::api::template::Metadata;
 use crate::objects::names::NODE_POOL_LABEL;
 use crate::objects::served_listeners::LISTENERS_ANNOTATION;
 use crate::objects::{
     ADDED_METADATA_ANNOTATION, CLUSTER_ID_ANNOTATION, Kind, REQUIRED_SPREAD_ANNOTATION,
-    REVISION_ANNOTATION, SETTINGS_ANNOTATION, STORAGE_CLASS_ANNOTATION,
+    REVISION_ANNOTATION, SETTINGS_ANNOTATION, STORAGE_CLASS_ANNOTATION, TRIAL_ANNOTATION,
 };
 use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -16,8 +17,10 @@ use kube::ResourceExt;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 
 /// An object's identity and version. Equal values mean the same object with the same desired state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -92,17 +95,11 @@ pub struct SetSpec {
     #[serde(default)]
     selector: LabelSelector,
     #[serde(default)]
-    volume_claim_templates: Vec<Claim>,
+    volume_claim_templates: Value,
     #[serde(default)]
     persistent_volume_claim_retention_policy: StatefulSetPersistentVolumeClaimRetentionPolicy,
     #[serde(default)]
-    template: PodTemplate,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-struct PodTemplate {
-    #[serde(default)]
-    metadata: ObjectMeta,
+    template: Value,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -127,7 +124,7 @@ struct ClaimSpec {
     #[serde(default)]
     resources: ClaimResources,
     storage_class_name: Option<String>,
-    volume_name: Option<IgnoredAny>,
+    volume_name: Option<String>,
     selector: Option<IgnoredAny>,
     data_source: Option<IgnoredAny>,
     data_source_ref: Option<IgnoredAny>,
@@ -165,16 +162,33 @@ pub struct ObservedStatefulSet {
     pub revision: String,
     /// Whether the StatefulSet controller has observed the latest spec, so that new pods use it.
     pub is_generation_observed: bool,
+    /// Whether the pod template is kept because a change is on trial.
+    pub has_trial: bool,
+    /// The pod template and the claim templates, as JSON text because that takes the least memory.
+    pub templates: Arc<str>,
+}
+
+impl ObservedStatefulSet {
+    /// Returns the pod template and the list of claim templates.
+    pub fn templates(&self) -> (Value, Value) {
+        serde_json::from_str(&self.templates).unwrap_or_default()
+    }
+
+    pub fn parsed_listeners(&self) -> Option<Vec<Listener>> {
+        serde_json::from_str(self.listeners.as_ref()?).ok()
+    }
 }
 
 impl From<StatefulSet> for ObservedStatefulSet {
     fn from(set: StatefulSet) -> ObservedStatefulSet {
         let listeners = set.annotations().get(LISTENERS_ANNOTATION).cloned();
-        let template = set.spec.volume_claim_templates.first().cloned();
+        let has_trial = set.annotations().contains_key(TRIAL_ANNOTATION);
+        let template = Claim::deserialize(&set.spec.volume_claim_templates[0]).ok();
+        let templates = json!([set.spec.template, set.spec.volume_claim_templates]);
         // The selector is immutable. An edited label would look like a node pool that must be
         // drained.
         let mut selector = set.spec.selector.match_labels.unwrap_or_default();
-        let annotations = set.spec.template.metadata.annotations.as_ref();
+        let annotation = |name| set.spec.template["metadata"]["annotations"][name].as_str();
         let retention = &set.spec.persistent_volume_claim_retention_policy;
         let ordinals = set.spec.ordinals.as_ref();
         ObservedStatefulSet {
@@ -186,15 +200,16 @@ impl From<StatefulSet> for ObservedStatefulSet {
             // The Kubernetes default.
             replicas: set.spec.replicas.unwrap_or(1),
             deletes_claims: retention.when_deleted.as_deref() == Some("Delete"),
-            settings: annotations
-                .and_then(|all| all.get(SETTINGS_ANNOTATION).cloned())
-                .unwrap_or_default(),
+            settings: annotation(SETTINGS_ANNOTATION)
+                .unwrap_or_default()
+                .to_owned(),
             listeners,
-            revision: annotations
-                .and_then(|all| all.get(REVISION_ANNOTATION).cloned())
-                .unwrap_or_default(),
-            requires_spread: annotations
-                .is_some_and(|all| all.contains_key(REQUIRED_SPREAD_ANNOTATION)),
+            revision: annotation(REVISION_ANNOTATION)
+                .unwrap_or_default()
+                .to_owned(),
+            requires_spread: annotation(REQUIRED_SPREAD_ANNOTATION).is_some(),
+            has_trial,
+            templates: templates.to_string().into(),
             claim_template: template.map(ObservedClaim::from).unwrap_or_default(),
             is_generation_observed: set.status.observed_generation >= set.metadata.generation,
         }
@@ -214,6 +229,7 @@ pub struct ObservedClaim {
     pub size: Option<Quantity>,
     /// The size of the volume. `None` until the claim is bound.
     pub capacity: Option<Quantity>,
+    pub volume_name: Option<String>,
     pub class: Option<String>,
     /// The storage class that the KafkaCluster asked for when the claim was created. `class` can
     /// differ, because Kubernetes fills in its default StorageClass if none was asked for.
@@ -242,12 +258,7 @@ impl From<Claim> for ObservedClaim {
         let name = claim.name_any();
         let cluster_id = claim.annotations().get(CLUSTER_ID_ANNOTATION);
         let spec = &claim.spec;
-        let sources = [
-            spec.volume_name,
-            spec.selector,
-            spec.data_source,
-            spec.data_source_ref,
-        ];
+        let sources = [spec.selector, spec.data_source, spec.data_source_ref];
         ObservedClaim {
             uid: claim.uid().unwrap_or_default(),
             pool: label(&claim, NODE_POOL_LABEL),
@@ -257,7 +268,8 @@ impl From<Claim> for ObservedClaim {
             capacity: claim.status.capacity.get("storage").cloned(),
             class: spec.storage_class_name.clone(),
             specified_class: claim.annotations().get(STORAGE_CLASS_ANNOTATION).cloned(),
-            has_source: sources.iter().any(Option::is_some),
+            volume_name: spec.volume_name.clone(),
+            has_source: spec.volume_name.is_some() || sources.iter().any(Option::is_some),
             is_labeled: [CLUSTER_LABEL, NODE_POOL_LABEL]
                 .iter()
                 .all(|name| claim.labels().contains_key(*name)),

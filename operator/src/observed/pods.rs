@@ -2,9 +2,10 @@
 
 use super::objects::label;
 use crate::objects::{
-    ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, FORMAT_CONTAINER, INSPECT_CONTAINER,
-    RACK_ANNOTATION, REQUIRED_SPREAD_ANNOTATION, REVISION_ANNOTATION, SECRETS_ANNOTATION,
-    SETTINGS_ANNOTATION, TLS_MODE_ANNOTATION, TOPOLOGY_KEY_ANNOTATION, TlsMode, names,
+    ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, CANARY_ANNOTATION, CANARY_FINALIZER,
+    FORMAT_CONTAINER, INSPECT_CONTAINER, RACK_ANNOTATION, REQUIRED_SPREAD_ANNOTATION,
+    REVISION_ANNOTATION, SECRETS_ANNOTATION, SETTINGS_ANNOTATION, TLS_MODE_ANNOTATION,
+    TOPOLOGY_KEY_ANNOTATION, TlsMode, names,
 };
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PodCondition};
 use kube::ResourceExt as _;
@@ -92,6 +93,11 @@ pub struct ObservedPod {
     /// The broker was ready when its node stopped reporting, so it may still be serving.
     pub is_node_lost: bool,
     pub is_terminating: bool,
+    /// Whether the pod is deleted and its containers have stopped. Only a finalizer keeps it.
+    pub has_stopped: bool,
+    /// The node revision that this pod tries, or that its successor will.
+    pub canary_revision: Option<String>,
+    pub has_canary_finalizer: bool,
     /// Why the pod does not start, as reported by Kubernetes and the broker.
     pub startup_problem: Option<String>,
     /// How a container of this pod has last exited, even if it is running again.
@@ -154,6 +160,10 @@ impl From<Pod> for ObservedPod {
                 && !has_condition("Ready")
                 && !is_terminating,
             is_terminating,
+            // The kubelet confirms the end of a pod by deleting it without a grace period.
+            has_stopped: pod.metadata.deletion_grace_period_seconds == Some(0),
+            canary_revision: pod.annotations().get(CANARY_ANNOTATION).cloned(),
+            has_canary_finalizer: pod.finalizers().iter().any(|name| name == CANARY_FINALIZER),
             startup_problem: startup_problem(&pod.status).filter(|_| !is_terminating),
             last_crash: pod.status.container_statuses.iter().find_map(last_crash),
             uid: pod.metadata.uid.unwrap_or_default(),

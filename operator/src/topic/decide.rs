@@ -6,8 +6,8 @@ use crate::dependent::Outcome;
 use crate::kafka_settings::{self, Properties};
 use millrace_client::admin::{AlterConfig, NewTopic, placement};
 use millrace_client::wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING};
-use millrace_settings::table::copied_topic_settings;
 use millrace_settings::table;
+use millrace_settings::table::copied_topic_settings;
 use std::collections::BTreeSet;
 
 /// Settings that `kafka-reassign-partitions --throttle` adds, and removes when it is done. The tool

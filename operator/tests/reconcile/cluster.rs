@@ -146,8 +146,8 @@ async fn running_brokers_are_not_restarted_or_evicted_without_their_approval() {
 
     // Restarting a broker that is not running disrupts nothing.
     harness.crash_pod("pods/events-broker-1");
-    harness.wait_for_deletion("pods/events-broker-1").await;
-    assert_eq!(harness.list("pods").len(), 2);
+    harness.wait_for_restart("pods/events-broker-1").await;
+    assert_eq!(harness.count_started_pods(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@
 
 mod adoption;
 mod api_errors;
+mod canary;
 mod certificates;
 mod cluster;
 mod drift;
@@ -20,6 +21,7 @@ mod hostile_input;
 mod job_names;
 mod lease;
 mod ledger_limits;
+mod lost_nodes;
 mod many_topics;
 mod mirror;
 mod namespaces;

@@ -33,6 +33,8 @@ fn assert_metadata(harness: &Harness, paths: &[String], is_expected: bool) {
 #[tokio::test(start_paused = true)]
 async fn every_object_of_a_cluster_gains_and_loses_the_metadata() {
     let harness = Harness::without_broker();
+    let impact = json!({ "restartable": [0, 1, 2], "metadataLeader": 2 });
+    harness.admin.set("/restart-impact", Ok(impact));
     harness
         .create_ready_cluster(json!({ "gateway": {}, "objectMetadata": everywhere() }))
         .await;
@@ -46,7 +48,12 @@ async fn every_object_of_a_cluster_gains_and_loses_the_metadata() {
 
     for (metadata, is_expected) in [(Value::Null, false), (everywhere(), true)] {
         harness.patch_spec(CLUSTER, json!({ "objectMetadata": metadata }));
-        harness.run_for_secs(5).await;
+
+        // The metadata of pods reaches the StatefulSet once the canary has passed.
+        for _ in 0..4 {
+            harness.sync_stateful_set();
+            harness.run_without_new_pods(4).await;
+        }
         assert_metadata(&harness, &paths, is_expected);
     }
 }

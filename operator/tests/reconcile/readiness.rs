@@ -149,7 +149,7 @@ async fn broker_that_cannot_get_an_approval_restarts_if_it_does_not_serve() {
         harness.run_for_secs(15).await;
         assert_status(&harness, "RestartBlocked", "broker 1: starting: waiting").await;
         harness.admin.set("/restart-impact", Ok(impact));
-        harness.wait_for_deletion(POD).await;
-        assert_eq!(harness.list("pods").len(), 2);
+        harness.wait_for_restart(POD).await;
+        assert_eq!(harness.count_started_pods(), 2);
     }
 }

@@ -15,23 +15,18 @@ fn approve(harness: &Harness, brokers: &[i32]) {
 
 /// Changes the spec, and lets the operator take the first step.
 async fn change(harness: &Harness, spec: Value) {
-    let template = || harness.get(STATEFUL_SET)["spec"]["template"].take();
-    let before = template();
     harness.patch_spec(CLUSTER, spec);
-    harness
-        .wait_until("the new template", || template() != before)
-        .await;
-    start_pods(harness).await;
+    harness.run_without_new_pods(6).await;
 }
 
 async fn start_pods(harness: &Harness) {
     harness.sync_stateful_set();
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
 }
 
-/// Returns the brokers whose pods the operator has deleted.
+/// Returns the brokers whose pods the operator has deleted, or replaced with one yet to start.
 fn deleted(harness: &Harness) -> Vec<i32> {
-    let is_deleted = |id: &i32| !harness.exists(&format!("pods/events-broker-{id}"));
+    let is_deleted = |id: &i32| harness.is_restarting(&format!("pods/events-broker-{id}"));
     BROKERS.into_iter().filter(is_deleted).collect()
 }
 
@@ -76,12 +71,12 @@ async fn only_the_first_node_soaks_and_batches_are_limited() {
 
     // Unknown health starts the soak again.
     harness.admin.set("/cluster-health", Err(503));
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
     harness.admin.set_partitions("offline", &[]);
-    harness.run_for_secs(13).await;
+    harness.run_without_new_pods(13).await;
     assert!(deleted(&harness).is_empty());
 
-    harness.run_for_secs(8).await;
+    harness.run_without_new_pods(8).await;
     assert_eq!(deleted(&harness), [1, 2]);
     start_pods(&harness).await;
     assert_eq!(deleted(&harness), [3]);
@@ -95,7 +90,7 @@ async fn crash_stops_the_rollout_across_operators_until_the_spec_is_reverted() {
     start_pods(&harness).await;
     record_crash(&harness, CANARY);
     harness.restart_operator().await;
-    harness.run_for_secs(10).await;
+    harness.run_without_new_pods(10).await;
     let message = harness.wait_for_reason(CLUSTER, "RolloutFailed").await;
     assert!(message.contains("code 101: panicked"), "{message}");
     assert!(deleted(&harness).is_empty());
@@ -165,7 +160,7 @@ async fn rollout_pauses_after_the_first_node_until_it_is_resumed() {
     harness.assert_no_writes_for_secs(5).await;
 
     harness.patch_spec(CLUSTER, json!({ "rollout": { "pauseAfterFirst": false } }));
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
     assert_eq!(deleted(&harness), [1, 2, 3]);
 }
 
@@ -201,9 +196,9 @@ async fn override_skips_only_the_dead_nodes_that_it_names() {
     let mut harness = start_rollout(json!({})).await;
     harness.allow_warning("without the brokers' approval");
     approve(&harness, &[]);
-    harness.create_unschedulable_pod(CANARY);
+    harness.make_unschedulable(CANARY);
     force(&harness, "");
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
     assert!(deleted(&harness).is_empty());
 
     force(&harness, ",0");
@@ -243,7 +238,7 @@ async fn scale_up_waits_for_the_trial() {
     assert!(message.contains("adds brokers 4, 5 once"), "{message}");
 
     harness.patch_spec(CLUSTER, json!({ "rollout": { "pauseAfterFirst": false } }));
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
     assert_eq!(replicas(&harness), 6);
 }
 
@@ -260,9 +255,9 @@ async fn blocked_rollout_gets_its_new_broker_which_is_not_the_canary() {
 
     start_pods(&harness).await;
     harness.set_creation_time("persistentvolumeclaims/data-events-broker-4", 1);
-    harness.run_for_secs(1).await;
+    harness.run_without_new_pods(1).await;
     approve(&harness, &BROKERS);
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
     assert_eq!(deleted(&harness), [0]);
 }
 
@@ -273,7 +268,7 @@ async fn pending_node_holds_drains_and_rollouts_only_if_it_has_registered() {
     harness.create_ready_cluster(json!({ "replicas": 4 })).await;
     harness.patch_spec(CLUSTER, json!({ "replicas": 5 }));
     let unbound = harness.get(STATEFUL_SET)["spec"]["volumeClaimTemplates"][0].take();
-    harness.run_for_secs(1).await;
+    harness.run_without_new_pods(1).await;
     harness.create_object("persistentvolumeclaims/data-events-broker-4", unbound);
     harness.create_unschedulable_pod("pods/events-broker-4");
     start_pods(&harness).await;

@@ -76,20 +76,30 @@ async fn routes_follow_the_hosts_that_brokers_advertise() {
         assert_eq!(metadata["annotations"]["pod"], "events-broker-1");
     }
 
-    // Without a new status of the StatefulSet, the operator restarts no broker.
-    harness.patch(
-        STATEFUL_SET,
-        json!({ "status": { "observedGeneration": 0 } }),
-    );
+    // The brokers approve only the restart of the canary.
+    let approve = |brokers: &[i32]| {
+        let impact = json!({ "restartable": brokers, "metadataLeader": 2 });
+        harness.admin.set("/restart-impact", Ok(impact));
+    };
+    approve(&[0]);
     harness.patch_spec(CLUSTER, routed("new-{nodeId}.test"));
-    harness.run_for_secs(3).await;
+    harness.run_without_new_pods(3).await;
+    assert_eq!(hosts(BROKER_ROUTE), json!(["old-1.test"]));
+
+    harness.sync_stateful_set();
+    harness.run_without_new_pods(3).await;
     assert_eq!(hosts(BROKER_ROUTE), json!(["new-1.test", "old-1.test"]));
     harness.delete("pods/events-broker-1");
     harness.run_for_secs(3).await;
     assert_eq!(hosts(BROKER_ROUTE), json!(["new-1.test"]));
 
+    approve(&[0, 1, 2]);
     harness.patch_spec(CLUSTER, json!({ "listeners": null }));
-    harness.wait_for_deletion(BROKER_ROUTE).await;
+    for _ in 0..3 {
+        harness.sync_stateful_set();
+        harness.run_without_new_pods(3).await;
+    }
+    assert!(!harness.exists(BROKER_ROUTE));
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,7 +146,12 @@ async fn load_balancers_stay_while_the_routes_that_replace_them_are_rejected() {
     let is_load_balancer = || harness.get(SERVICE)["spec"]["type"] == "LoadBalancer";
 
     harness.patch_spec(CLUSTER, routed("new-{nodeId}.test"));
-    harness.wait_for_reason(CLUSTER, "Rejected").await;
+    let impact = json!({ "restartable": [1], "metadataLeader": 0 });
+    harness.admin.set("/restart-impact", Ok(impact));
+    harness.run_without_new_pods(3).await;
+    let message = harness.wait_for_reason(CLUSTER, "RolloutFailed").await;
+    assert!(message.contains("install the CRDs"), "{message}");
+    assert_eq!(harness.count_started_pods(), 3);
     assert!(is_load_balancer());
 
     harness.api.clear_faults();

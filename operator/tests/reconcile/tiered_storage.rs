@@ -29,6 +29,15 @@ fn secret(key: &str, value: &str) -> Value {
     json!({ "data": { key: STANDARD.encode(value) } })
 }
 
+/// Returns the entries of the operator's copy, without the versions in their keys.
+fn copied_variables(harness: &Harness) -> Value {
+    let data = harness.get(COPY)["data"].take();
+    let entries = data.as_object().expect("a map").iter();
+    entries
+        .map(|(key, value)| (key.split('.').next().unwrap_or(key), value.clone()))
+        .collect()
+}
+
 fn report(healthy: &[i32]) -> Value {
     json!({ "healthy": healthy, "problems": [], "restoringPartitions": 0, "restore": null })
 }
@@ -76,7 +85,7 @@ async fn brokers_wait_for_the_secret_and_get_only_its_cloud_variables() {
 
     harness.patch(SECRET, secret(KEY, "first"));
     harness.wait_for_object(STATEFUL_SET).await;
-    assert_eq!(harness.get(COPY)["data"], secret(KEY, "first")["data"]);
+    assert_eq!(copied_variables(&harness), secret(KEY, "first")["data"]);
     let template = harness.get(STATEFUL_SET)["spec"]["template"].to_string();
     assert!(template.contains(KEY) && !template.contains("LD_PRELOAD"));
 }
@@ -99,7 +108,7 @@ async fn changed_secret_restarts_the_brokers_and_a_deleted_one_does_not() {
     harness.run_for_secs(5).await;
     assert!(harness.exists(POD));
     assert_eq!(harness.get(STATEFUL_SET)["spec"]["template"], template);
-    assert_eq!(harness.get(COPY)["data"], secret(KEY, "second")["data"]);
+    assert_eq!(copied_variables(&harness), secret(KEY, "second")["data"]);
 }
 
 #[tokio::test(start_paused = true)]

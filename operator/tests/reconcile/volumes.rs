@@ -203,13 +203,12 @@ async fn pod_whose_claim_was_deleted_is_neither_evicted_nor_restarted() {
         0
     );
     harness.patch_spec(CLUSTER, json!({ "image": "millrace/broker:next" }));
-    harness.run_for_secs(1).await;
     let uid = harness.get("pods/events-broker-1")["metadata"]["uid"].take();
     for restarted in ["pods/events-broker-0", "pods/events-broker-2"] {
+        harness.run_without_new_pods(5).await;
+        assert!(harness.is_restarting(restarted), "{restarted}");
         harness.sync_stateful_set();
-        harness.wait_for_deletion(restarted).await;
     }
-    harness.sync_stateful_set();
     harness.run_for_secs(5).await;
     assert_eq!(harness.get("pods/events-broker-1")["metadata"]["uid"], uid);
 }

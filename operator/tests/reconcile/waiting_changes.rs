@@ -21,6 +21,12 @@ fn listener(name: &str, kind: &str) -> Value {
     json!({ "listeners": [{ "name": name, "port": 9094, "type": kind }] })
 }
 
+/// A single node has no canary, so its Services follow the spec as early as possible.
+async fn with_single_node(mut spec: Value) -> Harness {
+    spec["replicas"] = json!(1);
+    with_drainable_cluster(spec).await
+}
+
 fn waiting_changes() -> [Value; 4] {
     let mut scale_up = listener("public", "loadBalancer");
     scale_up["replicas"] = json!(4);
@@ -75,7 +81,7 @@ async fn waiting_change_does_not_block_volume_growth() {
 #[tokio::test(start_paused = true)]
 async fn broker_that_would_get_no_address_is_not_evicted() {
     for name in ["public", "renamed"] {
-        let harness = with_drainable_cluster(listener("public", "clusterIP")).await;
+        let harness = with_single_node(listener("public", "clusterIP")).await;
         edit(&harness, listener(name, "loadBalancer")).await;
         let reason = eviction_blocker(&harness).to_string();
         assert!(reason.contains("would lose its address"), "{reason}");
@@ -106,7 +112,7 @@ async fn stateful_set_is_not_deleted_unless_it_can_be_created_again() {
         (STATEFUL_SET, StatusCode::BAD_REQUEST),
         ("networkpolicies/events", StatusCode::FORBIDDEN),
     ] {
-        let harness = with_drainable_cluster(json!({})).await;
+        let harness = with_single_node(json!({})).await;
         let set = harness.get(STATEFUL_SET);
         harness.api.inject(move |request| {
             let is_rejected = request.key.path() == path && request.method != Method::DELETE;
@@ -149,7 +155,7 @@ async fn rejected_service_holds_back_the_template_and_blocks_no_eviction() {
 #[tokio::test(start_paused = true)]
 async fn broker_is_not_evicted_onto_the_address_of_a_waiting_change() {
     let mut spec = listener("public", "clusterIP");
-    let harness = with_drainable_cluster(spec.clone()).await;
+    let harness = with_single_node(spec.clone()).await;
     forbid_writes(&harness, "services");
     spec["listeners"][0]["port"] = json!(9095);
     edit(&harness, spec).await;
@@ -157,11 +163,14 @@ async fn broker_is_not_evicted_onto_the_address_of_a_waiting_change() {
     assert!(reason.contains("would lose its address"), "{reason}");
 }
 
-/// Returns a cluster in which only `CANARY` has the template of the StatefulSet.
+/// Returns a cluster in which only `CANARY` has the change on trial.
 async fn with_canary() -> Harness {
     let harness = with_drainable_cluster(json!({})).await;
     edit(&harness, listener("public", "internal")).await;
-    harness.delete(CANARY);
+    harness.crash_pod(CANARY);
+    edit(&harness, json!({ "rollout": { "pauseAfterFirst": true } })).await;
+    harness.run_without_new_pods(3).await;
+    assert!(harness.is_restarting(CANARY));
     harness.sync_stateful_set();
     harness
 }
@@ -187,7 +196,6 @@ async fn rejected_budget_or_monitor_does_not_block_a_revert() {
         forbid_writes(&harness, resource);
         harness.delete(&format!("{resource}/events"));
         edit(&harness, json!({ "listeners": null })).await;
-        harness.sync_stateful_set();
         harness.wait_for_deletion(CANARY).await;
         harness.wait_for_reason(CLUSTER, "Rejected").await;
     }
@@ -220,11 +228,11 @@ async fn budget_covers_exactly_the_joined_nodes_while_others_are_pending() {
 #[tokio::test(start_paused = true)]
 async fn listener_stays_reachable_until_the_template_changes() {
     for (kind, service) in [
-        ("clusterIP", "services/events-public-1"),
+        ("clusterIP", "services/events-public-0"),
         ("internal", "services/events-bootstrap"),
     ] {
         let mut spec = listener("public", kind);
-        let harness = with_drainable_cluster(spec.clone()).await;
+        let harness = with_single_node(spec.clone()).await;
         let before = harness.get(service)["spec"].take();
         let rule = || harness.get("networkpolicies/events")["spec"]["ingress"][3].take();
 
@@ -251,12 +259,12 @@ async fn listener_stays_reachable_until_the_template_changes() {
 
 #[tokio::test(start_paused = true)]
 async fn new_load_balancer_does_not_expose_the_old_security_settings() {
-    let harness = with_drainable_cluster(listener("public", "clusterIP")).await;
+    let harness = with_single_node(listener("public", "clusterIP")).await;
     let mut spec = listener("public", "loadBalancer");
     spec["listeners"][0]["tls"] = json!(true);
     edit(&harness, spec).await;
 
-    let service = harness.get("services/events-public-1")["spec"].take();
+    let service = harness.get("services/events-public-0")["spec"].take();
     assert_eq!(service["type"], "LoadBalancer");
     let selected = &service["selector"]["millrace.dev/listener-public"];
     assert_eq!(selected, "9094.SSL.anonymous");

@@ -177,26 +177,6 @@
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 3, roles: [broker]}, {name: controller, replicas: 3, roles: [controller]}]}}
 ---
-# says: volumes cannot shrink
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 20Gi}}, status: {pools: [{name: broker, firstId: 0, volumes: {size: 20Gi}}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 3}]}}
----
-# says: volumes cannot shrink
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 20Gi}}, status: {pools: [{name: broker, firstId: 0, volumes: {size: 20Gi}}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 10Gi}}}
----
-# says: volumes cannot shrink
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 20Gi}}, status: {pools: [{name: broker, firstId: 0, volumes: {size: 20Gi}}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
----
-# says: volumes cannot shrink
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}, status: {pools: [{name: broker, firstId: 0, volumes: {size: 10Gi}}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 5Gi}}}
----
-# says: volumes cannot shrink
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}, status: {pools: [{name: large, firstId: 0, volumes: {size: 10Gi}}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3, storage: {size: 5Gi}}]}}
----
 # says: storageClass cannot be changed for existing volumes
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {storageClass: fast}}, status: {pools: [{name: broker, firstId: 0, volumes: {size: 10Gi, storageClass: fast}}]}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {storageClass: slow}}}

@@ -10,9 +10,9 @@
 use super::IsrManager;
 use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
 use crate::statuses::WORKER_TIMEOUT;
-use millrace_raft::ReplicaFault;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
+use millrace_raft::ReplicaFault;
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::Engine;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

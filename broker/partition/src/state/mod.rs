@@ -423,7 +423,8 @@ impl StateMachine for Partition {
     fn proposed(&mut self, term: Term, index: Index) {
         let tail = self.tail.as_mut().filter(|tail| tail.term == term);
         let (Some(tail), Some(pending)) = (tail, self.pending.take()) else {
-            let description = format!("entry {index} was proposed, but not prepared in term {term}");
+            let description =
+                format!("entry {index} was proposed, but not prepared in term {term}");
             return self.view.record_violation(Violation::new(description));
         };
 

@@ -3,8 +3,8 @@
 mod cluster;
 mod commit_broadcast;
 mod faults;
-mod learners;
 mod invariants;
+mod learners;
 mod ledger;
 mod liveness;
 mod memory;

@@ -349,9 +349,8 @@ async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
     harness
         .wait_until("the same replica to catch up", || {
             let handle = harness.replica(0, "buggy");
-            handle.is_some_and(|handle| {
-                handle.peer() == old_peer && has_exactly(&handle, "buggy", 4)
-            })
+            handle
+                .is_some_and(|handle| handle.peer() == old_peer && has_exactly(&handle, "buggy", 4))
         })
         .await;
     for server in harness.servers.into_iter().flatten() {

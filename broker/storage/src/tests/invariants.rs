@@ -15,7 +15,7 @@ fn three_records() -> (Harness, GroupLog) {
     let harness = Harness::new();
     harness.create(&[1]);
     for _ in 0..3 {
-        harness.append(1, 1, 10).expect("append");
+        harness.append(1, 1, 5000).expect("append");
     }
 
     let start = harness.log_dir.groups.start_state(group(1));

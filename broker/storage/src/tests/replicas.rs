@@ -2,6 +2,7 @@
 //! staged snapshots, deleted and recreated groups, and imported records.
 
 use super::harness::{Harness, batch, group};
+use crate::group_log::GroupLog;
 use crate::import::{self, GroupImport, ImportBatch};
 use crate::runs::rewrite::{RewritePlan, Rewriter};
 use crate::{Error, export, purge, read, retention, seal};
@@ -51,6 +52,14 @@ pub(super) fn hard_state(commit: u64) -> HardState {
         commit,
         ..HardState::default()
     }
+}
+
+/// Returns the log of group 1, in which a new leader may replace everything that was appended.
+fn log_without_commits(harness: &Harness) -> GroupLog {
+    let start = harness.log_dir.groups.start_state(group(1));
+    let mut log = start.expect("start").log;
+    log.note_commit(&hard_state(1));
+    log
 }
 
 fn assert_consistent(harness: &Harness, id: u64) {
@@ -129,7 +138,8 @@ fn a_seal_between_staging_and_installing_a_snapshot_changes_nothing() {
         .start_state(group(1))
         .expect("start")
         .log
-        .stage(&write).expect("stage");
+        .stage(&write)
+        .expect("stage");
     seal::committed(&harness.log_dir, &[before]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
@@ -216,7 +226,8 @@ fn snapshot_install_survives_losing_the_following_entries() {
             .start_state(group(1))
             .expect("start")
             .log
-            .stage(&write).expect("stage");
+            .stage(&write)
+            .expect("stage");
         harness.disk.fail_after_ops(harness.disk.ops() + ops);
         let _ = harness.log_dir.append(&[(group(1), write)]);
         assert_consistent(&harness.crash(ops).expect("reopen"), 1);
@@ -276,13 +287,7 @@ fn replaced_entries_are_kept_until_their_replacement_is_written() {
         for id in [1, 2, 2, 2, 1] {
             harness.append(id, 1, 5000).expect("append");
         }
-        harness
-            .log_dir
-            .groups
-            .start_state(group(1))
-            .expect("start")
-            .log
-            .stage(&write).expect("stage");
+        log_without_commits(&harness).stage(&write).expect("stage");
         harness.seal(&[2]).expect("seal");
         harness.seal(&[2]).expect("seal the rest");
         let harness = harness.crash(1).expect("reopen");
@@ -348,12 +353,7 @@ fn partly_recycled_overwritten_entries_are_not_corruption() {
         }],
         ..GroupWrite::default()
     };
-    let mut log = harness
-        .log_dir
-        .groups
-        .start_state(group(1))
-        .expect("start")
-        .log;
+    let mut log = log_without_commits(&harness);
     log.stage(&replacement).expect("stage");
     harness
         .log_dir
@@ -424,7 +424,8 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
         .start_state(group(1))
         .expect("start")
         .log
-        .stage(&write).expect("stage");
+        .stage(&write)
+        .expect("stage");
     harness
         .log_dir
         .append(&[(group(1), write)])

@@ -1813,9 +1813,18 @@ spec:
                             volumes grow only with `size`.
                           maxLength: 32
                           type: string
+                        replaceAfterNodeLossSeconds:
+                          description: |-
+                            For local disks: how long the Kubernetes node of a volume must be gone before the operator
+                            replaces the volume with an empty one, which the other brokers refill. It does so only while
+                            every partition has a live majority. If unset, the broker waits for its node.
+                          format: int32
+                          maximum: 2147483647
+                          minimum: 1.0
+                          type: integer
                         size:
                           default: 10Gi
-                          description: Size of each volume, such as `100Gi`. Cannot be lowered below the existing volumes.
+                          description: Size of each volume, such as `100Gi`. A lower size applies only to new volumes.
                           maxLength: 32
                           type: string
                         storageClass:
@@ -2489,9 +2498,18 @@ spec:
                       volumes grow only with `size`.
                     maxLength: 32
                     type: string
+                  replaceAfterNodeLossSeconds:
+                    description: |-
+                      For local disks: how long the Kubernetes node of a volume must be gone before the operator
+                      replaces the volume with an empty one, which the other brokers refill. It does so only while
+                      every partition has a live majority. If unset, the broker waits for its node.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 1.0
+                    type: integer
                   size:
                     default: 10Gi
-                    description: Size of each volume, such as `100Gi`. Cannot be lowered below the existing volumes.
+                    description: Size of each volume, such as `100Gi`. A lower size applies only to new volumes.
                     maxLength: 32
                     type: string
                   storageClass:
@@ -3610,7 +3628,7 @@ spec:
                 type: string
               stableRevisions:
                 description: |-
-                  Revisions of the pods when all nodes were last up to date and ready. Nodes return to these
+                  Revisions of the nodes when all nodes were last up to date and ready. Nodes return to these
                   revisions without a soak.
                 items:
                   type: string
@@ -3663,10 +3681,6 @@ spec:
         - message: metadata.name must consist of at most 36 lowercase letters, digits and dashes, and start with a letter, because Services and pods are named after it
           reason: FieldValueInvalid
           rule: self.metadata.name.size() <= 36 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec
-          message: volumes cannot shrink; set storage.size to at least status.pools[].volumes.size
-          reason: FieldValueForbidden
-          rule: '!has(oldSelf.status) || !has(oldSelf.status.pools) || oldSelf.status.pools.all(s, !has(s.volumes) || !(has(self.spec.pools) ? self.spec.pools.exists(p, p.name == s.name && (isQuantity(p.storage.size) && quantity(p.storage.size).compareTo(quantity(s.volumes.size)) < 0)) : s.name == ''broker'' && (has(self.spec.storage) ? (isQuantity(self.spec.storage.size) && quantity(self.spec.storage.size).compareTo(quantity(s.volumes.size)) < 0) : (isQuantity(''10Gi'') && quantity(''10Gi'').compareTo(quantity(s.volumes.size)) < 0))) || (has(oldSelf.spec.pools) ? oldSelf.spec.pools.exists(p, p.name == s.name && (isQuantity(p.storage.size) && quantity(p.storage.size).compareTo(quantity(s.volumes.size)) < 0)) : s.name == ''broker'' && (has(oldSelf.spec.storage) ? (isQuantity(oldSelf.spec.storage.size) && quantity(oldSelf.spec.storage.size).compareTo(quantity(s.volumes.size)) < 0) : (isQuantity(''10Gi'') && quantity(''10Gi'').compareTo(quantity(s.volumes.size)) < 0))) || !(has(oldSelf.spec.pools) ? oldSelf.spec.pools.exists(p, p.name == s.name && true) : s.name == ''broker'' && (has(oldSelf.spec.storage) ? true : true)))'
         - fieldPath: .spec
           message: storageClass cannot be changed for existing volumes; restore the previous value, or add a pool with the new class
           reason: FieldValueForbidden

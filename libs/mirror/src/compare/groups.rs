@@ -5,10 +5,10 @@ use super::Kind;
 use super::difference::Reporter;
 use super::observe::{Observation, ObservedGroup, SourceLog, is_writable};
 use crate::groups::settings::SHARE_RESET;
-use millrace_settings::{GroupMirroring, table};
 use crate::groups::{has_members, is_share_group, shared_end, skips_records, target_offset};
 use millrace_client::TopicPartition;
 use millrace_client::admin::DescribedMirror;
+use millrace_settings::{GroupMirroring, table};
 
 /// A partition that a group reads on the source, and that is or was a mirror of it.
 struct ReadPartition<'a> {
@@ -257,7 +257,8 @@ fn compare_settings(group: &ObservedGroup, reporter: &mut Reporter<'_>) {
         }
         Some(Ok(settings)) => {
             for (name, value) in &settings.differing {
-                let decides_delivery = is_queue && table::group_mirroring(name) == GroupMirroring::Copied;
+                let decides_delivery =
+                    is_queue && table::group_mirroring(name) == GroupMirroring::Copied;
                 let impact = if decides_delivery { Waiting } else { Warning };
                 let detail = format!("only the source has {name}={value}");
                 reporter.add(impact, Kind::GroupSettings, detail);

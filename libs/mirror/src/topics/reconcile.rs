@@ -4,12 +4,12 @@ use super::{TopicCopier, TopicPair};
 use crate::settings::{self, Settings};
 use crate::status::has_mirror_state;
 use crate::{Error, cluster, records};
-use millrace_settings::table::{copied_topic_settings, is_copied_topic_setting};
 use millrace_client::TopicPartition;
 use millrace_client::admin::{
     AlterConfig, ConfigResource, MirrorChange, NewPartitions, NewTopic, OffsetSpec,
 };
 use millrace_client::consumer::Isolation;
+use millrace_settings::table::{copied_topic_settings, is_copied_topic_setting};
 use millrace_wire::ErrorCode;
 use millrace_wire::mirror::{LOCAL_SETTINGS, MIRROR_SETTING, MirrorMode};
 use tracing::info;
@@ -66,9 +66,7 @@ impl TopicCopier<'_> {
 
     fn settings_to_copy(&self, pair: &TopicPair) -> Settings {
         let mut copied = pair.source_settings.clone();
-        copied.retain(|name, _| {
-            is_copied_topic_setting(name) && !self.is_local(pair, name)
-        });
+        copied.retain(|name, _| is_copied_topic_setting(name) && !self.is_local(pair, name));
         copied
     }
 

@@ -1,7 +1,7 @@
 //! Validation rules for KafkaCluster.
 
 use super::{Rule, gateway, is_integer, is_number, list, rule_set, settings, tiered_storage};
-use crate::cluster::{DEFAULT_NODE_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
+use crate::cluster::{DEFAULT_NODE_POOL, DEFAULT_REPLICAS};
 use crate::security::DEFAULT_VALIDITY_DAYS;
 use millrace_settings::table;
 use serde_json::Value;
@@ -85,13 +85,13 @@ pub fn object() -> Value {
         "metadata.name must consist of at most 36 lowercase letters, digits and dashes, and start \
          with a letter, because Services and pods are named after it",
     );
-    rule_set([name].into_iter().chain(volume_rules()))
+    rule_set([name, storage_class_rule()])
 }
 
-/// Returns the CEL rules that check a new storage size or class against the existing volumes, as
-/// the status reports them. A value that the edit leaves unchanged always passes, because volumes
-/// can also be expanded or restored by hand.
-fn volume_rules() -> [Rule; 2] {
+/// Returns the CEL rule that checks a new storage class against the existing volumes, as the status
+/// reports them. A class that the edit leaves unchanged always passes, because volumes can also be
+/// restored by hand. A smaller size passes too, so that a commit that raised it can be reverted.
+fn storage_class_rule() -> Rule {
     // Tests the storage of the node pool whose status is `s`. `if_default` is for an omitted
     // `storage`.
     let storage_is = |root: &str, test: &dyn Fn(&str) -> String, if_default: &str| {
@@ -102,23 +102,6 @@ fn volume_rules() -> [Rule; 2] {
             test(&format!("{root}.spec.storage")),
         )
     };
-
-    let forbid_edit_to = |test: &dyn Fn(&str) -> String, if_default: &str, message: &str| {
-        let rule = format!(
-            "!has(oldSelf.status) || !has(oldSelf.status.pools) || \
-             oldSelf.status.pools.all(s, !has(s.volumes) || !{} || {} || !{})",
-            storage_is("self", test, if_default),
-            storage_is("oldSelf", test, if_default),
-            // Restoring a removed node pool must always be possible, because that cancels its
-            // drain.
-            storage_is("oldSelf", &|_| "true".to_owned(), "true"),
-        );
-        Rule::forbidden(rule, message).at(".spec")
-    };
-
-    let is_smaller = |size: &str| {
-        format!("(isQuantity({size}) && quantity({size}).compareTo(quantity(s.volumes.size)) < 0)")
-    };
     let has_other_class = |storage: &str| {
         format!(
             "(has({storage}.storageClass) && has(s.volumes.storageClass) && \
@@ -126,19 +109,17 @@ fn volume_rules() -> [Rule; 2] {
         )
     };
 
-    [
-        forbid_edit_to(
-            &|storage| is_smaller(&format!("{storage}.size")),
-            &is_smaller(&format!("'{DEFAULT_SIZE}'")),
-            "volumes cannot shrink; set storage.size to at least status.pools[].volumes.size",
-        ),
-        forbid_edit_to(
-            &has_other_class,
-            "false",
-            "storageClass cannot be changed for existing volumes; restore the previous value, or \
-             add a pool with the new class",
-        ),
-    ]
+    let rule = format!(
+        "!has(oldSelf.status) || !has(oldSelf.status.pools) || \
+         oldSelf.status.pools.all(s, !has(s.volumes) || !{} || {} || !{})",
+        storage_is("self", &has_other_class, "false"),
+        storage_is("oldSelf", &has_other_class, "false"),
+        // Restoring a removed node pool must always be possible, because that cancels its drain.
+        storage_is("oldSelf", &|_| "true".to_owned(), "true"),
+    );
+    let message = "storageClass cannot be changed for existing volumes; restore the previous \
+                   value, or add a pool with the new class";
+    Rule::forbidden(rule, message).at(".spec")
 }
 
 pub fn spec() -> Value {

@@ -48,11 +48,15 @@ impl FakeAdmin {
         self.set("/cluster-health", Ok(health));
     }
 
-    /// Sets the section `remoteStorage` in the current response of `/cluster-health`.
-    pub fn set_remote_storage(&self, report: Value) {
+    /// Sets a field in the current response of `/cluster-health`.
+    pub fn set_health_field(&self, name: &str, value: Value) {
         let mut responses = self.0.lock();
         let health = responses.get_mut("/cluster-health").expect("a response");
-        health.as_mut().expect("a successful response")["remoteStorage"] = report;
+        health.as_mut().expect("a successful response")[name] = value;
+    }
+
+    pub fn set_remote_storage(&self, report: Value) {
+        self.set_health_field("remoteStorage", report);
     }
 
     pub fn get_from(&self, ip: IpAddr, target: &str) -> AdminResponse {

@@ -121,7 +121,7 @@ impl ServerState {
                 })));
             }
             None if request.query.contains_key("watch") => return self.watch(request),
-            None if request.is_dry_run() && self.store.get(&request.key).is_ok() => {
+            None if request.method == Method::POST && self.store.get(&request.key).is_ok() => {
                 return failure(StatusCode::CONFLICT, "AlreadyExists", &request.key);
             }
             None => self.execute(&request),

@@ -109,7 +109,8 @@ impl Harness {
         self.wait_for_reason(CLUSTER, reason).await;
     }
 
-    /// Acts as the StatefulSet controller: creates the missing pods and volume claims.
+    /// Acts as the StatefulSet controller and the kubelets: creates the missing pods and volume
+    /// claims, and starts the new pods. No node has the label `disk=none`.
     pub fn sync_stateful_set(&self) {
         let set = self.get(STATEFUL_SET);
         for id in 0..set["spec"]["replicas"].as_i64().expect("a number") {
@@ -121,16 +122,33 @@ impl Harness {
             }
             let pod = format!("pods/events-broker-{id}");
             if !self.exists(&pod) {
-                self.start_pod(&pod, STATEFUL_SET);
+                self.create_object(&pod, set["spec"]["template"].clone());
+            }
+            let created = self.get(&pod);
+            if created["spec"]["nodeSelector"]["disk"] == "none" {
+                self.make_unschedulable(&pod);
+            } else if created["status"].is_null() {
+                self.make_ready(&pod);
             }
         }
+        self.observe_stateful_set();
+    }
+
+    /// Reports that the StatefulSet controller has seen the current spec.
+    fn observe_stateful_set(&self) {
+        let set = self.get(STATEFUL_SET);
         let status = json!({ "observedGeneration": set["metadata"]["generation"] });
         self.patch(STATEFUL_SET, json!({ "status": status }));
     }
 
     /// Creates a ready pod from the template of a StatefulSet, a Deployment or a Job.
     pub fn start_pod(&self, path: &str, owner: &str) {
-        let mut pod = self.get(owner)["spec"]["template"].take();
+        self.create_object(path, self.get(owner)["spec"]["template"].take());
+        self.make_ready(path);
+    }
+
+    pub fn make_ready(&self, path: &str) {
+        let pod = self.get(path);
         let status = json!({
             "podIP": UNREACHABLE_IP,
             "conditions": [{ "type": "Ready", "status": "True" }],
@@ -140,17 +158,43 @@ impl Harness {
                 "state": { "running": {} },
             }],
         });
-        pod["status"] = status;
-        self.create_object(path, pod);
+        self.patch(path, json!({ "status": status }));
     }
 
     /// Creates a broker's pod for which the scheduler finds no node.
     pub fn create_unschedulable_pod(&self, path: &str) {
-        let mut pod = self.get(STATEFUL_SET)["spec"]["template"].take();
+        self.create_object(path, self.get(STATEFUL_SET)["spec"]["template"].take());
+        self.make_unschedulable(path);
+    }
+
+    pub fn make_unschedulable(&self, path: &str) {
         let condition =
             json!({ "type": "PodScheduled", "status": "False", "reason": "Unschedulable" });
-        pod["status"] = json!({ "conditions": [condition] });
-        self.create_object(path, pod);
+        self.patch(path, json!({ "status": { "conditions": [condition] } }));
+    }
+
+    /// Returns whether the operator has deleted a pod, or has replaced it with one yet to start.
+    pub fn is_restarting(&self, pod: &str) -> bool {
+        self.get(pod)["status"].is_null()
+    }
+
+    pub async fn wait_for_restart(&self, pod: &str) {
+        let what = format!("the restart of {pod}");
+        self.wait_until(&what, || self.is_restarting(pod)).await;
+    }
+
+    /// Returns the number of pods that are not restarting.
+    pub fn count_started_pods(&self) -> usize {
+        let pods = self.list("pods");
+        pods.iter().filter(|pod| !self.is_restarting(pod)).count()
+    }
+
+    /// Lets time pass, during which the StatefulSet controller sees changes but creates no pod.
+    pub async fn run_without_new_pods(&self, seconds: u64) {
+        for _ in 0..seconds {
+            self.observe_stateful_set();
+            self.run_for_secs(1).await;
+        }
     }
 
     /// Marks a pod as not ready, with no container running.

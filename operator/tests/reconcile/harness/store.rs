@@ -136,7 +136,9 @@ impl Store {
     pub fn delete(&mut self, key: &Key, preconditions: &Value) -> ApiResult {
         check_preconditions(&self.get(key)?, preconditions)?;
         let now = Timestamp::now().to_string();
-        self.patch(key, &json!({ "metadata": { "deletionTimestamp": now } }))
+        // The containers of a pod stop at once.
+        let metadata = json!({ "deletionTimestamp": now, "deletionGracePeriodSeconds": 0 });
+        self.patch(key, &json!({ "metadata": metadata }))
     }
 
     fn publish(&mut self, key: &Key, event_type: &str, mut object: Value) -> Value {
@@ -167,13 +169,18 @@ fn check_preconditions(current: &Value, expected: &Value) -> Result<(), StatusCo
     Ok(())
 }
 
-/// Applies a JSON merge patch (RFC 7386).
+/// Applies a JSON merge patch (RFC 7386), or a strategic one that deletes items from a list.
 fn merge(target: &mut Value, patch: &Value) {
     let (Some(fields), Some(changes)) = (target.as_object_mut(), patch.as_object()) else {
         return target.clone_from(patch);
     };
     for (name, change) in changes {
-        if change.is_null() {
+        if let Some(list) = name.strip_prefix("$deleteFromPrimitiveList/") {
+            let deleted = change.as_array().expect("a list");
+            if let Some(items) = fields.get_mut(list).and_then(Value::as_array_mut) {
+                items.retain(|item| !deleted.contains(item));
+            }
+        } else if change.is_null() {
             fields.remove(name);
         } else {
             merge(fields.entry(name).or_insert(json!({})), change);

@@ -5,6 +5,7 @@
 //! objects. `MILLRACE_SEEDS` sets the number of sequences.
 
 mod cluster;
+mod rollouts;
 mod settings;
 mod workloads;
 
