@@ -3,7 +3,6 @@
 import pytest
 from harness.faults import BROKER_DOWN, DISK_REPLACED
 
-from .support.commands import kubectl
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster
 from .support.kind import NODE_STOPPED
 from .support.load import under_load
@@ -55,8 +54,7 @@ def test_volume_on_a_node_that_is_gone_is_replaced(kind, kafka, operator):
     node = kafka.node_of(broker)
     assert [kafka.node_of(other) for other in range(3)].count(node) == 1
 
-    with under_load(kafka, "rebuilt"), kind.stopped(node):
-        kubectl("delete", "node", node)
+    with under_load(kafka, "rebuilt"), kind.deleted(node):
         kafka.wait_until_not_ready(mentions=f"node {node} is gone")
         wait_for_value(
             "the replaced volumes",

@@ -77,7 +77,7 @@ def test_stateful_set_is_kept_if_its_successor_has_a_misspelled_field(kafka):
     with kafka.no_restarts():
         # Volumes cannot grow here, but omitting their class also changes the claim template.
         kafka.change(storage={"storageClass": None}, template=typo)
-        kafka.wait_until_not_ready("Rejected", mentions="nodeSelecter")
+        kafka.wait_until_not_ready("RolloutFailed", mentions="nodeSelecter")
         kafka.change(storage={"storageClass": "standard"}, template=None)
         kafka.wait_until_ready()
     assert kafka.namespace.uids("statefulsets") == before

@@ -38,7 +38,7 @@ class Meter:
         self._lock = threading.Lock()
         # The CPU time of each build process, by session.
         self._builds = {}
-        # The CPU time of the whole machine while a suite with containers ran, by session.
+        # Each suite's part of the machine's CPU time without builds, if the suite has containers.
         self._machine_s = Counter()
         self._last_busy_s = _machine_busy_s()
 
@@ -52,13 +52,17 @@ class Meter:
     def sample(self):
         with self._lock:
             builders = {each.pid: each for each in _processes() if each.name in BUILD_PROGRAMS}
+            building_s = 0
             for builder in builders.values():
                 if builder.session in self._builds and builder.parent not in builders:
-                    self._builds[builder.session][builder.pid] = builder.cpu_s
+                    builds = self._builds[builder.session]
+                    building_s += builder.cpu_s - builds.get(builder.pid, 0)
+                    builds[builder.pid] = builder.cpu_s
 
             busy_s = _machine_busy_s()
+            testing_s = busy_s - self._last_busy_s - building_s
             for session in self._machine_s:
-                self._machine_s[session] += (busy_s - self._last_busy_s) / len(self._machine_s)
+                self._machine_s[session] += testing_s / len(self._machine_s)
             self._last_busy_s = busy_s
 
     def finish(self, session, own_s):
@@ -66,8 +70,8 @@ class Meter:
         self.sample()
         with self._lock:
             build_s = sum(self._builds.pop(session).values())
-            total_s = max(own_s, self._machine_s.pop(session, 0))
-        return Usage(round(max(0, total_s - build_s)), round(build_s))
+            cpu_s = max(own_s - build_s, self._machine_s.pop(session, 0))
+        return Usage(round(cpu_s), round(build_s))
 
 
 def _processes():

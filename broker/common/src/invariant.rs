@@ -1,6 +1,8 @@
 //! Checks of the invariants that `ARCHITECTURE.md` lists, which also run in release builds.
 //!
-//! A [`Violation`] is a bug in Millrace: neither a client's input nor a damaged disk may cause one.
+//! A [`Violation`] is a bug in Millrace, or shows that a majority has lost acknowledged writes.
+//! Neither a client's input nor corruption may cause one.
+//!
 //! The code that finds one refuses the change, and the replica goes offline. Unlike a corrupt
 //! replica, it is not rebuilt. The same bug may have affected the other replicas, so this one may
 //! hold the only correct copy.

@@ -32,7 +32,8 @@ pub(super) fn check_hard_state(old: &HardState, new: &HardState) -> Result<(), V
     Ok(())
 }
 
-/// Checks that `entry` is the next one to apply after index `applied`, and is committed and durable.
+/// Checks that `entry` is the next one to apply after index `applied`, and is committed and
+/// durable.
 pub(super) fn check_applicable(
     node: &Node<impl GroupLog>,
     applied: Index,

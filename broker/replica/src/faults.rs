@@ -62,6 +62,13 @@ impl Engine {
             .count()
     }
 
+    pub fn has_violated_invariant(&self, group: RaftGroupId) -> bool {
+        self.log_dirs.iter().any(|dir| {
+            let faults = dir.host.faulty.0.lock();
+            matches!(faults.get(&group), Some(ReplicaFault::Invariant(_)))
+        })
+    }
+
     pub fn is_faulty(&self, group: RaftGroupId) -> bool {
         self.log_dirs
             .iter()

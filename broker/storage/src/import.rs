@@ -41,6 +41,14 @@ pub fn start_offset(
     header: &SnapshotHeader,
 ) -> Result<Option<Offset>, Error> {
     let group = log_dir.groups.get(group)?;
+
+    // Such a snapshot is outdated, or has another history and is refused when it is staged. Its
+    // records must not get into the runs.
+    let committed = Index(group.log.hard_state().commit);
+    if header.next_offset < group.log.next_offset_at(committed) {
+        return Ok(None);
+    }
+
     let sealed_to = group.sealed.lock().runs.end_offset();
     let from = sealed_to.max(header.log_start);
     Ok((from < header.next_offset).then_some(from))

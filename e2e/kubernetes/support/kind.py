@@ -87,6 +87,22 @@ class KindCluster:
             self.wait_until_usable(node)
 
     @contextmanager
+    def deleted(self, node):
+        """Stops a node and deletes its object during the block."""
+        path = f"/api/v1/nodes/{node}"
+        saved = self.api.get(path)
+        metadata = {key: saved["metadata"][key] for key in ("name", "labels", "annotations")}
+
+        with self.stopped(node):
+            self.api.call("DELETE", path)
+            try:
+                yield
+            finally:
+                # If the kubelet registered the node again, its pods would get another network.
+                restored = {"metadata": metadata, "spec": saved["spec"]}
+                self.api.call("POST", "/api/v1/nodes", restored)
+
+    @contextmanager
     def cordoned(self, node):
         require_whole_cluster("cordon a node")
         try:

@@ -23,6 +23,7 @@ pub use dry_run::{check_creation, check_pod_creation};
 pub use fields::applied_fields;
 pub use objects::ObjectApi;
 pub use owner::{Owner, Ownership};
+pub use services::check_replacement;
 
 use crate::cluster::Error;
 use crate::objects::{Kind, Manifest, names};

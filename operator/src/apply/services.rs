@@ -31,6 +31,30 @@ impl ConflictingService {
     }
 }
 
+/// Like [`check_creation`], but a Service may have the node ports of the one that it replaces.
+pub async fn check_replacement(
+    client: &Client,
+    namespace: &str,
+    manifest: &Manifest,
+) -> Result<(), Error> {
+    if manifest.kind != Kind::Service {
+        return check_creation(client, namespace, manifest).await;
+    }
+
+    let api: Api<Service> = Api::namespaced(client.clone(), namespace);
+    let same_name = ListParams::default().fields(&format!("metadata.name={}", manifest.name));
+    let mut held_ports = BTreeSet::new();
+    for service in api.list(&same_name).await? {
+        held_ports.extend(node_ports(&json!(service.spec)));
+    }
+    check_creation(
+        client,
+        namespace,
+        &without_node_ports(manifest, &held_ports),
+    )
+    .await
+}
+
 pub async fn find_conflicting(
     client: &Client,
     owner: &Owner,

@@ -69,7 +69,8 @@ impl Addresses {
 
             let mut desired = plan.cluster.spec.listeners.iter();
             if let Some(desired) = desired.find(|it| it.name == listener.name && *it != listener) {
-                // A Service gets another type only together with its broker, so it cannot be awaited.
+                // A Service gets another type only together with its broker, so it cannot be
+                // awaited.
                 let ignored = OnceCell::new();
                 let mut resolver = resolver(desired);
                 if desired.kind != listener.kind {

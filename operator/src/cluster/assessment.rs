@@ -59,12 +59,22 @@ impl ClusterReconciler {
         let mut pod_states = self.classify_pods(plan, snapshot, addresses);
         pod_states.new = self.find_new_nodes(plan, &pod_states, snapshot).await;
 
+        // The change may be the cure for such a node, so it counts as outdated and down.
+        let refused_pods = self
+            .state
+            .update_missing_pods(plan, snapshot, &pod_states.new);
+        if !plan.cluster.spec.paused {
+            let refused = refused_pods.iter().map(|pod| pod.id);
+            pod_states.outdated_stopped.extend(refused);
+        }
+
         let mut observations = self.observe(plan, &pod_states, snapshot).await;
         let rollout = RolloutInputs {
             plan,
             snapshot,
             pod_states: &pod_states,
             moved: &addresses.outdated_brokers(snapshot),
+            refused_pods: &refused_pods,
             stable: StableRevisions::of(plan.cluster),
             serving: &observations.health.serving,
             default_soak_seconds: self.settings.rollout_soak_seconds,

@@ -56,8 +56,9 @@ impl BucketCredentials {
         }
     }
 
-    /// Updates the copy. The pods read keys that name a version, and earlier versions are kept until
-    /// `is_rolled_out`, so that a pod with an earlier template starts with what worked for it.
+    /// Updates the copy. The pods read keys that name a version, and earlier versions are kept
+    /// until `is_rolled_out`, so that a pod with an earlier template starts with what worked for
+    /// it.
     pub async fn write_copy(
         &self,
         client: &Client,

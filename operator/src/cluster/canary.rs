@@ -5,9 +5,9 @@
 //! StatefulSets [keep the template that worked](crate::objects::Trial). The other nodes follow in
 //! batches, and each batch waits until all updated nodes are ready. A scale-up waits like a batch.
 //!
-//! A restart that brings a node no revision on trial is never held. That covers a reverted trial, an
-//! address that Kubernetes has changed, and a missing rack. The rollback of a finished rollout is a
-//! trial, because the old image may be gone by then, but it neither soaks nor pauses.
+//! A restart that brings a node no revision on trial is never held. That covers a reverted trial,
+//! an address that Kubernetes has changed, and a missing rack. The rollback of a finished rollout
+//! is a trial, because the old image may be gone by then, but it neither soaks nor pauses.
 //!
 //! Only the soak timer is in memory, so a restart of the operator repeats the soak.
 
@@ -97,6 +97,8 @@ pub struct RolloutInputs<'a> {
     pub pod_states: &'a PodStates,
     /// The brokers whose pods have other addresses than they would get now.
     pub moved: &'a BTreeSet<i32>,
+    /// The pods that the StatefulSets have failed to create from the templates that they keep.
+    pub refused_pods: &'a [ObservedPod],
     pub stable: StableRevisions,
     /// The nodes that serve, according to the latest answer from the brokers.
     pub serving: &'a BTreeSet<i32>,
@@ -108,7 +110,7 @@ pub struct RolloutInputs<'a> {
 struct TrialNodes<'a> {
     updated: Vec<&'a ObservedPod>,
     outdated: Vec<&'a ObservedPod>,
-    /// The nodes whose pods are missing or terminating.
+    /// The nodes whose pods are terminating, or about to be created.
     replacing: Vec<i32>,
 }
 
@@ -152,18 +154,16 @@ impl RolloutInputs<'_> {
 
         let mut candidates = BTreeSet::new();
         if stage != RolloutStage::Open {
-            let protected = on_trial
-                .keys()
-                .filter(|id| self.plan.keeps_template_of(**id));
-            for &id in protected {
-                if !held.contains(&id) && !skipped.contains(&id) {
-                    candidates.insert(id);
-                } else if self.moved.contains(&id) {
-                    held.remove(&id);
-                } else {
-                    held.insert(id);
-                }
+            let mut protected = BTreeSet::from_iter(on_trial.keys().copied());
+            protected.retain(|id| self.plan.keeps_template_of(*id));
+
+            // Brokers that Kubernetes has moved go first, and return without the change.
+            let moved = &protected & &self.moved_by_kubernetes();
+            if moved.is_empty() || stage != RolloutStage::FirstNode {
+                candidates = &(&(&protected - &held) - &skipped) - &moved;
             }
+            held.extend(&protected - &candidates);
+            held.retain(|id| !moved.contains(id));
         }
 
         // A pool whose nodes are all skipped has not proven its revision.
@@ -187,6 +187,16 @@ impl RolloutInputs<'_> {
             revisions,
             stable,
         }
+    }
+
+    /// Returns the brokers whose addresses have changed although their settings have not.
+    fn moved_by_kubernetes(&self) -> BTreeSet<i32> {
+        let trial = &self.plan.trial;
+        let pods = self.snapshot.pods.values();
+        pods.filter(|pod| self.moved.contains(&pod.id) && trial.proven.contains(&pod.id))
+            .filter(|pod| !trial.canaries.contains(&pod.id) && !self.has_abandoned_change(pod))
+            .map(|pod| pod.id)
+            .collect()
     }
 
     fn is_canary_unhealthy(&self, stage: &RolloutStage) -> bool {
@@ -259,7 +269,8 @@ impl RolloutInputs<'_> {
         on_trial: &BTreeMap<i32, String>,
         skipped: &BTreeSet<i32>,
     ) -> TrialNodes<'_> {
-        let pods = BTreeMap::from_iter(self.snapshot.pods.values().map(|pod| (pod.id, pod)));
+        let pods = self.snapshot.pods.values().chain(self.refused_pods);
+        let pods = BTreeMap::from_iter(pods.map(|pod| (pod.id, pod)));
         let mut trial = TrialNodes::default();
         for (id, revision) in on_trial.iter().filter(|(id, _)| !skipped.contains(id)) {
             match pods.get(id).filter(|pod| !pod.is_terminating) {
@@ -346,8 +357,9 @@ impl RolloutInputs<'_> {
 
     /// Returns the nodes from which the brokers' approval chooses the one that restarts first.
     fn first_nodes(&self, trial: &TrialNodes<'_>) -> BTreeSet<i32> {
-        // The best first node has an abandoned change, or is down, so that no further node is put at
-        // risk. The next best is a broker, because a dedicated controller gets no client traffic.
+        // The best first node has an abandoned change, or is down, so that no further node is put
+        // at risk. The next best is a broker, because a dedicated controller gets no client
+        // traffic.
         let brokers = BTreeSet::from_iter(self.plan.brokers().map(|(id, _)| id));
         let rank = |pod: &ObservedPod| {
             (

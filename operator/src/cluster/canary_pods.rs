@@ -13,31 +13,33 @@ use super::changes::ClusterState;
 use super::context::ClusterReconciler;
 use super::pod_annotations::patch_metadata;
 use super::{Error, GuardedCluster};
-use crate::apply::{check_creation, check_pod_creation};
+use crate::apply::{check_pod_creation, check_replacement};
 use crate::dependent::find_cluster;
 use crate::object_key::ObjectKey;
 use crate::objects::{CANARY_ANNOTATION, CANARY_FINALIZER, ClusterPlan, served_listeners};
-use crate::observed::{CLUSTER_LABEL, ClusterSnapshot, ObservedPod, TriggerQueue};
+use crate::observed::{
+    CLUSTER_LABEL, CONTROLLER_REVISION_LABEL, ClusterSnapshot, ObservedPod, TriggerQueue,
+};
 use crate::scope::WatchScope;
-use futures_util::future::{Either, select};
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams, PostParams};
 use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
-/// How many creations may overlap with the removal of the finalizer.
-const MAX_EARLY_CREATIONS: usize = 10;
+/// How often a canary's pod is created while Kubernetes has yet to free the old pod's quota.
+const MAX_QUOTA_ATTEMPTS: usize = 40;
+const QUOTA_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a reconcile waits for the watch to report the pod that it has created.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
 const WATCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RELEASE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns why the API server would refuse a canary's pod or routes, such as a missing
+/// Returns why the API server would refuse a canary's pod, Services or routes, such as a missing
 /// PriorityClass. A quota does not count, because the old pod still uses its part.
 pub async fn find_refusal(
     client: &Client,
@@ -52,18 +54,18 @@ pub async fn find_refusal(
 
     let mut with_canary = plan.clone();
     with_canary.trial.canaries.insert(id);
-    let current_routes = served_listeners::routes(plan, snapshot);
-    let mut new_routes = served_listeners::routes(&with_canary, snapshot);
-    new_routes.retain(|route| !current_routes.contains(route));
+    let current = served_listeners::listener_objects(plan, snapshot);
+    let mut changed = served_listeners::listener_objects(&with_canary, snapshot);
+    changed.retain(|object| !current.contains(object));
 
     let check = async {
-        for route in &new_routes {
-            check_creation(client, &namespace, route).await?;
+        for object in &changed {
+            check_replacement(client, &namespace, object).await?;
         }
         check_pod_creation(client, &namespace, &pod).await
     };
     match check.await {
-        Err(Error::Rejected { reason, .. }) if reason.contains("exceeded quota") => Ok(None),
+        Err(error) if exceeds_quota(&error) => Ok(None),
         Err(error @ Error::Rejected { .. }) => Ok(Some(error.to_string())),
         result => result.map(|()| None),
     }
@@ -96,6 +98,29 @@ pub async fn release_others(
     for (name, pod) in &snapshot.pods {
         if pod.has_canary_finalizer && !canaries.contains(&pod.id) {
             release(client, namespace, name, &pod.uid).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Labels the canaries whose template has reached their StatefulSet as it labels its own pods.
+/// Otherwise its status would never show a finished update, which common alerts watch for.
+pub async fn label_passed(
+    client: &Client,
+    namespace: &str,
+    snapshot: &ClusterSnapshot,
+) -> Result<(), kube::Error> {
+    for (name, pod) in &snapshot.pods {
+        if pod.canary_revision.is_some()
+            && !pod.has_controller_revision
+            && let Some((_, set)) = snapshot.set_of(&pod.pool)
+            && set.is_generation_observed
+            && set.revision == pod.revision
+            && let Some(revision) = &set.controller_revision
+        {
+            let labels = json!({ (CONTROLLER_REVISION_LABEL): revision });
+            let metadata = json!({ "uid": pod.uid, "labels": labels });
+            patch_metadata(client, namespace, name, metadata).await?;
         }
     }
     Ok(())
@@ -138,43 +163,77 @@ impl ClusterReconciler {
                 continue;
             };
 
-            // Kubernetes frees the quota of a stopped pod, so this check is exact.
+            // Kubernetes frees the quota of a stopped pod, except in the count of pod objects.
             match check_pod_creation(&self.client, &key.namespace, &pod).await {
+                Err(Error::Rejected { reason, .. })
+                    if reason.contains("requested: count/pods=1,") => {}
                 Err(error @ Error::Rejected { .. }) => {
                     return Ok(Some(format!("broker {} cannot start: {error}", old.id)));
                 }
                 result => result?,
             }
 
-            if replace(&self.client, &key.namespace, name, old, pod).await? {
-                tracing::info!(cluster = %key, broker = old.id, "created the canary's pod");
-            } else {
-                tracing::info!(
-                    cluster = %key,
-                    broker = old.id,
-                    "the StatefulSet has recreated the canary's pod; will replace it again"
-                );
-            }
-            self.await_successor(&key, name, old).await;
+            let pod = serde_json::from_value(pod).map_err(kube::Error::SerdeError)?;
+            release(&self.client, &key.namespace, name, &old.uid).await?;
+            self.create_pod(&key, &pod, &old.uid).await?;
         }
         Ok(None)
     }
 
-    /// Without its pod in the cache, the next reconcile would take back the canary's Services.
-    async fn await_successor(&self, cluster: &ObjectKey, name: &str, old: &ObservedPod) {
-        let has_successor = || {
+    /// Creates the pod of a canary that has none. Returns the cause if the API server refuses it.
+    pub async fn create_missing_canary(
+        &self,
+        plan: &ClusterPlan<'_>,
+        id: i32,
+        snapshot: &ClusterSnapshot,
+    ) -> Result<Option<String>, Error> {
+        let Some(pod) = plan.canary_pod(id, snapshot) else {
+            return Ok(None);
+        };
+        let pod = serde_json::from_value(pod).map_err(kube::Error::SerdeError)?;
+
+        match self
+            .create_pod(&ObjectKey::of(plan.cluster), &pod, "")
+            .await
+        {
+            Err(error @ Error::Rejected { .. }) => Ok(Some(error.to_string())),
+            result => result.map(|()| None),
+        }
+    }
+
+    /// Creates a canary's pod unless the StatefulSet controller is faster, and waits for the watch.
+    /// Without the pod in the cache, the next reconcile would take back the canary's Services.
+    async fn create_pod(
+        &self,
+        cluster: &ObjectKey,
+        pod: &DynamicObject,
+        old_uid: &str,
+    ) -> Result<(), Error> {
+        let name = pod.name_any();
+        if create(&self.client, &cluster.namespace, pod).await? {
+            tracing::info!(%cluster, pod = name, "created the canary's pod");
+        } else {
+            tracing::info!(
+                %cluster,
+                pod = name,
+                "the StatefulSet has recreated the canary's pod; will replace it again"
+            );
+        }
+
+        let is_cached = || {
             let snapshot = self.observed.snapshot(cluster);
             snapshot
                 .pods
-                .get(name)
-                .is_some_and(|pod| pod.uid != old.uid)
+                .get(&name)
+                .is_some_and(|pod| pod.uid != old_uid)
         };
         let poll = async {
-            while !has_successor() {
+            while !is_cached() {
                 tokio::time::sleep(WATCH_POLL_INTERVAL).await;
             }
         };
         let _ = tokio::time::timeout(WATCH_TIMEOUT, poll).await;
+        Ok(())
     }
 
     /// Releases the reserved pods of each cluster in `changes` that is no longer reconciled. They
@@ -206,47 +265,29 @@ impl ClusterReconciler {
     }
 }
 
-/// Removes the old pod and creates `new`. Returns false if the StatefulSet controller was faster.
-async fn replace(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-    old: &ObservedPod,
-    new: Value,
-) -> Result<bool, Error> {
+/// Returns false if a pod of that name exists.
+async fn create(client: &Client, namespace: &str, pod: &DynamicObject) -> Result<bool, Error> {
     let resource = ApiResource::erase::<Pod>(&());
     let pods: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
-    let new = serde_json::from_value(new).map_err(kube::Error::SerdeError)?;
-    let create = async || match pods.create(&PostParams::default(), &new).await {
-        Ok(_) => Ok(true),
-        Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(false),
-        Err(error) => Err(Error::for_object("Pod", name, error)),
-    };
 
-    // A creation that is already under way when the old pod goes is ahead of the controller's.
-    let mut released = pin!(release(client, namespace, name, &old.uid).fuse());
-    let mut is_released = false;
-    for _ in 0..MAX_EARLY_CREATIONS {
-        let is_created = match select(released.as_mut(), pin!(create())).await {
-            Either::Left((result, creation)) => {
-                result?;
-                is_released = true;
-                creation.await?
-            }
-            Either::Right((result, _)) => result?,
+    let mut attempts = 0;
+    loop {
+        let error = match pods.create(&PostParams::default(), pod).await {
+            Ok(_) => return Ok(true),
+            Err(kube::Error::Api(status)) if status.is_already_exists() => return Ok(false),
+            Err(error) => Error::for_object("Pod", &pod.name_any(), error),
         };
-        if is_created {
-            return Ok(true);
-        }
-        if is_released {
-            break;
-        }
-    }
 
-    if !is_released {
-        released.await?;
+        attempts += 1;
+        if attempts == MAX_QUOTA_ATTEMPTS || !exceeds_quota(&error) {
+            return Err(error);
+        }
+        tokio::time::sleep(QUOTA_RETRY_INTERVAL).await;
     }
-    create().await
+}
+
+fn exceeds_quota(error: &Error) -> bool {
+    matches!(error, Error::Rejected { reason, .. } if reason.contains("exceeded quota"))
 }
 
 async fn release(

@@ -6,7 +6,7 @@ use super::bucket_credentials::BucketCredentials;
 use super::context::ClusterReconciler;
 use super::credentials::{self, Credentials};
 use super::roll::{PodStates, RollAction};
-use super::{Error, claim_metadata, pod_annotations, volumes};
+use super::{Error, canary_pods, claim_metadata, pod_annotations, volumes};
 use crate::apply::{DesiredObjects, Owner, Pruning, check_creation};
 use crate::object_key::ObjectKey;
 use crate::objects::{ClusterPlan, Kind, Manifest, names, served_listeners};
@@ -144,6 +144,7 @@ impl ClusterReconciler {
             progress.waiting_for = Some(format!("waiting for Service {service} to get an address"));
         }
 
+        canary_pods::label_passed(client, namespace, snapshot).await?;
         let labeled = claim_metadata::update(client, plan, snapshot).await;
         progress.absorb(labeled, rejections)?;
 

@@ -71,7 +71,6 @@ pub fn would_lose_address(
     snapshot
         .pods
         .values()
-        // A pod also keeps the address of a listener that was reverted before it took effect.
         .filter(|pod| addresses.pending_service.is_some() || states.outdated.contains(&pod.id))
         .any(|pod| {
             let known = BTreeMap::from_iter(addresses.of_broker(pod.id));

@@ -25,6 +25,7 @@ mod identity;
 mod kafka_sync;
 mod keystores;
 mod lost_nodes;
+mod missing_pods;
 mod node_pools;
 mod observe;
 mod planning;

@@ -58,7 +58,7 @@ pub async fn update(
 ) -> Result<(), Error> {
     for (name, pod) in snapshot.pods.iter().filter(|(_, pod)| !pod.is_terminating) {
         let mut annotations: BTreeMap<String, String> = (addresses.of_broker(pod.id))
-            .filter(|(listener, _)| !pod.addresses.contains_key(*listener))
+            .filter(|(listener, _)| !pod.addresses.contains_key(*listener) && pod.serves(listener))
             .map(|(listener, address)| (format!("{ADDRESS_ANNOTATION_PREFIX}{listener}"), address))
             .collect();
         if let Some(version) = secrets_version

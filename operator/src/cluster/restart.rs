@@ -1,5 +1,6 @@
 //! Restarts brokers by deleting their pods, which the StatefulSet recreates from the current
-//! template. A canary gets its pod from `canary_pods.rs` instead. The brokers decide how many can restart at the same time.
+//! template. A canary gets its pod from `canary_pods.rs` instead. The brokers decide how many can
+//! restart at the same time.
 
 use super::context::ClusterReconciler;
 use super::roll::{self, PodStates, RollAction};
@@ -64,6 +65,13 @@ impl ClusterReconciler {
                 .await;
         }
         self.restart(plan, batch, &canaries, snapshot).await?;
+
+        let has_pod = |id: &i32| snapshot.pods.values().any(|pod| pod.id == *id);
+        for node in canaries.into_iter().filter(|id| !has_pod(id)) {
+            if let Some(cause) = self.create_missing_canary(plan, node, snapshot).await? {
+                return Ok(RollAction::Refused { node, cause });
+            }
+        }
         Ok(action)
     }
 

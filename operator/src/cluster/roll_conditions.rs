@@ -51,7 +51,19 @@ impl StatusInputs<'_> {
                 format!("set spec.rollout.pauseAfterFirst to false to restart {pending}"),
             ),
             _ if roll.phase == RollPhase::Blocked => self.blocked_roll_detail(roll),
-            _ => restarting_detail(roll),
+            _ => {
+                let mut detail = restarting_detail(roll);
+                let states = self.pod_states;
+                let waiting = &states.gate.held & &states.awaited();
+                if states.gate.is_canary_unhealthy
+                    && roll.pending.iter().any(|id| waiting.contains(id))
+                {
+                    detail.message += &format!(
+                        "; brokers that are down get the change only with {FORCE_RESTART_ANNOTATION}"
+                    );
+                }
+                detail
+            }
         })
     }
 

@@ -4,6 +4,7 @@
 use super::dynamic_config::DynamicConfig;
 use super::health::HealthHistory;
 use super::lost_nodes::NodeLosses;
+use super::missing_pods::MissingPods;
 use super::observe::Observations;
 use super::spread::StrandedPods;
 use super::volume_growth::DiskReport;
@@ -42,6 +43,7 @@ struct ClusterState {
     /// Brokers already restarted to pick up their rack. Each is restarted for this at most once.
     restarted_for_rack: BTreeSet<i32>,
     stranded_pods: StrandedPods,
+    missing_pods: MissingPods,
     node_losses: NodeLosses,
     topic_inputs: Option<TopicInputs>,
     user_inputs: Option<UserInputs>,
@@ -151,6 +153,20 @@ impl StateCache {
         let mut clusters = self.clusters.lock();
         let state = clusters.entry(ObjectKey::of(plan.cluster)).or_default();
         state.stranded_pods.update(plan, snapshot, Instant::now())
+    }
+
+    /// See [`MissingPods::update`].
+    pub fn update_missing_pods(
+        &self,
+        plan: &ClusterPlan<'_>,
+        snapshot: &ClusterSnapshot,
+        new_nodes: &BTreeSet<i32>,
+    ) -> Vec<ObservedPod> {
+        let mut clusters = self.clusters.lock();
+        let state = clusters.entry(ObjectKey::of(plan.cluster)).or_default();
+        state
+            .missing_pods
+            .update(plan, snapshot, new_nodes, Instant::now())
     }
 
     pub fn take_node_losses(&self, cluster: &ObjectKey) -> NodeLosses {

@@ -5,8 +5,8 @@
 //! template does, and before the first restart. Everything else follows the spec at once, because
 //! the change may be waiting for it.
 //!
-//! During a [trial](super::trial), the Services and routes of a listener whose change needs a restart
-//! keep that record in full, except for those of the canary.
+//! During a [trial](super::trial), the Services and routes of a listener whose change needs a
+//! restart keep that record in full, except for those of the canary.
 
 use super::{
     ClusterPlan, Kind, Manifest, TRIAL_ANNOTATION, names, network_policy, services, tls_routes,
@@ -75,7 +75,7 @@ pub fn routes(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec<Manifes
 }
 
 /// Returns the listeners' own Services and routes. During a trial, only some follow the spec.
-fn listener_objects(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec<Manifest> {
+pub fn listener_objects(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> Vec<Manifest> {
     let build = |plan: &ClusterPlan<'_>| {
         let mut objects = services::for_listeners(plan);
         objects.extend(tls_routes::build(plan, snapshot));

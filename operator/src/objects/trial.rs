@@ -28,6 +28,9 @@ pub struct Trial {
     pub kept_sets: BTreeMap<String, ObservedStatefulSet>,
     /// The nodes of those pools that have the change, or whose pods are being replaced to get it.
     pub canaries: BTreeSet<i32>,
+    /// The nodes of those pools that would return with a stable revision, and not with that of an
+    /// unfinished rollout.
+    pub proven: BTreeSet<i32>,
     /// The listeners for the Services, routes and addresses of all other nodes.
     pub working_listeners: Option<Vec<Listener>>,
 }
@@ -37,28 +40,37 @@ impl Trial {
     pub fn find(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot, stable: &[String]) -> Trial {
         let mut untried = plan.node_revisions();
         untried.retain(|_, revision| !stable.contains(revision));
+
         // A new cluster has nothing that worked, and a single node has no others to protect.
-        if stable.is_empty() || untried.len() < 2 {
+        let has_volume = |id: &&i32| snapshot.claims.values().any(|claim| claim.id == Some(**id));
+        if stable.is_empty() || untried.keys().filter(has_volume).count() < 2 {
             return Trial::default();
         }
 
         let mut trial = Trial::default();
+        let mut has_stable_listeners = false;
         for pool in plan.specified_pools() {
             let Some((_, set)) = snapshot.set_of(&pool.spec.name) else {
                 continue;
             };
             let recorded = set.parsed_listeners().unwrap_or_default();
-            let is_changed = |id: i32| {
-                let working = node_revision(&set.revision, pool, &recorded, id);
-                untried.get(&id).is_some_and(|desired| *desired != working)
+            let working = |id| node_revision(&set.revision, pool, &recorded, id);
+            let is_changed = |id| {
+                untried
+                    .get(&id)
+                    .is_some_and(|desired| *desired != working(id))
             };
             if !pool.ids().any(is_changed) {
                 continue;
             }
 
-            if pool.spec.is_broker() && trial.working_listeners.is_none() {
+            let proven = Vec::from_iter(pool.ids().filter(|id| stable.contains(&working(*id))));
+            // A pool that was added during an earlier trial has recorded listeners that never worked.
+            if pool.spec.is_broker() && !has_stable_listeners {
+                has_stable_listeners = !proven.is_empty();
                 trial.working_listeners = Some(working_listeners(plan, recorded));
             }
+            trial.proven.extend(proven);
             trial.kept_sets.insert(pool.spec.name.clone(), set.clone());
         }
 
@@ -164,7 +176,7 @@ impl ClusterPlan<'_> {
         Some(merge_json(pod, identity))
     }
 
-    fn pool_of(&self, id: i32) -> Option<&PlannedNodePool> {
+    pub fn pool_of(&self, id: i32) -> Option<&PlannedNodePool> {
         self.specified_pools().find(|pool| pool.ids().contains(&id))
     }
 }

@@ -85,6 +85,7 @@ pub struct StatefulSet {
 #[serde(rename_all = "camelCase")]
 pub struct SetStatus {
     observed_generation: Option<i64>,
+    update_revision: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -162,6 +163,8 @@ pub struct ObservedStatefulSet {
     pub revision: String,
     /// Whether the StatefulSet controller has observed the latest spec, so that new pods use it.
     pub is_generation_observed: bool,
+    /// The name that the StatefulSet controller has given to the pod template.
+    pub controller_revision: Option<String>,
     /// Whether the pod template is kept because a change is on trial.
     pub has_trial: bool,
     /// The pod template and the claim templates, as JSON text because that takes the least memory.
@@ -208,6 +211,7 @@ impl From<StatefulSet> for ObservedStatefulSet {
                 .unwrap_or_default()
                 .to_owned(),
             requires_spread: annotation(REQUIRED_SPREAD_ANNOTATION).is_some(),
+            controller_revision: set.status.update_revision,
             has_trial,
             templates: templates.to_string().into(),
             claim_template: template.map(ObservedClaim::from).unwrap_or_default(),

@@ -10,8 +10,12 @@ use crate::objects::{
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PodCondition};
 use kube::ResourceExt as _;
 use kube::core::ObjectMeta;
+use millrace_client::properties::Properties;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+
+/// The label with which a StatefulSet records the template of a pod.
+pub const CONTROLLER_REVISION_LABEL: &str = "controller-revision-hash";
 
 /// The maximum length of a container message that is quoted in the status.
 const MAX_MESSAGE_CHARS: usize = 300;
@@ -98,6 +102,7 @@ pub struct ObservedPod {
     /// The node revision that this pod tries, or that its successor will.
     pub canary_revision: Option<String>,
     pub has_canary_finalizer: bool,
+    pub has_controller_revision: bool,
     /// Why the pod does not start, as reported by Kubernetes and the broker.
     pub startup_problem: Option<String>,
     /// How a container of this pod has last exited, even if it is running again.
@@ -107,6 +112,14 @@ pub struct ObservedPod {
 impl ObservedPod {
     pub fn may_serve(&self) -> bool {
         self.is_ready || self.is_node_lost
+    }
+
+    /// Returns whether the broker's settings have a listener of this name.
+    pub fn serves(&self, listener: &str) -> bool {
+        let prefix = format!("{}://", listener.to_uppercase());
+        let settings = Properties::parse(&self.settings);
+        let mut listeners = settings.get("listeners").unwrap_or_default().split(',');
+        listeners.any(|entry| entry.starts_with(&prefix))
     }
 }
 
@@ -162,6 +175,7 @@ impl From<Pod> for ObservedPod {
             is_terminating,
             // The kubelet confirms the end of a pod by deleting it without a grace period.
             has_stopped: pod.metadata.deletion_grace_period_seconds == Some(0),
+            has_controller_revision: pod.labels().contains_key(CONTROLLER_REVISION_LABEL),
             canary_revision: pod.annotations().get(CANARY_ANNOTATION).cloned(),
             has_canary_finalizer: pod.finalizers().iter().any(|name| name == CANARY_FINALIZER),
             startup_problem: startup_problem(&pod.status).filter(|_| !is_terminating),

@@ -321,3 +321,86 @@ async fn reserved_pod_is_released_when_its_cluster_is_paused_or_deleted() {
         harness.wait_for_deletion(&pod(0)).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn node_whose_pod_cannot_be_created_becomes_the_canary() {
+    let harness = start(json!({})).await;
+    let before = uids(&harness);
+    harness.delete(&pod(1));
+    harness.patch_spec(
+        CLUSTER,
+        json!({ "resources": { "limits": { "cpu": "1" } } }),
+    );
+    harness.run_without_new_pods(15).await;
+
+    let resources = &harness.get(&pod(1))["spec"]["containers"][0]["resources"];
+    assert_eq!(resources["limits"]["cpu"], "1");
+    let after = uids(&harness);
+    assert_eq!([&after[0], &after[2]], [&before[0], &before[2]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_that_would_be_refused_costs_no_broker() {
+    let harness = start(listener(json!({ "type": "clusterIP" }))).await;
+    harness.api.inject(|request| {
+        let is_rejected = request.key.resource == "services" && request.is_controller_write();
+        is_rejected.then_some(Fault::Reject(StatusCode::UNPROCESSABLE_ENTITY))
+    });
+
+    harness.patch_spec(CLUSTER, listener(json!({ "type": "nodePort" })));
+    settle(&harness).await;
+    let message = harness.wait_for_reason(CLUSTER, "RolloutFailed").await;
+    assert!(message.contains("rejected Service"), "{message}");
+    assert_eq!(harness.count_started_pods(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn corrected_addresses_restart_only_the_canary() {
+    let pools = |names: &[&str]| {
+        Vec::from_iter(
+            names
+                .iter()
+                .map(|name| json!({ "name": name, "replicas": 3 })),
+        )
+    };
+
+    // The listener is new in the first case, and a pool is new in the second.
+    for (mut spec, names) in [
+        (json!({}), &["broker"][..]),
+        (routed("old-{nodeId}.test"), &["added", "broker"]),
+    ] {
+        spec["pools"] = json!(pools(&["broker"]));
+        let harness = start(spec).await;
+        let before = uids(&harness);
+
+        for template in ["typo-{nodeId}.test", "fixed-{nodeId}.test"] {
+            let mut change = routed(template);
+            change["pools"] = json!(pools(names));
+            harness.patch_spec(CLUSTER, change);
+            for _ in 0..4 {
+                for set in harness.list("statefulsets") {
+                    let generation = harness.get(&set)["metadata"]["generation"].take();
+                    harness.patch(
+                        &set,
+                        json!({ "status": { "observedGeneration": generation } }),
+                    );
+                }
+                harness.run_for_secs(2).await;
+                harness.sync_stateful_set();
+            }
+        }
+        assert_eq!(addresses(&harness)[0], "fixed-0.test:443");
+        assert_eq!(uids(&harness)[1..], before[1..]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn brokers_that_are_added_to_a_single_node_start_with_the_change() {
+    let harness = start(json!({ "replicas": 1 })).await;
+    let placement = json!({ "pod": { "nodeSelector": { "disk": "ssd" } } });
+    harness.patch_spec(CLUSTER, json!({ "replicas": 3, "template": placement }));
+    harness.run_for_secs(3).await;
+
+    let template = &harness.get(STATEFUL_SET)["spec"]["template"];
+    assert_eq!(template["spec"]["nodeSelector"]["disk"], "ssd");
+}

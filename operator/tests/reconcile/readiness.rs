@@ -107,7 +107,6 @@ async fn lasting_problems_end_ready_although_no_pod_changes() {
 #[tokio::test(start_paused = true)]
 async fn failing_rollout_shows_its_cause() {
     let harness = with_ready_cluster().await;
-    start_blocked_rollout(&harness).await;
     harness.delete(POD);
     let event = json!({
         "type": "Warning", "reason": "FailedCreate", "message": "exceeded quota",
@@ -115,13 +114,13 @@ async fn failing_rollout_shows_its_cause() {
     });
     harness.create_object("events/quota", event);
     harness.run_for_secs(15).await;
-    assert_status(
-        &harness,
-        "Restarting",
-        "broker 1: FailedCreate: exceeded quota",
-    )
-    .await;
+    let cause = "broker 1: FailedCreate: exceeded quota";
+    assert_status(&harness, "Starting", cause).await;
 
+    harness.sync_stateful_set();
+    start_blocked_rollout(&harness).await;
+    harness.delete(POD);
+    harness.wait_for_object(POD).await;
     harness.sync_stateful_set();
     harness.crash_pod(POD);
     let state = json!({ "waiting": { "reason": "ErrImagePull", "message": "not found" } });

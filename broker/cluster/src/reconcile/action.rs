@@ -18,8 +18,8 @@ pub trait LocalReplicas {
         None
     }
 
-    /// Returns true if the group's local replica is faulty, even if all that exists is an unreadable
-    /// part.
+    /// Returns true if the group's local replica is faulty, even if all that exists is an
+    /// unreadable part.
     fn is_faulty(&self, _group: RaftGroupId) -> bool {
         false
     }

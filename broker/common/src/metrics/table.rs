@@ -308,8 +308,8 @@ metrics! {
         "Corrupt replicas on this broker that were abandoned and rebuilt from the other replicas. \
          If this increases, check the disk.",
     INVARIANT_VIOLATIONS: Gauge "millrace_invariant_violations" []
-        "Replicas on this broker that are offline because they violated an invariant, which is a \
-         bug in Millrace. They keep their data, and are not rebuilt.",
+        "Replicas on this broker that are offline because they violated an invariant. \
+         They keep their data, and are not rebuilt.",
     STRAY_REPLICAS: Gauge "millrace_stray_replicas" []
         "Replicas that this broker keeps but does not run, because the metadata does not account \
          for them. Adopt or delete them with millrace strays.",

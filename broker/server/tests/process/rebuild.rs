@@ -342,6 +342,7 @@ async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
         .await;
     assert_eq!(isr.rebuilt_replicas(), 1);
     assert_eq!(replicas.engine().invariant_violations(), 1);
+    assert!(replicas.engine().has_violated_invariant(buggy.group()));
 
     let old_peer = buggy.peer();
     drop((buggy, corrupt));

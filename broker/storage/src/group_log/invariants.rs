@@ -64,11 +64,19 @@ fn predecessor(
             "a snapshot at index {} would discard entries up to the commit index {committed}",
             metadata.index
         );
+
         let header = SnapshotHeader::decode(&snapshot.data);
+        let next_offset = header.map_or(slots.truncated_next_offset, |header| header.next_offset);
+        let committed_end = slots.next_offset_at(committed);
+        invariant!(
+            next_offset >= committed_end,
+            "a snapshot that ends at offset {next_offset} would discard records that are committed \
+             up to offset {committed_end}"
+        );
         return Ok(Predecessor {
             index: Index(metadata.index),
             term: Term(metadata.term),
-            next_offset: header.map_or(slots.truncated_next_offset, |header| header.next_offset),
+            next_offset,
         });
     }
 

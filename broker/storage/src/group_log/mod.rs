@@ -206,6 +206,11 @@ impl GroupLog {
 
     pub(super) fn replay_hard_state(&self, hard_state: HardState, at: Position) {
         let mut inner = self.shared.inner.lock();
+        // The group row may have a term that was staged after this write was queued.
+        if hard_state.term < inner.hard_state.term {
+            return;
+        }
+
         let commit = inner.hard_state.commit.max(hard_state.commit);
         inner.hard_state = hard_state;
         // The commit index never decreases, and `applied` relies on the one in the group row.

@@ -3,9 +3,11 @@
 use super::harness::{Harness, group};
 use super::replicas::{entry, hard_state, snapshot};
 use crate::group_log::GroupLog;
+use crate::import;
 use crate::keys::RunNumber;
 use crate::rows::SealedRun;
 use crate::seal::{self, RowUpdate, SealReport};
+use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite};
 use raft::eraftpb::Entry;
@@ -60,6 +62,13 @@ fn write_that_does_not_continue_the_log_has_no_effect() {
             },
             "would discard entries",
         ),
+        (
+            GroupWrite {
+                snapshot: Some(snapshot(last + 40, Offset(2), Offset(0))),
+                ..GroupWrite::default()
+            },
+            "would discard records",
+        ),
     ];
     for (write, expected) in writes {
         let violation = log.stage(&write).expect_err(expected).to_string();
@@ -71,6 +80,21 @@ fn write_that_does_not_continue_the_log_has_no_effect() {
 
     harness.check_contiguous(1, Offset(0), 1000);
     log.stage(&append(vec![valid])).expect("stage");
+}
+
+#[test]
+fn nothing_is_imported_for_a_snapshot_that_ends_below_the_committed_records() {
+    let (harness, _) = three_records();
+    let start = |end| {
+        let header = SnapshotHeader {
+            next_offset: Offset(end),
+            log_start: Offset(0),
+        };
+        import::start_offset(&harness.log_dir, group(1), &header).expect("the group exists")
+    };
+
+    assert_eq!(start(2), None);
+    assert_eq!(start(4), Some(Offset(0)));
 }
 
 #[test]

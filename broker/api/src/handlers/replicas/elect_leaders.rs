@@ -131,6 +131,7 @@ fn unclean_error(error: UncleanElectionError) -> ApiError {
         UncleanElectionError::TimedOut => ErrorCode::RequestTimedOut,
         UncleanElectionError::NoSurvivor
         | UncleanElectionError::NoReport(_)
+        | UncleanElectionError::InvariantViolated(_)
         | UncleanElectionError::EpochsExhausted => ErrorCode::EligibleLeadersNotAvailable,
     };
     ApiError::new(code, format!("The unclean election failed: {error}."))

@@ -38,6 +38,11 @@ pub enum UncleanElectionError {
          again, or stop that broker"
     )]
     NoReport(BrokerId),
+    #[error(
+        "the replica on broker {0} has violated an invariant, and may be the only correct one: \
+         copy that broker's log directory, and then restart or stop the broker"
+    )]
+    InvariantViolated(BrokerId),
     #[error("the partition has no leader epochs left")]
     EpochsExhausted,
     #[error("the election did not finish in time, but may still take effect")]
@@ -54,6 +59,8 @@ pub(crate) enum SurveyResponse {
     Lost,
     /// The replica has not started yet, or not under the requested peer ID.
     Starting,
+    /// The replica has violated an invariant, and may have the only correct copy.
+    Violated,
 }
 
 impl Leadership {
@@ -172,6 +179,9 @@ impl Leadership {
             match response {
                 Some(SurveyResponse::Running(report)) => reports.push(report),
                 Some(SurveyResponse::Lost) => {}
+                Some(SurveyResponse::Violated) => {
+                    return Err(UncleanElectionError::InvariantViolated(broker));
+                }
                 Some(SurveyResponse::Starting) | None => {
                     return Err(UncleanElectionError::NoReport(broker));
                 }
@@ -201,6 +211,7 @@ impl Leadership {
                 }
             };
             match engine.log_summary(group).filter(|log| log.peer == peer) {
+                _ if engine.has_violated_invariant(group) => SurveyResponse::Violated,
                 _ if is_lost => SurveyResponse::Lost,
                 Some(log) => SurveyResponse::Running(ReplicaReport::new(me, log)),
                 None => SurveyResponse::Starting,
