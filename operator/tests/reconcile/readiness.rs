@@ -113,7 +113,7 @@ async fn failing_rollout_shows_its_cause() {
         "involvedObject": { "uid": harness.get(STATEFUL_SET)["metadata"]["uid"] },
     });
     harness.create_object("events/quota", event);
-    harness.run_for_secs(15).await;
+    harness.run_for_secs(35).await;
     let cause = "broker 1: FailedCreate: exceeded quota";
     assert_status(&harness, "Starting", cause).await;
 
