@@ -160,7 +160,10 @@ impl RolloutInputs<'_> {
             // Brokers that Kubernetes has moved go first, and return without the change.
             let moved = &protected & &self.moved_by_kubernetes();
             if moved.is_empty() || stage != RolloutStage::FirstNode {
-                candidates = &(&(&protected - &held) - &skipped) - &moved;
+                candidates = protected.clone();
+                candidates.retain(|id| {
+                    !held.contains(id) && !skipped.contains(id) && !moved.contains(id)
+                });
             }
             held.extend(&protected - &candidates);
             held.retain(|id| !moved.contains(id));
@@ -227,11 +230,15 @@ impl RolloutInputs<'_> {
     /// Returns whether a pod still has a change that was never rolled out in full.
     fn has_abandoned_change(&self, pod: &ObservedPod) -> bool {
         let stable = &self.stable.current;
-        let is_stable_canary = |revision| stable.contains(revision);
-        !stable
+        let has_stable_template = stable
             .iter()
-            .any(|known| pod_revision(known) == pod.revision)
-            || !pod.canary_revision.as_ref().is_none_or(is_stable_canary)
+            .any(|known| pod_revision(known) == pod.revision);
+        let is_unproven_canary = pod
+            .canary_revision
+            .as_ref()
+            .is_some_and(|revision| !stable.contains(revision));
+
+        !has_stable_template || is_unproven_canary
     }
 
     fn stored_roll(&self) -> Option<&RollStatus> {
