@@ -13,10 +13,6 @@ pub enum Error {
     TooLong { name: String },
     #[error("Invalid topic name '{name}': use only ASCII letters, digits, '.', '_' and '-'")]
     Character { name: String },
-    #[error(
-        "Topic name '{name}' collides with '{existing}': names may not differ only in '.' and '_'"
-    )]
-    Collision { name: String, existing: String },
 }
 
 pub fn check(name: &str) -> Result<(), Error> {
@@ -40,15 +36,4 @@ pub fn check(name: &str) -> Result<(), Error> {
 /// the same metric in Kafka, so they may not coexist.
 pub fn collision_key(name: &str) -> String {
     name.replace('.', "_")
-}
-
-/// Rejects `name` if it differs from `existing` but has the same [`collision_key`].
-pub fn check_collision(name: &str, existing: &str) -> Result<(), Error> {
-    if name != existing && collision_key(name) == collision_key(existing) {
-        return Err(Error::Collision {
-            name: name.to_owned(),
-            existing: existing.to_owned(),
-        });
-    }
-    Ok(())
 }

@@ -55,12 +55,6 @@ impl AbortedIndex {
         removed > 0
     }
 
-    /// Removes the transactions whose marker is at or above `end`.
-    pub fn truncate_from_end(&mut self, end: Offset) {
-        let kept = self.entries.partition_point(|t| t.last_offset < end);
-        self.entries.truncate(kept);
-    }
-
     pub(super) fn encode(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
         out.put_u32(encoded_count(self.entries.len()));
@@ -160,8 +154,6 @@ mod tests {
         assert!(cut.truncate_from_start(Offset(20)));
         assert_eq!(cut, aborted(&THREE[1..]));
         assert!(!cut.truncate_from_start(Offset(20)));
-        cut.truncate_from_end(Offset(40));
-        assert_eq!(cut, aborted(&THREE[1..2]));
     }
 
     proptest! {

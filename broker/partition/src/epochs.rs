@@ -108,11 +108,6 @@ impl LeaderEpochs {
         true
     }
 
-    /// Removes the epochs that start at or above `end`.
-    pub fn truncate_from_end(&mut self, end: Offset) {
-        self.entries.retain(|e| e.start < end);
-    }
-
     pub(super) fn encode(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
         out.put_u32(encoded_count(self.entries.len()));
@@ -223,13 +218,6 @@ mod tests {
         assert_eq!(cut.epoch_at(Offset(14)), None);
         assert_eq!(cut.epoch_at(Offset(19)), Some(2));
         assert_eq!(cut.epoch_at(Offset(20)), Some(3));
-    }
-
-    #[test]
-    fn epochs_at_or_above_the_new_end_are_removed() {
-        let mut cut = epochs(&[(1, 0), (2, 10), (3, 20)]);
-        cut.truncate_from_end(Offset(10));
-        assert_eq!(cut, epochs(&[(1, 0)]));
     }
 
     proptest! {

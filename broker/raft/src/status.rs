@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft::{ProgressState, StateRole};
+use raft::StateRole;
 
 use super::liveness::PeerLiveness;
 use super::membership::Membership;
@@ -29,8 +29,6 @@ pub struct PeerProgress {
     pub is_active: bool,
     /// Whether the replica has reported that it is offline, although its broker may be up.
     pub is_offline: bool,
-    /// Whether a snapshot is being sent to the replica, which pauses appends.
-    pub awaits_snapshot: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -78,7 +76,6 @@ impl RaftStatus {
                 matched: Index(progress.matched),
                 is_active: progress.recent_active || *peer == raft.id,
                 is_offline: liveness.is_offline(PeerId(*peer)),
-                awaits_snapshot: progress.state == ProgressState::Snapshot,
             }));
             progress.sort_unstable_by_key(|progress| progress.peer);
         }

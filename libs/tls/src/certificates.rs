@@ -28,7 +28,7 @@ pub struct Certificates {
     revocations: Arc<RevocationFile>,
     /// A withdrawal is counted after it has taken effect for new handshakes.
     withdrawals: RwLock<Withdrawals>,
-    /// Serializes reloads, so that a slow refresh cannot undo a change of settings.
+    /// Serializes reloads, so that a slow refresh cannot undo a later one.
     reloading: Mutex<()>,
 }
 
@@ -69,21 +69,11 @@ impl Certificates {
     /// Rereads the files and returns whether new certificates are now in use. On error, the current
     /// ones are kept.
     pub fn refresh(&self) -> Result<bool, TlsLoadError> {
-        self.reload(None)
-    }
-
-    /// Switches to `settings` and returns whether anything changed. On error, the current settings
-    /// and certificates are kept. Performs blocking file I/O.
-    pub fn reconfigure(&self, settings: TlsSettings) -> Result<bool, TlsLoadError> {
-        self.reload(Some(settings))
-    }
-
-    fn reload(&self, settings: Option<TlsSettings>) -> Result<bool, TlsLoadError> {
         let _reloading = self.reloading.lock();
         let current = self.current();
-        let settings = settings.unwrap_or_else(|| current.settings.clone());
+        let settings = current.settings.clone();
         let contents = StoreContents::read(&settings)?;
-        if settings == current.settings && contents.digest() == current.digest {
+        if contents.digest() == current.digest {
             return Ok(false);
         }
 

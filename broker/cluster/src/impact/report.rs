@@ -179,7 +179,6 @@ mod tests {
             matched: Index(*matched),
             is_active: true,
             is_offline: false,
-            awaits_snapshot: false,
         };
         let status = RaftStatus {
             peer: PeerId(10),

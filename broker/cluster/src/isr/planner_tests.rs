@@ -34,7 +34,6 @@ fn group(replicas: u8, target: &[BrokerId], voters: &[u64], learners: &[u64]) ->
         matched: Index(50),
         is_active: true,
         is_offline: false,
-        awaits_snapshot: false,
     });
     let mut planner = MembershipPlanner::default();
     planner.metadata_refreshed();

@@ -333,7 +333,6 @@ mod tests {
             matched: matched.unwrap_or(Index(9)),
             is_active: matched.is_some(),
             is_offline: false,
-            awaits_snapshot: false,
         };
         RaftStatus {
             peer: PeerId(1),

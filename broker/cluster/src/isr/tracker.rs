@@ -432,7 +432,6 @@ mod tests {
             matched,
             is_active: true,
             is_offline: false,
-            awaits_snapshot: false,
         };
         RaftStatus {
             peer: PeerId(1),

@@ -1,7 +1,7 @@
 //! Topic name validation and spelling suggestions.
 
 use crate::suggest::similar_names;
-use crate::topic_name::{check_collision, collision_key};
+use crate::topic_name::collision_key;
 use crate::{table, topic_name};
 use expect_test::{Expect, expect};
 
@@ -51,13 +51,6 @@ fn invalid_names_are_rejected() {
 #[test]
 fn a_dot_and_an_underscore_collide() {
     assert_eq!(collision_key("a.b_c"), "a_b_c");
-    assert_eq!(check_collision("a.b", "a.b"), Ok(()));
-    assert_eq!(check_collision("a.b", "a-b"), Ok(()));
-    let error = check_collision("a.b", "a_b").expect_err("they differ in a dot only");
-    assert_eq!(
-        error.to_string(),
-        "Topic name 'a.b' collides with 'a_b': names may not differ only in '.' and '_'"
-    );
 }
 
 #[test]

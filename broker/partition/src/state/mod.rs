@@ -162,11 +162,6 @@ impl Partition {
         self.config = config.into();
     }
 
-    /// Returns the largest timestamp ever committed, or -1.
-    pub fn max_timestamp_ms(&self) -> i64 {
-        self.committed.max_timestamp_ms
-    }
-
     /// Returns the append times of the committed batches that have no timestamp.
     pub fn append_times(&self) -> &AppendTimes {
         &self.committed.append_times

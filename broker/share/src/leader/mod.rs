@@ -107,10 +107,6 @@ impl SharePartition {
         }
     }
 
-    pub fn state_epoch(&self) -> i64 {
-        self.committed.state_epoch
-    }
-
     /// Returns the start offset, which may not be committed yet.
     pub fn start(&self) -> Offset {
         self.window.start()

@@ -280,14 +280,6 @@ impl SharedLog {
         self.options.max_retained_bytes = bytes;
     }
 
-    /// Ensures that a spare file exists, so that the next roll does not depend on free space.
-    /// Rolling does this too, if space allows.
-    pub fn reserve(&mut self) -> Result<(), Error> {
-        self.check_poison()?;
-        let reserved = self.spares.ensure(1);
-        self.poison_on_failure(reserved)
-    }
-
     /// Starts a segment in a file that has never held records, and returns its number. Once the
     /// earlier segments are released, no file holds anything that was written before.
     ///

@@ -159,22 +159,16 @@ pub struct ConfigEntry {
 }
 
 /// A change to one setting, as its name and a value. `Delete` restores the inherited value.
-/// `Append` and `Subtract` add and remove items of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AlterConfig {
     Set(String, String),
     Delete(String),
-    Append(String, String),
-    Subtract(String, String),
 }
 
 impl AlterConfig {
     pub fn name(&self) -> &str {
         match self {
-            AlterConfig::Set(name, _)
-            | AlterConfig::Delete(name)
-            | AlterConfig::Append(name, _)
-            | AlterConfig::Subtract(name, _) => name,
+            AlterConfig::Set(name, _) | AlterConfig::Delete(name) => name,
         }
     }
 }
@@ -316,8 +310,6 @@ impl Client {
             let (operation, value) = match change {
                 AlterConfig::Set(_, value) => (0, Some(value)),
                 AlterConfig::Delete(_) => (1, None),
-                AlterConfig::Append(_, value) => (2, Some(value)),
-                AlterConfig::Subtract(_, value) => (3, Some(value)),
             };
             let mut config = AlterableConfig::default();
             config.name = StrBytes::from_string(change.name().to_owned());

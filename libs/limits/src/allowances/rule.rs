@@ -45,10 +45,6 @@ impl AllowanceRule {
         }
     }
 
-    pub fn tenant_percent(self) -> usize {
-        self.tenant_percent
-    }
-
     /// Returns the most that `holder` may hold in total.
     pub fn limit(self, holder: &Holder, capacity: usize, held_by_others: usize) -> usize {
         if holder.is_administrator() {

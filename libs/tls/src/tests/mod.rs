@@ -163,27 +163,3 @@ fn files_that_changed_are_used_and_broken_ones_are_not() {
     // February 2, 2020.
     assert_eq!(certificates.valid_until(), 1_580_601_600);
 }
-
-#[test]
-fn new_settings_replace_the_old_ones_only_if_they_load() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("truststore.pem");
-    let old = fixture_settings("v1.pem", "ca.pem");
-    let new = TlsSettings {
-        truststore: Some(truststore(StoreSource::File(file.clone()))),
-        client_auth: ClientAuth::Requested,
-        ..old.clone()
-    };
-    let certificates = Certificates::load(old.clone()).expect("the stores are valid");
-    assert!(!certificates.reconfigure(old).expect("nothing changed"));
-    assert!(certificates.reconfigure(new.clone()).is_err());
-    assert_eq!(certificates.client_auth(), ClientAuth::Required);
-    assert!(!certificates.refresh().expect("the old files are polled"));
-
-    let write = || std::fs::write(&file, CertificateAuthority::new("mill").pem).expect("written");
-    write();
-    assert!(certificates.reconfigure(new).expect("the file exists"));
-    assert_eq!(certificates.client_auth(), ClientAuth::Requested);
-    write();
-    assert!(certificates.refresh().expect("the new file is polled"));
-}

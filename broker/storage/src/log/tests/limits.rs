@@ -63,7 +63,6 @@ fn nothing_is_written_after_a_failed_write() {
     assert_eq!(log.append(&[entry(2, 10)]), Err(Error::Poisoned));
     assert_eq!(log.sync(), Err(Error::Poisoned));
     assert_eq!(log.release_below(1), Err(Error::Poisoned));
-    assert_eq!(log.reserve(), Err(Error::Poisoned));
     assert_eq!(disk.ops(), ops);
     let (_, replayed) = open(&disk.crash(UnsyncedWrites::Lost)).unwrap();
     assert_eq!(records(&replayed), [entry(1, 10)]);
@@ -104,8 +103,7 @@ fn full_disk_rejects_an_append_atomically_and_recovers() {
     };
     assert_eq!(log.append(&four), Err(full.clone()));
     log.append(&four[..3]).unwrap();
-    assert_eq!(log.append(&four[3..]), Err(full.clone()));
-    assert_eq!(log.reserve(), Err(full));
+    assert_eq!(log.append(&four[3..]), Err(full));
     log.sync().unwrap();
 
     log.release_below(3).unwrap();
