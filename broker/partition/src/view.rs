@@ -138,7 +138,7 @@ pub struct Positions {
     pub last_stable: Offset,
     /// Every record below this offset is committed. Consumers stop here.
     pub high_watermark: Offset,
-    /// The end of this replica's log. On the leader it includes proposed entries.
+    /// On the leader, the end of the proposed entries. On any other replica, the high watermark.
     pub log_end: Offset,
     pub role: Role,
     pub term: Term,
@@ -586,16 +586,6 @@ impl PartitionView {
         }
     }
 
-    /// Sets the log end reported by the storage layer. A leader ignores it, because its log end
-    /// includes proposals that are not yet on disk.
-    pub fn set_log_end(&self, log_end: Offset) {
-        self.publish(|positions| {
-            if positions.role != Role::Leader {
-                positions.log_end = log_end.max(positions.high_watermark);
-            }
-        });
-    }
-
     pub fn is_closed(&self) -> bool {
         self.shared.is_closed.load(Ordering::SeqCst)
     }
@@ -846,18 +836,5 @@ mod tests {
                 Poll::Ready(Ok(_))
             ));
         }
-    }
-
-    #[test]
-    fn storage_moves_the_log_end_of_a_follower_but_not_of_a_leader() {
-        let view = view();
-        commit(&view, 4);
-        view.set_log_end(Offset(9));
-        assert_eq!(view.positions().log_end, Offset(9));
-        view.set_log_end(Offset(2));
-        assert_eq!(view.positions().log_end, Offset(4));
-        view.publish(|p| p.role = Role::Leader);
-        view.set_log_end(Offset(9));
-        assert_eq!(view.positions().log_end, Offset(4));
     }
 }

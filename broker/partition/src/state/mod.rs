@@ -273,9 +273,7 @@ impl Partition {
             positions.role = role;
             positions.term = term;
             positions.has_committed_in_term = false;
-            // A deposed leader's log still contains its uncommitted entries. The storage layer
-            // reports the new log end when raft truncates them.
-            positions.log_end = log_end.unwrap_or(positions.log_end);
+            positions.log_end = log_end.unwrap_or(positions.high_watermark);
         });
     }
 

@@ -239,8 +239,6 @@ impl Replica {
     /// Drops all unapplied entries.
     fn truncate(&mut self) {
         self.log.truncate(self.applied);
-        let positions = self.partition.view().positions();
-        self.partition.view().set_log_end(positions.high_watermark);
     }
 
     fn positions(&self) -> (i64, i64, i64, i64) {
