@@ -25,7 +25,7 @@ mod share;
 mod tests;
 
 pub use config::{ConsumerConfig, Isolation, OffsetReset, SharedPools};
-pub use group::{GroupConfig, GroupConsumer, GroupMetadata};
+pub use group::{FirstMember, GroupConfig, GroupConsumer, GroupMetadata};
 pub use records::ConsumerRecord;
 pub use share::{AcknowledgeType, ShareConfig, ShareConsumer, ShareRecord};
 

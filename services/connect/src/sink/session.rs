@@ -14,8 +14,8 @@ use crate::error::{Error, Result};
 use crate::task::{TaskContext, bounded};
 use millrace_client::admin::CommittedOffset;
 use millrace_client::consumer::{
-    ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, Isolation, OffsetReset,
-    TopicSubscription,
+    ConsumerConfig, ConsumerRecord, FirstMember, GroupConfig, GroupConsumer, Isolation,
+    OffsetReset, TopicSubscription,
 };
 use millrace_client::{Client, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,11 +107,14 @@ pub(super) fn new_consumer(
     if definition.consumer.get("max.poll.records").is_none() {
         config.max_poll_records = max_records.min(10_000);
     }
+
     let mut group = GroupConfig::new(definition.group());
-    (group.session_timeout, group.heartbeat_interval) =
-        (Duration::from_secs(10), Duration::from_secs(1));
+    group.session_timeout = Duration::from_secs(10);
+    group.heartbeat_interval = Duration::from_secs(1);
     group.auto_commit = None;
+    group.first_member = FirstMember::ByTopicName;
     group.apply(&definition.consumer)?;
+
     let subscription = match definition.topic_pattern.clone() {
         Some(pattern) => TopicSubscription::Matching(Box::new(move |name| pattern.is_match(name))),
         None => TopicSubscription::Named(definition.config.list("topics")),

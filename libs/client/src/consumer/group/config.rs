@@ -3,6 +3,7 @@
 //! [`GroupConfig::apply`] reads them under the Java consumer's names. It can turn auto-commit off
 //! but not on, so a user's settings cannot enable it in a program that commits offsets itself.
 
+use super::FirstMember;
 use crate::Error;
 use crate::properties::Properties;
 use std::time::Duration;
@@ -20,6 +21,8 @@ pub struct GroupConfig {
     pub max_poll_interval: Duration,
     /// The auto-commit interval, or `None` if auto-commit is disabled.
     pub auto_commit: Option<Duration>,
+    /// Applies when this member leads the group, and computes the assignment.
+    pub first_member: FirstMember,
 }
 
 impl GroupConfig {
@@ -31,6 +34,7 @@ impl GroupConfig {
             heartbeat_interval: Duration::from_secs(3),
             max_poll_interval: Duration::from_secs(300),
             auto_commit: Some(Duration::from_secs(5)),
+            first_member: FirstMember::Lowest,
         }
     }
 

@@ -209,7 +209,7 @@ impl JoinTask {
         if joined.skip_assignment {
             return Ok((Some(counts), Vec::new()));
         }
-        let assigned = range::assign(&subscribers, &counts);
+        let assigned = range::assign(&subscribers, &counts, self.config.first_member);
         let encoded = assigned.into_iter().map(|(member_id, partitions)| {
             let assignment = Assignment {
                 partitions: TopicPartition::by_topic(partitions),

@@ -19,6 +19,7 @@ mod tests;
 mod transactions;
 
 pub use config::GroupConfig;
+pub use range::FirstMember;
 pub use transactions::GroupMetadata;
 
 use super::lookup::{FoundTopics, PendingLookup, TopicLookup};
