@@ -107,6 +107,7 @@ class CatalogProxy(ThreadingHTTPServer):
     - `authentication` is an `OAuth` or a `SignatureV4`.
     - `edit_table` changes the parsed response to each request that creates or loads a table.
     - `forbidden` is a text. Requests whose path contains it get the status 403.
+    - `hanging` is a text. Requests whose path contains it wait until `release_hanging`.
     """
 
     request_queue_size = 128
@@ -114,7 +115,8 @@ class CatalogProxy(ThreadingHTTPServer):
     def __init__(self, catalog):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
-        self.authentication = self.edit_table = self.forbidden = None
+        self.authentication = self.edit_table = self.forbidden = self.hanging = None
+        self.hanging_requests, self._released = 0, threading.Event()
         self._api, self._faults, self._lock = catalog.api, [], threading.Lock()
 
     def __enter__(self):
@@ -124,8 +126,13 @@ class CatalogProxy(ThreadingHTTPServer):
     def __exit__(self, *_):
         for fault in self._faults:
             fault.released.set()
+        self.release_hanging()
         self.shutdown()
         self.server_close()
+
+    def release_hanging(self):
+        self.hanging = None
+        self._released.set()
 
     def delay_next_commit(self):
         """The commit reaches the catalog at `finish`, even if its sender has died by then."""
@@ -145,6 +152,9 @@ class CatalogProxy(ThreadingHTTPServer):
             return _error(401, "NotAuthorizedException", "the proxy rejects the credentials")
         if self.forbidden and self.forbidden in path:
             return _error(403, "ForbiddenException", "the proxy forbids this table")
+        if self.hanging and self.hanging in path:
+            self.hanging_requests += 1
+            self._released.wait(MAX_DELAY_S)
 
         fault = self._take_fault() if b'"add-snapshot"' in body else None
         if fault:

@@ -200,6 +200,23 @@ def test_failing_table_pauses_only_its_topic_and_reports_its_delay(lake, worker)
     wait_until("the table is reported to be current", lambda: age_s() == 0)
 
 
+def test_table_that_does_not_respond_delays_no_other_topic(lake, worker):
+    lake.proxy.hanging = "/tables/events"
+    lake.send("events", [5])
+    wait_until("a request for the table hangs", lambda: lake.proxy.hanging_requests)
+
+    # The first request still hangs after these commits, or its timeout would log a warning.
+    lake.send("events", [6])
+    for number in range(5, 8):
+        lake.send("other", [number])
+        lake.wait_for_commit("other")
+    assert lake.proxy.hanging_requests == 1
+
+    lake.proxy.release_hanging()
+    lake.assert_arrives("events", range(7))
+    lake.assert_table_has("other", range(8))
+
+
 @pytest.mark.expect_warnings(topic_stopped("already holds topic"))
 def test_second_topic_with_the_same_table_name_is_stopped(lake):
     lake.create_topic("a-b", range(3))

@@ -16,6 +16,7 @@ use millrace_client::consumer::ConsumerRecord;
 use millrace_client::producer::{Producer, ProducerRecord};
 use millrace_client::{Client, TopicSelection};
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// A record for a sink to write, together with the Kafka record that it came from.
@@ -34,12 +35,13 @@ pub struct OriginalKey {
 }
 
 /// The converters and the dead-letter producer of a sink task, which its batches share.
+#[derive(Clone)]
 pub(super) struct Pipeline<'a> {
     context: &'a TaskContext,
     client: Client,
     converters: RefCell<(Converter, Converter)>,
     uses_keys: bool,
-    dead_letters: Option<(Producer, &'a str)>,
+    dead_letters: Option<(Rc<Producer>, &'a str)>,
 }
 
 impl<'a> Pipeline<'a> {
@@ -61,7 +63,7 @@ impl<'a> Pipeline<'a> {
                 ..task::default_topic(topic)
             };
             task::ensure_topic(&context.client("admin", &definition.admin)?, new_topic).await?;
-            dead_letters = Some((context.producer()?, topic));
+            dead_letters = Some((Rc::new(context.producer()?), topic));
         }
         let converters = (
             definition.key_converter.clone(),

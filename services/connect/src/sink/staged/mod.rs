@@ -6,7 +6,9 @@
 //! are never read.
 //!
 //! - `session` is the task's loop.
+//! - `scheduler` runs the topics' operations, so that a slow target delays no other topic.
 //! - `topic` has the state of one topic. An error pauses or stops only the topic that it concerns.
+//! - `open_topic` stages and commits a topic's records.
 //! - `gaps` keeps a topic from continuing past records that have been deleted.
 //! - `backlog` measures how far a target is behind its topic.
 //! - `offsets` serves the REST API.
@@ -18,6 +20,8 @@
 mod backlog;
 mod gaps;
 mod offsets;
+mod open_topic;
+mod scheduler;
 mod session;
 mod topic;
 
