@@ -36,7 +36,7 @@ pub struct ClientChain {
     listener: Arc<Certificates>,
     certificate: CertificateDer<'static>,
     intermediates: Vec<CertificateDer<'static>>,
-    accepted_at: UnixTime,
+    pub(crate) accepted_at: UnixTime,
     /// The withdrawals that the chain is known to have survived.
     survived: Mutex<Withdrawals>,
 }

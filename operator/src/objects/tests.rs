@@ -127,6 +127,25 @@ fn kerberos_listener_uses_the_mounted_keytab() {
 }
 
 #[test]
+fn groups_claim_reaches_the_settings_of_its_listener() {
+    let oauth = json!({
+        "type": "oauth",
+        "jwksEndpointUri": "https://login.example.com/keys",
+        "validIssuerUri": "https://login.example.com",
+        "audiences": ["kafka"],
+        "groupsClaim": "realm.roles",
+    });
+    let cluster = cluster(json!({
+        "listeners": [{ "name": "apps", "port": 9094, "tls": true, "authentication": oauth }],
+    }));
+    let plan = plan(&cluster);
+
+    let file = plan.settings_file(&plan.pools[0]);
+    let expected = "listener.name.apps.millrace.sasl.oauthbearer.groups.claim.name=realm.roles";
+    assert!(file.lines().any(|line| line == expected), "{file}");
+}
+
+#[test]
 fn only_startup_configuration_changes_the_revision() {
     let revision = |spec: Value| plan(&cluster(spec)).revisions()[&0].clone();
     let base = revision(json!({ "replicas": 3 }));

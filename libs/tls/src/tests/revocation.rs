@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::UnixTime;
 
 use super::*;
 use crate::test_util::certificate;
@@ -113,6 +116,29 @@ fn connection_ends_only_when_its_own_ca_is_removed() {
     }
     listener.replace("ca.pem", &other);
     assert_eq!(connection.check(), Err(TrustWithdrawn::AuthorityRemoved));
+}
+
+#[test]
+fn expired_certificate_ends_no_connection_even_if_another_ca_is_removed() {
+    let listener = Listener::start();
+    let own = &listener.authority.pem;
+    let other = CertificateAuthority::new("other").pem;
+    listener.replace("ca.pem", &format!("{own}{other}"));
+
+    // The handshake was on January 1, 2020, a month before the certificate expired.
+    let pem = listener
+        .authority
+        .sign_client("alice", CertificateFlaw::Expired);
+    let withdrawals = listener.certificates.withdrawals();
+    let mut connection =
+        ClientChain::new(&listener.certificates, withdrawals, &[certificate(&pem)])
+            .expect("the listener checks again");
+    connection.accepted_at = UnixTime::since_unix_epoch(Duration::from_secs(1_577_836_800));
+    assert_eq!(connection.check(), Ok(()));
+
+    listener.replace("ca.pem", own);
+    assert_ne!(listener.certificates.withdrawals(), withdrawals);
+    assert_eq!(connection.check(), Ok(()));
 }
 
 #[test]

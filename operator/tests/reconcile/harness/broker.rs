@@ -95,7 +95,7 @@ impl Broker {
         if let Some(port) = self.controller_port {
             listeners += &format!(",CONTROLLER://127.0.0.1:{port}");
         }
-        settings.push(listeners);
+        settings.insert(0, listeners);
         let directory = self.log_directory();
         let (sender, started) = mpsc::channel();
         self.thread = Some(thread::spawn(move || {

@@ -12,6 +12,7 @@ use millrace_wire::messages::alter_user_scram_credentials_request::{
 use millrace_wire::messages::{AlterUserScramCredentialsRequest, SaslHandshakeRequest};
 use millrace_wire::meta_properties;
 use serde_json::json;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 async fn add_scram_user(broker: &Broker, user: &str, password: &str) {
@@ -161,13 +162,9 @@ async fn deleted_initial_user_is_not_restored_by_a_restart() {
     );
 }
 
-#[tokio::test]
-async fn only_valid_tokens_are_accepted() {
-    let issuer = TokenIssuer::new("key");
-    let directory = tempfile::tempdir().unwrap();
-    let keys = directory.path().join("jwks.json");
-    std::fs::write(&keys, issuer.jwks()).unwrap();
-    let broker = start(&[
+/// Starts a broker that accepts tokens for the audience `kafka`, signed by a key in the JWKS file.
+async fn start_with_oauth(keys: &Path) -> Broker {
+    start(&[
         "sasl.enabled.mechanisms=OAUTHBEARER",
         &format!(
             "sasl.oauthbearer.jwks.endpoint.url=file://{}",
@@ -176,7 +173,16 @@ async fn only_valid_tokens_are_accepted() {
         "listener.name.sasl_plaintext.sasl.oauthbearer.expected.audience=kafka",
         "sasl.oauthbearer.allow.unverified.issuer=true",
     ])
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn only_valid_tokens_are_accepted() {
+    let issuer = TokenIssuer::new("key");
+    let directory = tempfile::tempdir().unwrap();
+    let keys = directory.path().join("jwks.json");
+    std::fs::write(&keys, issuer.jwks()).unwrap();
+    let broker = start_with_oauth(&keys).await;
     let now = millrace_process::clock::now_ms() / 1000;
     let claims = |audience: &str, exp: i64| json!({"sub": "alice", "aud": audience, "iat": now - 900, "exp": exp});
     let log_in = async |token: &str| {
@@ -210,6 +216,33 @@ async fn only_valid_tokens_are_accepted() {
         );
         assert_closed(&mut client).await;
     }
+}
+
+#[tokio::test]
+async fn new_signing_keys_end_no_connection() {
+    let [old, new] = ["old", "new"].map(TokenIssuer::new);
+    let directory = tempfile::tempdir().unwrap();
+    let keys = directory.path().join("jwks.json");
+    std::fs::write(&keys, old.jwks()).unwrap();
+    let broker = start_with_oauth(&keys).await;
+
+    let now = millrace_process::clock::now_ms() / 1000;
+    let claims = json!({"sub": "alice", "aud": "kafka", "iat": now, "exp": now + 600});
+    let log_in = async |issuer: &TokenIssuer| {
+        let mut client = broker.connect().await;
+        client.handshake("OAUTHBEARER").await;
+        let (_, message) = SaslClient::oauth(&issuer.sign(&claims), &Default::default());
+        let response = client.sasl_message(message).await;
+        // The broker responds to an invalid token with a challenge.
+        (response.error_code == 0 && response.auth_bytes.is_empty()).then_some(client)
+    };
+    let mut open = log_in(&old).await.unwrap();
+
+    // A login with an unknown key makes the broker reload the JWKS.
+    std::fs::write(&keys, new.jwks()).unwrap();
+    assert!(log_in(&new).await.is_some());
+    assert!(log_in(&old).await.is_none());
+    assert!(open.is_served().await);
 }
 
 #[tokio::test]

@@ -23,6 +23,10 @@ struct TlsBroker {
 
 impl TlsBroker {
     async fn start(client_auth: &str) -> TlsBroker {
+        TlsBroker::start_with(client_auth, &[]).await
+    }
+
+    async fn start_with(client_auth: &str, more: &[&str]) -> TlsBroker {
         let authority = CertificateAuthority::new("test");
         let stores = tempfile::tempdir().unwrap();
         let files = authority.settings(
@@ -38,6 +42,7 @@ impl TlsBroker {
             "super.users=User:admin",
         ];
         settings.extend(files.lines());
+        settings.extend_from_slice(more);
         TlsBroker {
             broker: Broker::start(&settings).await,
             authority,
@@ -73,6 +78,25 @@ impl TlsBroker {
                 .sign_client(common_name, CertificateFlaw::None),
         ))
         .await
+    }
+
+    /// Overwrites the keystore and the truststore with those of a new CA.
+    fn replace_authority(&mut self) {
+        self.authority = CertificateAuthority::new("next");
+        let keystore = self.authority.sign("localhost", CertificateFlaw::None);
+        self.authority.settings(self.stores.path(), &keystore);
+    }
+
+    async fn set_keystore_location(&self, admin: &mut Client, file: &str) -> ErrorCode {
+        let config = AlterableConfig::default()
+            .with_name(text("listener.name.ssl.ssl.keystore.location"))
+            .with_value(Some(text(self.stores.path().join(file).to_str().unwrap())));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(4)
+            .with_resource_name(text("1"))
+            .with_configs(vec![config]);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        error(admin.call(1, &request).await.responses[0].error_code)
     }
 }
 
@@ -134,30 +158,31 @@ async fn missing_expired_and_foreign_certificates_are_rejected() {
 async fn restating_the_keystore_reloads_the_stores() {
     let mut tls = TlsBroker::start("required").await;
     let mut admin = tls.connect_as("user-admin").await.unwrap();
-    tls.authority = CertificateAuthority::new("next");
-    tls.authority.settings(
-        tls.stores.path(),
-        &tls.authority.sign("localhost", CertificateFlaw::None),
-    );
-    let set_location = |file: &str| {
-        let config = AlterableConfig::default()
-            .with_name(text("listener.name.ssl.ssl.keystore.location"))
-            .with_value(Some(text(tls.stores.path().join(file).to_str().unwrap())));
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(4)
-            .with_resource_name(text("1"))
-            .with_configs(vec![config]);
-        IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
-    };
+    tls.replace_authority();
 
-    let restated = admin.call(1, &set_location("keystore.pem")).await;
-    assert_eq!(error(restated.responses[0].error_code), ErrorCode::None);
+    let restated = tls.set_keystore_location(&mut admin, "keystore.pem").await;
+    assert_eq!(restated, ErrorCode::None);
 
     // Only the new CA is trusted now.
     let mut admin = tls.connect_as("user-admin").await.unwrap();
-    let moved = admin.call(1, &set_location("other.pem")).await;
-    assert_eq!(
-        error(moved.responses[0].error_code),
-        ErrorCode::InvalidRequest
-    );
+    let moved = tls.set_keystore_location(&mut admin, "other.pem").await;
+    assert_eq!(moved, ErrorCode::InvalidRequest);
+}
+
+#[tokio::test]
+async fn listener_without_rechecks_keeps_a_connection_whose_ca_is_removed() {
+    let setting = "listener.name.ssl.millrace.ssl.recheck.connections=false";
+    let mut tls = TlsBroker::start_with("required", &[setting]).await;
+    let identity = tls
+        .authority
+        .sign_client("user-admin", CertificateFlaw::None);
+    let mut admin = tls.connect(Some(identity.clone())).await.unwrap();
+
+    tls.replace_authority();
+    let restated = tls.set_keystore_location(&mut admin, "keystore.pem").await;
+    assert_eq!(restated, ErrorCode::None);
+
+    assert!(tls.connect_as("user-admin").await.is_some());
+    assert!(tls.connect(Some(identity)).await.is_none());
+    assert!(admin.is_served().await);
 }
