@@ -62,6 +62,7 @@ pub async fn sync(
     let mut sync = CredentialSync {
         store: SecretStore::of_cluster(client, plan.cluster),
         plan,
+        uses_clients_ca: keystores::uses_clients_ca(plan, snapshot),
         now: Timestamp::now(),
         authorities: Vec::new(),
         problems: Vec::new(),
@@ -119,6 +120,7 @@ pub async fn sync(
 struct CredentialSync<'a> {
     store: SecretStore,
     plan: &'a ClusterPlan<'a>,
+    uses_clients_ca: bool,
     now: Timestamp,
     authorities: Vec<AuthorityStatus>,
     problems: Vec<String>,
@@ -154,7 +156,7 @@ impl CredentialSync<'_> {
     /// keeps its entries, and no user can be deleted meanwhile.
     async fn revoked_certificates(&mut self, ledger: &CertificateLedger) -> Vec<IssuedCertificate> {
         let cluster = self.plan.cluster;
-        if !cluster.spec.has_clients_of(AuthorityRole::Clients) {
+        if !self.uses_clients_ca {
             return Vec::new();
         }
         ledger.revoked(cluster).await.unwrap_or_else(|error| {
@@ -267,8 +269,13 @@ impl CredentialSync<'_> {
         let lost_rotation = cluster
             .authority_status(role)
             .and_then(|status| status.rotation);
+        let has_clients = if role == AuthorityRole::Clients {
+            self.uses_clients_ca
+        } else {
+            cluster.spec.has_clients_of(role)
+        };
         if existing.is_none()
-            && cluster.spec.has_clients_of(role)
+            && has_clients
             && let Some(rotation) = lost_rotation.filter(|lost| *lost >= policy.rotation)
         {
             let data = Err(format!(

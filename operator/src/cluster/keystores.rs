@@ -4,7 +4,8 @@
 //! in one Secret never takes a working certificate away from running brokers.
 
 use super::addresses::{self, Addresses};
-use crate::api::listener::{AuthenticationType, CertificateSource, Listener};
+use crate::api::listener::{CertificateSource, Listener};
+use crate::api::security::AuthorityRole;
 use crate::objects::{ClusterPlan, names};
 use crate::observed::ClusterSnapshot;
 use crate::pki::{
@@ -86,6 +87,16 @@ pub fn referenced_secrets(plan: &ClusterPlan<'_>) -> BTreeSet<String> {
     all
 }
 
+/// Returns whether a listener authenticates clients with the clients CA. A listener that the spec
+/// no longer has counts until its last broker has restarted, which a paused rollout can delay.
+pub fn uses_clients_ca(plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> bool {
+    let truststore = format!("/{}", names::CLIENTS_TRUSTSTORE);
+    plan.cluster.spec.has_clients_of(AuthorityRole::Clients)
+        || snapshot
+            .settings_files()
+            .any(|file| file.iter().any(|(_, value)| value.ends_with(&truststore)))
+}
+
 /// Returns the Secret with the listener's certificate, unless the cluster CA signs that.
 fn certificate_source(plan: &ClusterPlan<'_>, listener: &Listener) -> Option<CertificateSource> {
     if listener.configuration.issuer_ref.is_none() {
@@ -132,9 +143,7 @@ impl KeystoreInputs<'_> {
             }
         }
 
-        let mut listeners = self.plan.cluster.spec.listeners.iter();
-        if listeners.any(|listener| listener.authentication_type() == Some(AuthenticationType::Tls))
-        {
+        if uses_clients_ca(self.plan, self.snapshot) {
             let revocation_file = self.revocation_file(&mut keystores.problems);
             files.extend([
                 (
