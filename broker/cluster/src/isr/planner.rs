@@ -62,6 +62,8 @@ pub struct MembershipPlanner {
     handovers: u32,
     /// For how many consecutive checks each silent replica has not responded.
     silent_checks: BTreeMap<PeerId, u32>,
+    /// The follower that had to be demoted at the latest check, because it is shutting down.
+    departing_voter: Option<PeerId>,
 }
 
 /// The raft group and its assignment at one check.
@@ -79,6 +81,11 @@ impl MembershipPlanner {
         self.has_fresh_metadata = true;
     }
 
+    /// Returns the voter that is being demoted for its broker's shutdown, as of the latest step.
+    pub(super) fn departing_voter(&self) -> Option<PeerId> {
+        self.departing_voter
+    }
+
     /// Returns the next step. The leader calls this periodically. `broker_problem` tells why a
     /// broker cannot be relied on, if there is a reason.
     pub fn next_step(
@@ -88,6 +95,8 @@ impl MembershipPlanner {
         broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
     ) -> MembershipStep {
         let group = self.observe(status, partition, broker_problem);
+        self.departing_voter = group.voter_to_demote();
+
         match self.choose_step(&group) {
             // The change would stay in the log, and be committed whenever the majority returns. The
             // replicas that it relies on may be down by then.
@@ -103,7 +112,7 @@ impl MembershipPlanner {
             let wait = group.stalled_voter().filter(|_| partition.is_reassigning());
             return wait.map_or(MembershipStep::Idle, MembershipStep::Wait);
         }
-        if let Some(leaving) = group.voter_to_demote() {
+        if let Some(leaving) = self.departing_voter {
             return propose(&[(AddLearnerNode, &[leaving])]);
         }
 

@@ -12,9 +12,9 @@ use super::reconfigure::MetadataRefresh;
 use crate::context::Context;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
-use millrace_balancer::ReassignmentWait;
+use millrace_balancer::{ReassignmentWait, WaitReason};
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
-use millrace_metadata::{BrokerId, MetadataImage};
+use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_raft::{PeerProgress, RaftStatus};
 use millrace_replica::Engine;
@@ -163,6 +163,22 @@ impl IsrTracker {
                 self.down.push(*peer);
             }
         }
+    }
+
+    /// Returns the next membership step, and removes a voter that is being demoted from the ISR.
+    /// Its broker can restart before the next check, and would then be listed as in sync although a
+    /// learner cannot become the leader.
+    fn plan_membership(
+        &mut self,
+        status: &RaftStatus,
+        partition: &Partition,
+        broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
+    ) -> MembershipStep {
+        let step = self.planner.next_step(status, partition, broker_problem);
+        if let Some(departing) = self.planner.departing_voter() {
+            self.caught_up.remove(&departing);
+        }
+        step
     }
 
     fn is_in_sync(&self, peer: PeerId, now: Instant) -> bool {
@@ -361,9 +377,7 @@ impl IsrManager {
                 tracker.planner.metadata_refreshed();
             }
             let broker_problem = |broker| self.broker_problem(broker);
-            let step = tracker
-                .planner
-                .next_step(&status, partition, broker_problem);
+            let step = tracker.plan_membership(&status, partition, broker_problem);
             let is_converged =
                 step == MembershipStep::Idle && members::is_converged(&status, &partition.peers);
             if let MembershipStep::Wait(wait) = step {
@@ -415,6 +429,7 @@ impl IsrManager {
 mod tests {
     use super::*;
     use millrace_common::ports::Members;
+    use raft::eraftpb::ConfState;
 
     /// Returns the tracker of peer 1 on broker 11, whose follower is peer 2 on broker 12.
     fn new_tracker() -> IsrTracker {
@@ -521,6 +536,37 @@ mod tests {
         status.progress.pop();
         tracker.update(&status, |_| true, now);
         assert!(!tracker.is_in_sync(PeerId(2), now));
+    }
+
+    #[test]
+    fn departing_voter_leaves_the_isr_before_its_demotion_is_applied() {
+        let partition = Partition {
+            group: RaftGroupId(1),
+            replicas: vec![11, 12],
+            peers: vec![PeerId(1), PeerId(2)],
+            last_peer: PeerId(2),
+            adding: Vec::new(),
+            removing: Vec::new(),
+            is_original: true,
+            created: Vec::new(),
+            unclean_election: None,
+        };
+        let mut status = status(Index(5), Index(5));
+        status.membership = ConfState::from((vec![1_u64, 2], Vec::<u64>::new())).into();
+
+        let mut tracker = new_tracker();
+        let now = Instant::now();
+        for is_shutting_down in [false, true, true] {
+            let broker_problem = |broker: BrokerId| {
+                (is_shutting_down && broker == 12).then_some(WaitReason::ShuttingDown)
+            };
+            tracker.update(&status, |_| true, now);
+            tracker.plan_membership(&status, &partition, broker_problem);
+            assert_eq!(tracker.is_in_sync(PeerId(2), now), !is_shutting_down);
+
+            // The demotion is still in progress at the following check.
+            status.is_membership_durable = !is_shutting_down;
+        }
     }
 
     #[test]
