@@ -28,6 +28,10 @@ use tokio::time::{Instant, sleep};
 /// The acquire mode in which MaxRecords is exact (KIP-1206).
 const RECORD_LIMIT_MODE: i8 = 1;
 
+/// The longest delay of SHARE_SESSION_LIMIT_REACHED. A slot can become free at any moment, so a
+/// client with a long MaxWaitMs must not wait that long for its next attempt.
+const MAX_SESSION_LIMIT_DELAY: Duration = Duration::from_millis(500);
+
 /// A request whose changes to the session and whose acknowledgements have been applied.
 struct StartedRequest {
     session: Arc<ShareSession>,
@@ -171,7 +175,8 @@ fn validate(request: &ShareFetchRequest, has_acknowledgements: bool) -> Result<(
 async fn fail(ctx: &RequestContext, error: ApiError, wait: Duration) -> Reply<ShareFetchResponse> {
     // Clients retry this error without a backoff, so Kafka delays it too.
     if error.code == ErrorCode::ShareSessionLimitReached {
-        wait_unless_stopping(ctx, ctx.caller.closing.run_until_cancelled(sleep(wait))).await;
+        let delay = sleep(wait.min(MAX_SESSION_LIMIT_DELAY));
+        wait_unless_stopping(ctx, ctx.caller.closing.run_until_cancelled(delay)).await;
     }
     let response = ShareFetchResponse::default()
         .with_error_code(error.code.code())

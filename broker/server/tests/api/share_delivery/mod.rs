@@ -172,6 +172,22 @@ async fn disconnect_during_a_long_poll_releases_the_records() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn session_limit_is_reported_before_a_long_poll_would_end() {
+    let settings = ["group.share.max.share.sessions=1", "group.share.max.size=1"];
+    let (broker, _, mut first) = start(&settings, &[EARLIEST]).await;
+    let mut second = Member::new(broker.connect().await, "b").await;
+    assert_eq!(first.fetch().await, "0-2 x1");
+
+    let long_poll = second.fetch_with(|request| request.max_wait_ms = 60_000);
+    let refused = tokio::time::timeout(Duration::from_secs(10), long_poll).await;
+    let refused = refused.expect("timed out waiting for the refusal");
+    assert_eq!(
+        refused.error_code,
+        ErrorCode::ShareSessionLimitReached.code()
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn session_keeps_its_slot_and_locks_until_it_is_closed() {
     let settings = ["group.share.max.share.sessions=1", "group.share.max.size=1"];
     let (broker, _, mut first) = start(&settings, &[EARLIEST]).await;
