@@ -135,6 +135,11 @@ public final class Node {
     }
     process = spawn("millrace", List.of("server", settingsFile.toString()));
     awaitReady();
+
+    boolean isRestart = state == BrokerState.SHUTTING_DOWN;
+    if (isRestart) {
+      Thread.sleep(Scope.current().shutdownMode().pauseAfterRestart().toMillis());
+    }
     state = BrokerState.RUNNING;
   }
 
@@ -193,9 +198,10 @@ public final class Node {
     }
   }
 
-  /** Shuts the process down gracefully, except during a test's teardown. */
+  /** Shuts the process down in the mode of the current test. */
   public void stop() {
-    end(Scope.current().isTearingDown() ? Process::destroyForcibly : Process::destroy);
+    boolean isKilled = Scope.current().shutdownMode() == ShutdownMode.KILL;
+    end(isKilled ? Process::destroyForcibly : Process::destroy);
   }
 
   public void kill() {

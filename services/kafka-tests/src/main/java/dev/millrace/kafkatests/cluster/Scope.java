@@ -22,7 +22,7 @@ public final class Scope {
   private final Instant start = Instant.now();
   private final List<Cluster> clusters = new CopyOnWriteArrayList<>();
   private final List<String> crashes = new CopyOnWriteArrayList<>();
-  private volatile boolean isTearingDown;
+  private volatile ShutdownMode shutdownMode = ShutdownMode.GRACEFUL;
 
   private Scope(Path directory) {
     this.directory = directory;
@@ -68,13 +68,17 @@ public final class Scope {
     return Duration.between(start, Instant.now());
   }
 
-  /** From now on nodes are killed, because no assertion depends on a graceful shutdown. */
-  public void beginTeardown() {
-    isTearingDown = true;
+  public void setShutdownMode(ShutdownMode mode) {
+    shutdownMode = mode;
   }
 
-  boolean isTearingDown() {
-    return isTearingDown;
+  /** From now on nodes are killed, because no assertion depends on a graceful shutdown. */
+  public void beginTeardown() {
+    shutdownMode = ShutdownMode.KILL;
+  }
+
+  ShutdownMode shutdownMode() {
+    return shutdownMode;
   }
 
   void addCrash(String description) {
