@@ -2,35 +2,51 @@
 
 import random
 import re
-import shutil
 import ssl
 import time
 
-from broker.chaos.cluster import INDEXED_SETTINGS, SETTINGS
+from broker.chaos.cluster import SETTINGS
+from broker.chaos.power import cut_power, restore_power, sealed_bytes, wait_for_uncommitted_files
 from broker.chaos.workloads import Queues
 from broker.upgrade.versions import MillraceWithTestLevel
 from harness import logs, wait_until
 from harness.admin import Admin
+from harness.disk import Disk, can_limit_disks
 from harness.security import SecuredCluster
 from harness.tools import connection_options, run
 
-RECOVERY_TIMEOUT_S = 180
+from .samples import MIB
+from .scale import FULL
+
+RECOVERY_TIMEOUT_S = 900
+# The limits of the benchmarks' volumes.
+VOLUME_BYTES_PER_S, VOLUME_WRITES_PER_S = 62.5 * MIB, 1500
+RETENTION_CHECK_INTERVAL_S = 3
 SOAK_SETTINGS = Queues.BROKER_SETTINGS | {
     "group.min.session.timeout.ms": 3000,
     "remote.log.manager.task.interval.ms": 3000,
-    "log.retention.check.interval.ms": 3000,
+    "log.retention.check.interval.ms": RETENTION_CHECK_INTERVAL_S * 1000,
+    # The default of eight would make the replacement of a broker take most of the run.
+    "millrace.balancer.max.moves.per.broker": 100,
+    # With the defaults, the caches and the producer states would grow for longer than the run
+    # lasts, which looks like a leak.
+    "millrace.memory.bytes": 512 * MIB,
+    "producer.id.expiration.ms": 300_000,
+    "producer.id.expiration.check.interval.ms": 30_000,
 }
 
 
 class SoakCluster(SecuredCluster):
-    """A restart would hide a leak, so no fault hits the node `survivor` after its upgrade.
+    """Each broker has a limited volume, and a replica of every partition.
+
+    A restart would hide a leak, so only the upgrade and the power cut stop the node `survivor`.
 
     The clients of the chaos suite cannot log in. They use the listener at `anonymous_bootstrap`.
     """
 
-    def __init__(self, system, directory, store):
-        self.store = store
-        settings = SETTINGS | INDEXED_SETTINGS | SOAK_SETTINGS | store.broker_settings
+    def __init__(self, system, directory, store, scale):
+        self.store, self.disks, self._scale = store, {}, scale
+        settings = SETTINGS | SOAK_SETTINGS | scale.broker_settings() | store.broker_settings
         listeners = {"ANONYMOUS": "PLAINTEXT"}
         super().__init__(system, directory, ["app"], listeners, settings, nodes=3)
 
@@ -72,8 +88,22 @@ class SoakCluster(SecuredCluster):
         admin.decommission(old)
         del self.nodes[old.id]
         logs.unwatch(old.checked_log)
-        shutil.rmtree(old.settings["log.dirs"])
         self.await_in_sync()
+        self.disks.pop(old.id).close()
+
+    def interrupt_power(self):
+        """Cuts the power of all brokers during sealing, and waits until all of them seal again."""
+        wait_for_uncommitted_files(self.survivor)
+        cut_power(self)
+
+        restore_power(self)
+        self.await_in_sync()
+        wait_until(
+            "every broker has sealed records since its start",
+            lambda: all(map(sealed_bytes, self.nodes.values())),
+            RECOVERY_TIMEOUT_S,
+            interval_s=1,
+        )
 
     def await_in_sync(self):
         def reports_in_sync(node):
@@ -90,11 +120,23 @@ class SoakCluster(SecuredCluster):
             interval_s=1,
         )
 
+    def close(self):
+        super().close()
+        for disk in self.disks.values():
+            disk.close()
+
     def _configure(self, node):
         super()._configure(node)
         node.settings["broker.rack"] = f"rack-{min(node.id, 3)}"
         node.environment |= self.store.environment
         node.tls = ssl.create_default_context(cafile=self.ca.certificate)
+
+        disk = Disk(node.directory / "disk", self._scale.volume_bytes, is_measured=True)
+        self.disks[node.id] = disk
+        disk.attach(node)
+        # The brief run must also work on a machine without the cgroup I/O controller.
+        if self._scale is FULL or can_limit_disks():
+            disk.limit(VOLUME_BYTES_PER_S, VOLUME_WRITES_PER_S)
 
 
 def _interrupt(server, outage_s):

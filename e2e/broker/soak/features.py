@@ -52,15 +52,13 @@ def repeating(action, interval_s):
 
 
 @contextmanager
-def chaos_clients(cluster, kind, load_mb_per_s=0):
+def chaos_clients(cluster, kind):
     """Runs a workload of the chaos suite, which also kills its clients, and checks its history."""
     java_command = partial(java, classes=java_classes(JAVA_SOURCES.glob("*.java")))
     with ClientPool(cluster.directory / kind.__name__.lower()) as pool:
         workload = kind(pool, cluster.anonymous_bootstrap, java_command, seed=1, rate=RATE)
         workload.create_topics(is_tiered=True)
         workload.start_clients()
-        if load_mb_per_s:
-            workload.start_background_load(load_mb_per_s)
         wait_until("all clients are at work", workload.has_started, START_TIMEOUT_S)
 
         # Each poll can replace a JVM, which must have time to start on a busy machine.

@@ -32,6 +32,11 @@ class ReadLedger:
         self.records = self.repeated = self.expired = self.owners = 0
         self.problems, self.problem_count = [], 0
 
+    def start_at(self, number, offset, next_sequences):
+        """Requires the group to begin a partition at `offset`, with these records of producers."""
+        state = self.partitions[number]
+        state.ends, state.read_to = OrderedDict([(offset, next_sequences)]), offset
+
     def report_problem(self, description):
         self.problem_count += 1
         if len(self.problems) < MAX_PROBLEMS:

@@ -12,6 +12,7 @@ from harness.server import http
 
 MIB = 1 << 20
 PRODUCED = "millrace_topic_produced_records_total"
+MEMORY_USED = "millrace_memory_used_bytes"
 # Count only topics that exist for the whole test, because deleting a topic removes its counter.
 LONG_LIVED_TOPICS = 'topic="soak-'
 # Growth is a leak if it exceeds both this fraction and the resource's absolute allowance.
@@ -30,22 +31,34 @@ def disk_mib(node):
 
 
 def scrape(node):
-    """Returns the metrics by name, summed over all labels."""
+    """Returns the metrics by name, summed over all labels.
+
+    The memory in use is also returned for each holder, under its name with the label.
+    """
     text = http(f"http://{node.settings['millrace.metrics.listener']}/metrics").decode()
     sums = Counter()
     for name, labels, value in re.findall(r"^(\w+)(\{.*\})? (\S+)$", text, re.M):
         if name != PRODUCED or LONG_LIVED_TOPICS in labels:
             sums[name] += float(value)
+        if name == MEMORY_USED:
+            sums[name + labels] = float(value)
     return sums
 
 
 class ProcessSamples:
-    """A table with a row for each call of `take`, which is also written to a CSV file."""
+    """A table with a row for each call of `take`, which is also written to a CSV file.
 
-    def __init__(self, server, path):
+    The column `second` counts from the monotonic time `started`, which is by default now.
+    """
+
+    def __init__(self, server, path, started=None):
         self.rows, self._path = [], path
-        self._process = Path(f"/proc/{server.process.pid}")
-        self._started = time.monotonic()
+        self._server = server
+        self._started = started or time.monotonic()
+
+    @property
+    def _process(self):
+        return Path(f"/proc/{self._server.process.pid}")
 
     def take(self):
         row = self._measure()
@@ -58,22 +71,27 @@ class ProcessSamples:
     def column(self, name):
         return [row[name] for row in self.rows]
 
+    def quarters(self):
+        count = len(self.rows)
+        return [self.rows[n * count // 4 : (n + 1) * count // 4] for n in range(4)]
+
     def quarter_medians(self, name):
-        values, count = self.column(name), len(self.rows)
-        return [median(values[n * count // 4 : (n + 1) * count // 4]) for n in range(4)]
+        return [median(row[name] for row in rows) for rows in self.quarters()]
 
     def print_summary(self):
         print(f"The median of each quarter of {self._path.name}:")
         for name in self.rows[0]:
-            print(f"{name:>18}", *(f"{value:12.2f}" for value in self.quarter_medians(name)))
+            print(f"{name:>20}", *(f"{value:12.2f}" for value in self.quarter_medians(name)))
 
     def assert_flat(self, name):
         _, second, _, last = self.quarter_medians(name)
-        allowed = max(second * GROWTH_FRACTION, GROWTH_ALLOWANCE[name])
+        allowed = max(second * GROWTH_FRACTION, GROWTH_ALLOWANCE.get(name, 0))
         assert last - second <= allowed, f"{name} grew from {second:.0f} to {last:.0f}"
 
     def _measure(self):
         status = dict(re.findall(r"(\w+):\s+(\d+)", (self._process / "status").read_text()))
+        if "RssAnon" not in status:
+            raise ProcessLookupError(f"{self._process} has exited")
         return {
             "second": time.monotonic() - self._started,
             "rss_anon_mib": int(status["RssAnon"]) / 1024,
@@ -95,7 +113,7 @@ class Samples(ProcessSamples):
         metrics, now = scrape(self._node), time.monotonic()
         totals, elapsed_s = self._read_totals(metrics), now - self._sampled_at
         row = super()._measure() | {
-            "accounted_mib": metrics["millrace_memory_used_bytes"] / MIB,
+            "accounted_mib": metrics[MEMORY_USED] / MIB,
             "disk_mib": disk_mib(self._node),
             **{f"{name}_per_s": (totals[name] - self._totals[name]) / elapsed_s for name in totals},
             "topics": metrics["millrace_topics"],

@@ -1,30 +1,24 @@
-"""Runs all features at once during faults, and reports each property of the run as a test."""
+"""Ages a cluster with all features and faults, and reports each property of the run as a test."""
 
 import os
-import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
 from broker.chaos.expected_warnings import NODE_FAILED, REPLICAS_MOVED
-from broker.chaos.workloads import Queues, Transactions
 from harness import faults, logs
 from harness.gateway import BROKER_UNREACHABLE
 from harness.s3 import S3Server
-from harness.security import acl, create_acls
 from services.connect.outages import OUTAGE_WARNINGS
 
-from . import features
 from .cluster import SoakCluster
-from .heap_profile import profiler_environment
+from .combined_run import FEATURES, SERVICES, TURNOVERS, CombinedRun
 from .run import STEADY_STATE_S
-from .samples import ProcessSamples, scrape
+from .scale import BRIEF, FULL
 
-FEATURES = ("transactions", "share-groups", "streams", "connector", "mirror", "gateway")
-SAMPLED = ("broker", "connector", "mirror", "gateway")
-SAMPLE_INTERVAL_S = 2
+# The ratio varies with the faults in a quarter, and with the number of appends that share a sync.
+MAX_AMPLIFICATION_GROWTH = 1.2
 WARNINGS = (
     *NODE_FAILED,
     *REPLICAS_MOVED,
@@ -38,95 +32,21 @@ WARNINGS = (
 pytestmark = pytest.mark.millrace_only("the run uses Millrace's balancer, mirror and metrics")
 
 
-class CombinedRun:
-    """The faults repeat in rounds for `seconds`, and at least once."""
-
-    def __init__(self, cluster, seconds):
-        self.is_brief = seconds < STEADY_STATE_S
-        self._cluster, self._seconds = cluster, seconds
-        self._started = time.monotonic()
-        self._servers, self._workloads = {"broker": cluster.survivor}, {}
-
-    def start_workloads(self, source, cleanup):
-        cluster = self._cluster
-        for user in ("app", "ANONYMOUS"):
-            resources = "TOPIC", "GROUP", "TRANSACTIONAL_ID"
-            create_acls(cluster, *(acl(user, resource, "*") for resource in resources))
-        # The raw transactional clients also repeat transaction markers.
-        create_acls(cluster, acl("ANONYMOUS", "BROKER", "kafka-cluster", "CLUSTER_ACTION"))
-
-        load_mb_per_s = 0 if self.is_brief else 2
-        workloads = {
-            "streams": features.streams(cluster),
-            "gateway": features.gateway(cluster),
-            "mirror": features.mirror(cluster, source),
-            "connector": features.connector(cluster),
-            "share-groups": features.chaos_clients(cluster, Queues),
-            "transactions": features.chaos_clients(cluster, Transactions, load_mb_per_s),
-        }
-        for name, workload in workloads.items():
-            self._log(f"starting {name}")
-            self._workloads[name] = cleanup.enter_context(ExitStack())
-            self._servers[name] = self._workloads[name].enter_context(workload)
-
-    def inject_faults(self):
-        cluster, deadline = self._cluster, time.monotonic() + self._seconds
-        self._log("upgrading")
-        cluster.survivor.environment |= profiler_environment()
-        cluster.upgrade()
-
-        self.samples = {
-            name: ProcessSamples(self._servers[name], cluster.directory / f"samples-{name}.csv")
-            for name in SAMPLED
-        }
-        with features.repeating(self._take_samples, SAMPLE_INTERVAL_S):
-            self._run_round()
-            while time.monotonic() < deadline:
-                self._run_round()
-        for samples in self.samples.values():
-            samples.print_summary()
-
-    def finish(self):
-        """Ends the workloads. Each future in `checks` has the outcome of one workload's checks."""
-        self._log("checking")
-        with ThreadPoolExecutor(len(FEATURES)) as pool:
-            self.checks = {name: pool.submit(self._workloads[name].close) for name in FEATURES}
-
-        self.metrics = [scrape(node) for node in self._cluster.nodes.values()]
-        self.broker_logs = "".join(node.log() for node in self._cluster.nodes.values())
-        self._log("done")
-
-    def _run_round(self):
-        outage_s = 4 if self.is_brief else 30
-        self._log("killing the store")
-        self._cluster.kill_store(outage_s)
-        self._log("killing a broker")
-        self._cluster.kill_broker(outage_s)
-        self._log("replacing a broker")
-        self._cluster.replace_broker()
-        time.sleep(outage_s)
-
-    def _take_samples(self):
-        for samples in self.samples.values():
-            samples.take()
-
-    def _log(self, stage):
-        print(f"{time.monotonic() - self._started:6.0f} s: {stage}", flush=True)
-
-
 @pytest.fixture(scope="module")
 def run(start_module_cluster, is_long):
-    seconds = int(os.environ.get("SOAK_SECONDS", 1800 if is_long else 0))
+    seconds = int(os.environ.get("SOAK_SECONDS", 3600 if is_long else 0))
+    scale = FULL if is_long or seconds >= STEADY_STATE_S else BRIEF
     with (
         logs.expecting(*WARNINGS),
         TemporaryDirectory() as directory,
         S3Server(Path(directory), "records") as store,
-        closing(start_module_cluster(SoakCluster, store=store)) as cluster,
+        closing(start_module_cluster(SoakCluster, store=store, scale=scale)) as cluster,
         ExitStack() as cleanup,
     ):
-        run = CombinedRun(cluster, seconds)
+        run = CombinedRun(cluster, scale, seconds)
         run.start_workloads(start_module_cluster(), cleanup)
-        run.inject_faults()
+        run.age()
+        run.cut_power()
         run.finish()
     return run
 
@@ -139,12 +59,39 @@ def test_consumers_read_from_the_bucket(run):
     assert any(metrics["millrace_remote_downloaded_bytes_total"] for metrics in run.metrics)
 
 
+def test_no_record_of_the_aging_load_is_lost(run):
+    run.checks["aging"].result()
+
+
 @pytest.mark.parametrize("feature", FEATURES)
 def test_feature_keeps_its_delivery_guarantee(run, feature):
     run.checks[feature].result()
 
 
+def test_runs_are_closed_and_ingested(run):
+    # A run counts as closed only once RocksDB has ingested its file.
+    assert all(run.samples["broker"].quarter_medians("closed_runs")[2:])
+
+
+def test_closed_runs_are_deleted(run):
+    assert run.samples["broker"].has_fallen("closed_runs")
+
+
+def test_retention_turns_the_store_over(run):
+    assert run.samples["broker"].turnovers() >= TURNOVERS
+
+
+@pytest.mark.parametrize("resource", ["files", "disk_mib"])
+def test_store_is_flat_from_the_second_quarter_to_the_last(long_run, resource):
+    long_run.samples["broker"].assert_flat(resource)
+
+
+def test_write_amplification_is_flat_from_the_second_quarter_to_the_last(long_run):
+    _, second, _, last = long_run.samples["broker"].write_amplification()
+    assert last <= second * MAX_AMPLIFICATION_GROWTH
+
+
 @pytest.mark.parametrize("resource", ["rss_anon_mib", "open_files", "threads"])
-@pytest.mark.parametrize("server", SAMPLED)
+@pytest.mark.parametrize("server", ["broker", *SERVICES])
 def test_usage_is_flat_from_the_second_quarter_to_the_last(long_run, server, resource):
     long_run.samples[server].assert_flat(resource)

@@ -1,23 +1,19 @@
-"""The workload: topics, producers and consumer groups, and the events that the clients report."""
+"""The workload: topics, producers and consumer groups."""
 
 import itertools
-import json
 import random
 import time
-from collections import Counter
 from contextlib import closing, suppress
 
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from harness import wait_until
-from harness.client_pool import python_module
 from harness.clients import create_topic
-from harness.logs import FileLog
 from harness.systems import java
 
 from .clients import compacted
 from .clients.worker import TIMEOUT_S, consumer_config, wait_for_all
 from .ledger import ReadLedger
+from .reporting import POLL_INTERVAL_S, ReportingClients
 
 DELETED, COMPACTED, JAVA, PEAK = "soak-deleted", "soak-compacted", "soak-java", "soak-peak"
 PARTITIONS, COMPACTED_PARTITIONS, KEYS = 12, 4, 20_000
@@ -33,22 +29,13 @@ COMPACTION_CONFIG = {
 }
 # Each assignor has one group. The last one stands for the KIP-848 protocol.
 ASSIGNORS = ("range", "cooperative-sticky", "consumer")
-POLL_INTERVAL_S = 0.2
 
 
-class Workload:
+class Workload(ReportingClients):
     def __init__(self, cluster, pool):
-        self.pool = pool
-        self.violations, self.event_counts = [], Counter()
-        # The ledger of each assignor's group, and each producer's number of records per partition.
-        self.ledgers, self.sent = {}, {}
-        # The last event of the producer of the compacted topic.
-        self.keyed = None
+        super().__init__(pool, cluster.bootstrap)
         self.java_records = 0
         self._cluster, self._topic, self._member_numbers = cluster, None, itertools.count(1)
-        self._events_path = pool.directory / "events.jsonl"
-        self._events_path.touch()
-        self._events = FileLog(self._events_path)
 
     def start_producers_and_groups(self, topic, rate):
         create_topic(self._cluster, topic, PARTITIONS, RETENTION_CONFIG)
@@ -100,10 +87,6 @@ class Workload:
             else:
                 self.pool.request_stop(random.choice(members))
 
-    def stop(self, *prefixes):
-        self.pool.stop(*prefixes)
-        self._poll()
-
     def finish(self):
         """Stops the producers, and stops the groups once they have read everything."""
         self.stop("producer", "keyed", "replay", "churn")
@@ -141,39 +124,9 @@ class Workload:
     def _consumer(self, group="unused"):
         return closing(Consumer(consumer_config(self._cluster.bootstrap, group)))
 
-    def _start(self, name, *arguments):
-        """Starts a client. The first word of its name is its module in clients/."""
-        module = f"broker.soak.clients.{name.split('-')[0]}"
-        environment = {"SOAK_CLIENT": name, "SOAK_EVENTS": str(self._events_path)}
-        self.pool.start(
-            name, python_module(module, self._cluster.bootstrap, *arguments), environment
-        )
-
     def _join(self, assignor):
         name = f"member-{assignor}-{next(self._member_numbers)}"
         self._start(name, self.ledgers[assignor].group, self._topic, assignor)
-
-    def _await_ledgers(self, description, condition):
-        def holds_for_all():
-            self._poll()
-            return all(map(condition, self.ledgers.values()))
-
-        wait_until(description, holds_for_all, TIMEOUT_S, POLL_INTERVAL_S)
-
-    def _poll(self):
-        self.pool.reap()
-        for event in map(json.loads, self._events.read_new_lines()):
-            match event["kind"]:
-                case "range":
-                    self.ledgers[event["assignor"]].add_range(event["client"], event)
-                case "violation":
-                    self.violations.append(f"{event['client']}: {event['description']}")
-                case "sent":
-                    self.sent[str(event["producer"])] = event["records"]
-                case "newest":
-                    self.keyed = event
-                case kind:
-                    self.event_counts[f"{kind} {event.get('error', '')}".strip()] += 1
 
 
 def _partitions(topic):

@@ -1,4 +1,4 @@
-"""Arguments: BOOTSTRAP GROUP TOPIC ASSIGNOR
+"""Arguments: BOOTSTRAP GROUP TOPIC ASSIGNOR [SETTING=VALUE ...]
 
 A consumer group member. ASSIGNOR is range, cooperative-sticky, or consumer (the KIP-848 protocol).
 
@@ -17,6 +17,7 @@ from harness.client_pool import member_settings, stopping, watch_stdin
 from .worker import HEADER, consumer_config, emit, report_violation
 
 BOOTSTRAP, GROUP, TOPIC, ASSIGNOR = sys.argv[1:5]
+SETTINGS = dict(argument.split("=") for argument in sys.argv[5:])
 INCREMENTAL = ASSIGNOR != "range"
 REPORT_INTERVAL_S = 1.0
 
@@ -116,7 +117,7 @@ def process(messages):
 
 
 watch_stdin()
-consumer = Consumer(consumer_config(BOOTSTRAP, GROUP) | member_settings(ASSIGNOR))
+consumer = Consumer(consumer_config(BOOTSTRAP, GROUP) | member_settings(ASSIGNOR) | SETTINGS)
 consumer.subscribe([TOPIC], on_assign=on_assign, on_revoke=on_revoke, on_lost=on_lost)
 report_at = 0.0
 while not stopping.is_set():

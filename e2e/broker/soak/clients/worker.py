@@ -55,14 +55,14 @@ def client_config(bootstrap, **settings):
     }
 
 
-def producer_config(bootstrap):
+def producer_config(bootstrap, timeout_s=TIMEOUT_S):
     return client_config(
         bootstrap,
         enable_idempotence=True,
         acks="all",
         linger_ms=20,
         queue_buffering_max_kbytes=32768,
-        delivery_timeout_ms=TIMEOUT_S * 1000,
+        delivery_timeout_ms=timeout_s * 1000,
     ) | {"delivery.report.only.error": True}
 
 
@@ -83,12 +83,12 @@ def consumer_config(bootstrap, group):
 class Sender:
     """An idempotent librdkafka producer that reports failed sends and is periodically recreated."""
 
-    def __init__(self, bootstrap):
-        self.bootstrap = bootstrap
+    def __init__(self, bootstrap, timeout_s=TIMEOUT_S):
+        self.bootstrap, self.timeout_s = bootstrap, timeout_s
         self.open()
 
     def open(self):
-        self.producer = Producer(producer_config(self.bootstrap))
+        self.producer = Producer(producer_config(self.bootstrap, self.timeout_s))
         self.reopen_at = time.monotonic() + PRODUCER_LIFETIME_S
 
     def on_error(self, error, _):
@@ -113,5 +113,5 @@ class Sender:
 
     def flush(self):
         """Waits until all records are acknowledged, since only failures trigger the callback."""
-        if pending := self.producer.flush(TIMEOUT_S):
-            report_violation(f"{pending} records were not acknowledged within {TIMEOUT_S} s")
+        if pending := self.producer.flush(self.timeout_s):
+            report_violation(f"{pending} records were not acknowledged within {self.timeout_s} s")
