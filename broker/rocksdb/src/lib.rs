@@ -238,8 +238,11 @@ fn descriptors(cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
         ColumnFamilyDescriptor::new(unused, settings::unused(cache)),
         ColumnFamilyDescriptor::new(ROWS_FAMILY, settings::rows(cache)),
     ];
+
+    let records_cache = settings::records_cache();
     descriptors.extend((0..RECORD_FAMILIES).map(|number| {
-        ColumnFamilyDescriptor::new(record_family(RaftGroupId(number)), settings::records(cache))
+        let options = settings::records(&records_cache);
+        ColumnFamilyDescriptor::new(record_family(RaftGroupId(number)), options)
     }));
     descriptors
 }

@@ -59,6 +59,16 @@ pub(super) fn cache(settings: &RocksSettings) -> Cache {
     Cache::new_lru_cache(settings.block_cache_bytes)
 }
 
+/// Returns the cache of the record column families, which is small because it is never read.
+///
+/// Ingestion caches a file's index and its first and last blocks, which outlive the file. In the
+/// block cache, they would take its whole size and evict the rows. The crate has no setter for
+/// `IngestExternalFileOptions::fill_cache`, and without a cache each open file would keep its
+/// index.
+pub(super) fn records_cache() -> Cache {
+    Cache::new_lru_cache(MIB)
+}
+
 /// Options for record column families. Their files are ingested, disjoint and never compacted.
 /// Their memtables stay empty.
 pub(super) fn records(cache: &Cache) -> Options {

@@ -288,6 +288,12 @@ fn removal_takes_whole_files_and_spares_those_in_between() {
 }
 
 #[test]
+fn ingestion_leaves_no_records_in_the_block_cache() {
+    let (_dir, families, _runs) = two_runs(0);
+    assert!(families.cached_bytes() < ENTRY_BYTES);
+}
+
+#[test]
 fn file_with_two_names_is_read_removed_and_never_truncated() {
     // With this many files, the first name outlives an ingestion.
     let dir = TempDir::new().unwrap();
