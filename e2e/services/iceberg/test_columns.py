@@ -54,6 +54,19 @@ def test_row_has_the_key_headers_position_and_timestamp_of_its_record(lake):
         assert select([tombstone], "id", "_kafka_key", "_kafka_tombstone") == [(None, "a", True)]
 
 
+def test_table_can_be_partitioned_by_a_column_whose_name_is_invalid_in_avro(lake):
+    table = lake.table("events")
+    lake.engines.call("create", table, {"id": "int64", "event-type": "string"})
+    lake.engines.call("partition_by", table, "event-type")
+    lake.create_topic("events")
+    write(lake.cluster, "events", ['{"id": 1, "event-type": "a"}', '{"id": 2, "event-type": "b"}'])
+    lake.start_sink(SCHEMALESS)
+
+    lake.assert_arrives("events", [1, 2])
+    query = f"""SELECT id FROM lake.{table} WHERE "event-type" = 'b'"""
+    assert lake.engines.call("query", query) == [{"id": 2}]
+
+
 def test_each_day_of_a_batch_gets_its_own_partition(lake):
     lake.create_topic("events")
     records = [{"value": numbered(day), "timestamp": day * DAY_MS + 1} for day in range(100)]

@@ -42,20 +42,23 @@ def test_expiry_spares_tags_branches_and_the_snapshots_of_other_writers(lake):
     lake.create_topic("events")
     lake.start_sink(SHORT_RETENTION)
 
-    # Make three snapshots that must stay, and one that must not.
+    # Make two snapshots that must stay, and several that must not.
     commit_each(lake, [0])
     lake.catalog.set_ref(table, "audit", lake.catalog.snapshots(table)[-1])
     commit_each(lake, [1])
     lake.catalog.set_ref(table, "monthly", lake.catalog.snapshots(table)[-1], kind="tag")
-    lake.engines.call("append", table, [FOREIGN_ROW])
     protected = snapshot_ids(lake)
-    commit_each(lake, [2])
-    (ordinary,) = snapshot_ids(lake) - protected
+    commit_each(lake, range(2, EXPIRY_COUNT + 2))
+    ordinary = snapshot_ids(lake) - protected
 
-    commit_each(lake, range(3, total))
-    wait_until("an old snapshot has expired", lambda: ordinary not in snapshot_ids(lake))
+    # Another writer's snapshot must stay an ancestor of all later ones.
+    lake.engines.call("append", table, [FOREIGN_ROW])
+    commit_each(lake, range(EXPIRY_COUNT + 2, total))
+    wait_until("the old snapshots have expired", lambda: not ordinary & snapshot_ids(lake))
 
+    later = snapshot_ids(lake) - protected
     assert protected <= snapshot_ids(lake)
+    assert len(later) == 1 + total - (EXPIRY_COUNT + 2)
     assert set(lake.catalog.metadata(table)["refs"]) == {"main", "audit", "monthly"}
     lake.assert_table_has("events", [FOREIGN_ROW["id"], *range(total)])
 

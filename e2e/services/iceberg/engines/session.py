@@ -65,6 +65,10 @@ class Session:
         self._catalog.create_namespace_if_not_exists(table.split(".")[0])
         self._catalog.create_table(table, pyarrow.schema(columns.items()))
 
+    def partition_by(self, table, column):
+        with self._catalog.load_table(table).update_spec() as update:
+            update.add_identity(column)
+
     def append(self, table, rows):
         loaded = self._catalog.load_table(table)
         loaded.append(pyarrow.Table.from_pylist(rows, loaded.schema().as_arrow()))

@@ -6,6 +6,7 @@
 //! sequence number of the snapshot that was committed with it, which must be in the history of the
 //! branch `main`.
 
+use super::snapshot::history;
 use crate::error::{Error, Result};
 use crate::sink::staged::{TopicOffsets, TopicPartitions};
 use iceberg::spec::TableMetadata;
@@ -101,20 +102,23 @@ impl Progress {
     /// Follows the history of `main` back to the stored sequence number. If the history has expired
     /// before that point, nothing shows a rollback.
     fn is_rolled_back(&self, metadata: &TableMetadata) -> bool {
-        let mut next_id = metadata.current_snapshot_id();
-        // The number of steps is bounded, because a corrupt history could have a cycle.
-        for _ in 0..=metadata.snapshots().len() {
-            let Some(id) = next_id else {
-                return true;
-            };
-            let Some(snapshot) = metadata.snapshot_by_id(id) else {
-                return false;
-            };
+        let Some(current_id) = metadata.current_snapshot_id() else {
+            return true;
+        };
+
+        let mut has_parent = false;
+        for snapshot in history(metadata, current_id) {
             if snapshot.sequence_number() <= self.sequence_number {
                 return snapshot.sequence_number() < self.sequence_number;
             }
-            next_id = snapshot.parent_snapshot_id();
+            has_parent = snapshot.parent_snapshot_id().is_some();
         }
-        true
+
+        // Replacing a table's content starts a new history. PyIceberg, however, also removes the
+        // link to a parent that it expires.
+        let mut numbers = metadata
+            .snapshots()
+            .map(|snapshot| snapshot.sequence_number());
+        !has_parent && numbers.any(|number| number == self.sequence_number)
     }
 }

@@ -9,12 +9,14 @@ use crate::error::Result;
 use crate::sink::staged::{TopicOffsets, TopicPartitions};
 use iceberg::spec::{
     FormatVersion, MAIN_BRANCH, ManifestFile, ManifestList, ManifestListWriter, ManifestWriter,
-    ManifestWriterBuilder, Operation, PartitionSpec, SchemaRef, Snapshot, SnapshotReference,
-    SnapshotRetention, Summary, UNASSIGNED_SEQUENCE_NUMBER,
+    ManifestWriterBuilder, Operation, PartitionSpec, SchemaRef, Snapshot, SnapshotRef,
+    SnapshotReference, SnapshotRetention, Summary, TableMetadata, UNASSIGNED_SEQUENCE_NUMBER,
 };
 use iceberg::{TableRequirement, TableUpdate};
 use millrace_client::uuid::Uuid;
 use millrace_process::clock;
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
 
 /// The entry of a snapshot's summary that names the connector which has added the snapshot.
 pub const CONNECTOR_PROPERTY: &str = "millrace.connector";
@@ -142,10 +144,11 @@ impl Append {
         upkeep::merge_manifests(table, state, self.snapshot_id, &mut existing).await;
 
         let location = format!(
-            "{}/snap-{}-{}.avro",
+            "{}/snap-{}-{}{}",
             state.metadata_directory(),
             self.snapshot_id,
-            Uuid::new_v4()
+            Uuid::new_v4(),
+            manifest_list_suffix(table)
         );
         let written = state.storage.write(&location, async |output| {
             let mut writer = ManifestListWriter::v2(
@@ -196,6 +199,24 @@ impl Append {
     }
 }
 
+/// Returns the end of the name of each manifest list that the sink writes for a table.
+///
+/// Any writer of a table can add a snapshot that names a file of another table. The suffix depends
+/// only on the table's name, so it shows which files the sink may delete for that table.
+pub fn manifest_list_suffix(table: &Table) -> String {
+    let digest = Sha256::digest(&table.full_name);
+    let hex = String::from_iter(digest[..12].iter().map(|byte| format!("{byte:02x}")));
+    format!("-{hex}.avro")
+}
+
+/// Returns a snapshot and those of its ancestors that have not expired, newest first.
+pub fn history(metadata: &TableMetadata, id: i64) -> impl Iterator<Item = &SnapshotRef> {
+    let parent = |snapshot: &&SnapshotRef| metadata.snapshot_by_id(snapshot.parent_snapshot_id()?);
+
+    // The number of steps is bounded, because a corrupt history could have a cycle.
+    std::iter::successors(metadata.snapshot_by_id(id), parent).take(metadata.snapshots().len())
+}
+
 /// Writes a data manifest for the snapshot `snapshot_id`, with the entries that `fill` adds.
 pub async fn write_manifest(
     state: &TableState,
@@ -206,11 +227,40 @@ pub async fn write_manifest(
 ) -> Result<ManifestFile> {
     let directory = state.metadata_directory();
     let location = format!("{directory}/{MANIFEST_PREFIX}{}.avro", Uuid::new_v4());
+    let spec = with_avro_names(spec)?;
     let written = state.storage.write(&location, async |output| {
-        let builder = ManifestWriterBuilder::new(output, Some(snapshot_id), schema, spec.clone());
+        let builder = ManifestWriterBuilder::new(output, Some(snapshot_id), schema, spec);
         let mut writer = builder.build_v2_data();
         fill(&mut writer)?;
         writer.write_manifest_file().await
     });
     written.await
+}
+
+/// Returns a partitioning whose names are valid in a manifest, which is an Avro file. The `iceberg`
+/// crate does not escape them. Readers match the fields by ID.
+fn with_avro_names(spec: &PartitionSpec) -> Result<PartitionSpec> {
+    let mut fields = spec.fields().to_vec();
+    for field in &mut fields {
+        field.name = avro_name(&field.name);
+    }
+
+    let escaped = json!({"spec-id": spec.spec_id(), "fields": fields});
+    serde_json::from_value(escaped).map_err(format_error)
+}
+
+/// Escapes a name as Iceberg's Java library does: `a.b` becomes `a_x2Eb`, and `1a` becomes `_1a`.
+fn avro_name(name: &str) -> String {
+    let mut escaped = String::new();
+    if name.starts_with(|first: char| first.is_ascii_digit()) {
+        escaped.push('_');
+    }
+    for character in name.chars() {
+        if character.is_ascii_alphanumeric() || character == '_' {
+            escaped.push(character);
+        } else {
+            escaped += &format!("_x{:X}", u32::from(character));
+        }
+    }
+    escaped
 }

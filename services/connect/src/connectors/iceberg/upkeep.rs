@@ -6,14 +6,16 @@
 //! records from being committed.
 
 use super::catalog::CommitOutcome;
-use super::snapshot::{CONNECTOR_PROPERTY, MANIFEST_PREFIX, write_manifest};
+use super::snapshot::{
+    CONNECTOR_PROPERTY, MANIFEST_PREFIX, history, manifest_list_suffix, write_manifest,
+};
 use super::table::{Table, TableState};
 use crate::error::Result;
 use crate::task::within;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{
     MAIN_BRANCH, Manifest, ManifestContentType, ManifestFile, ManifestWriter, SnapshotRef,
-    SnapshotRetention, TableMetadata,
+    SnapshotRetention,
 };
 use iceberg::{TableRequirement, TableUpdate};
 use millrace_process::clock;
@@ -27,6 +29,8 @@ const SMALL_MANIFEST_BYTES: i64 = 1 << 20;
 const MAX_MERGED_BYTES: i64 = 4 << 20;
 /// Bounds a connector's snapshots, which take about 700 bytes each, if it commits often.
 const MAX_SNAPSHOTS: usize = 2000;
+/// Beyond this, the table's metadata is about half as large as AWS Glue allows.
+const MAX_KEPT_FOR_OTHER_WRITERS: usize = 15_000;
 /// Expiring takes a commit of its own, and therefore waits for this many snapshots.
 pub const MIN_EXPIRED: usize = 10;
 const MAX_EXPIRED: usize = 200;
@@ -120,8 +124,21 @@ async fn write_merged(
 
 /// Expires the connector's old snapshots, if `before`, the state before a commit, had enough.
 pub async fn expire_snapshots(table: &Table, before: TableState) {
-    let is_due = table.config().boolean("iceberg.upkeep.enabled")
-        && select_snapshots(table, &before).len() >= MIN_EXPIRED;
+    if !table.config().boolean("iceberg.upkeep.enabled") {
+        return;
+    }
+
+    let kept = depth_of_other_writers(table, &before);
+    if kept > MAX_KEPT_FOR_OTHER_WRITERS {
+        tracing::warn!(
+            table = table.full_name,
+            kept,
+            "cannot expire snapshots that follow one of another writer; expire the table's old \
+             snapshots with that writer"
+        );
+    }
+
+    let is_due = select_snapshots(table, &before).len() >= MIN_EXPIRED;
     drop(before);
 
     if is_due && let Err(error) = within(UPKEEP_TIMEOUT, "the catalog", expire(table)).await {
@@ -168,77 +185,116 @@ async fn expire(table: &Table) -> Result<()> {
             .snapshot_by_id(snapshot.snapshot_id())
             .is_none()
     });
-    stream::iter(removed)
-        .map(|snapshot| after.storage.delete(snapshot.manifest_list()))
+    let suffix = manifest_list_suffix(table);
+    let lists = removed.map(|snapshot| snapshot.manifest_list());
+    stream::iter(lists.filter(|location| location.ends_with(&suffix)))
+        .map(|location| after.storage.delete(location))
         .buffer_unordered(MAX_CONCURRENT_REQUESTS)
         .try_collect()
         .await
 }
 
+/// The limits for the snapshots of one table.
+struct Retention {
+    /// Snapshots up to this time may expire.
+    oldest_ms: i64,
+    /// The branch `main` keeps at least this many snapshots.
+    min_count: usize,
+    /// The connector's oldest snapshots beyond this count may expire regardless of their age.
+    max_count: usize,
+}
+
+impl Retention {
+    /// Returns `None` if the table forbids expiry.
+    fn of(table: &Table, state: &TableState) -> Option<Retention> {
+        let property = |name: &str| state.metadata.properties().get(name);
+        if property("gc.enabled").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+            return None;
+        }
+
+        // The branch's settings take precedence over the table's, and those over the connector's.
+        let mut min_count =
+            property("history.expire.min-snapshots-to-keep").and_then(|text| text.parse().ok());
+        let mut max_age_ms =
+            property("history.expire.max-snapshot-age-ms").and_then(|text| text.parse().ok());
+        if let Some(SnapshotRetention::Branch {
+            min_snapshots_to_keep,
+            max_snapshot_age_ms,
+            ..
+        }) = state.refs.get(MAIN_BRANCH).map(|main| &main.retention)
+        {
+            min_count = min_snapshots_to_keep.or(min_count);
+            max_age_ms = max_snapshot_age_ms.or(max_age_ms);
+        }
+
+        let default_age_ms = table.config().number("iceberg.snapshot.retention.ms") as i64;
+        Some(Retention {
+            oldest_ms: clock::now_ms().saturating_sub(max_age_ms.unwrap_or(default_age_ms)),
+            min_count: min_count.unwrap_or(1).max(1) as usize,
+            max_count: if max_age_ms.is_some() {
+                usize::MAX
+            } else {
+                MAX_SNAPSHOTS
+            },
+        })
+    }
+}
+
 /// Returns the oldest of the connector's snapshots that no retention rule and no reference needs.
 fn select_snapshots<'a>(table: &Table, state: &'a TableState) -> Vec<&'a SnapshotRef> {
-    let metadata = &state.metadata;
-    let property = |name: &str| metadata.properties().get(name);
-    if property("gc.enabled").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+    let Some(retention) = Retention::of(table, state) else {
         return Vec::new();
-    }
-
-    // The retention of the branch takes precedence over the table's, and that over the connector's.
-    let mut min_count =
-        property("history.expire.min-snapshots-to-keep").and_then(|text| text.parse().ok());
-    let mut max_age_ms =
-        property("history.expire.max-snapshot-age-ms").and_then(|text| text.parse().ok());
-    if let Some(SnapshotRetention::Branch {
-        min_snapshots_to_keep,
-        max_snapshot_age_ms,
-        ..
-    }) = state.refs.get(MAIN_BRANCH).map(|main| &main.retention)
-    {
-        min_count = min_snapshots_to_keep.or(min_count);
-        max_age_ms = max_snapshot_age_ms.or(max_age_ms);
-    }
-    let max_count = if max_age_ms.is_some() {
-        usize::MAX
-    } else {
-        MAX_SNAPSHOTS
     };
-    let default_age_ms = table.config().number("iceberg.snapshot.retention.ms") as i64;
-    let oldest_ms = clock::now_ms().saturating_sub(max_age_ms.unwrap_or(default_age_ms));
+    let needed = needed_snapshots(table, state, retention.min_count);
 
-    let mut needed = HashSet::new();
-    for (name, reference) in &state.refs {
-        let count = match reference.retention {
-            _ if name == MAIN_BRANCH => min_count.unwrap_or(1).max(1) as usize,
-            SnapshotRetention::Branch { .. } => usize::MAX,
-            SnapshotRetention::Tag { .. } => 1,
-        };
-        needed.extend(history(metadata, reference.snapshot_id).take(count));
-    }
-
-    let is_own = |snapshot: &&SnapshotRef| {
-        let connector = snapshot
-            .summary()
-            .additional_properties
-            .get(CONNECTOR_PROPERTY);
-        connector.is_some_and(|connector| connector == table.connector())
-    };
-    let mut own = Vec::from_iter(metadata.snapshots().filter(is_own));
+    let snapshots = state.metadata.snapshots();
+    let mut own = Vec::from_iter(snapshots.filter(|snapshot| is_own(table, snapshot)));
     own.sort_by_key(|snapshot| snapshot.sequence_number());
-    let excess = own.len().saturating_sub(max_count);
+    let excess = own.len().saturating_sub(retention.max_count);
 
     // The newest snapshot stays, because it shows that the table has not been rolled back.
     own.pop();
     own.into_iter()
         .enumerate()
-        .filter(|(index, snapshot)| *index < excess || snapshot.timestamp_ms() <= oldest_ms)
+        .filter(|(index, snapshot)| {
+            *index < excess || snapshot.timestamp_ms() <= retention.oldest_ms
+        })
         .map(|(_, snapshot)| snapshot)
         .filter(|snapshot| !needed.contains(&snapshot.snapshot_id()))
         .take(MAX_EXPIRED)
         .collect()
 }
 
-/// Returns the IDs of a snapshot and of its ancestors, newest first.
-fn history(metadata: &TableMetadata, id: i64) -> impl Iterator<Item = i64> {
-    let parent = |id: &i64| metadata.snapshot_by_id(*id)?.parent_snapshot_id();
-    std::iter::successors(Some(id), parent).take(metadata.snapshots().len())
+/// Returns the IDs of the snapshots that branches, tags and other writers need.
+fn needed_snapshots(table: &Table, state: &TableState, min_count: usize) -> HashSet<i64> {
+    let mut needed = HashSet::new();
+    for (name, reference) in &state.refs {
+        let count = match reference.retention {
+            _ if name == MAIN_BRANCH => min_count.max(depth_of_other_writers(table, state)),
+            SnapshotRetention::Branch { .. } => usize::MAX,
+            SnapshotRetention::Tag { .. } => 1,
+        };
+        let snapshots = history(&state.metadata, reference.snapshot_id).take(count);
+        needed.extend(snapshots.map(|snapshot| snapshot.snapshot_id()));
+    }
+    needed
+}
+
+/// Returns how many snapshots of `main` are newer than its oldest snapshot of another writer.
+///
+/// These must stay, or that snapshot would no longer be an ancestor of `main`. Iceberg 1.9 for Java
+/// would regard it as rolled back, and delete its data files when it expires the snapshot.
+fn depth_of_other_writers(table: &Table, state: &TableState) -> usize {
+    let Some(current_id) = state.metadata.current_snapshot_id() else {
+        return 0;
+    };
+    let main = Vec::from_iter(history(&state.metadata, current_id));
+    let oldest = main.iter().rposition(|snapshot| !is_own(table, snapshot));
+    oldest.unwrap_or(0)
+}
+
+fn is_own(table: &Table, snapshot: &SnapshotRef) -> bool {
+    let properties = &snapshot.summary().additional_properties;
+    let connector = properties.get(CONNECTOR_PROPERTY);
+    connector.is_some_and(|connector| connector == table.connector())
 }

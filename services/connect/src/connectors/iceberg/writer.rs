@@ -16,6 +16,9 @@ use millrace_client::uuid::Uuid;
 
 /// A writer asks for a commit when it has this many files, whose statistics stay in memory.
 const MAX_STAGED_FILES: usize = 256;
+/// It also asks for one when its rows would become this many files, which must be uploaded within
+/// the time limit of a commit.
+const MAX_BUFFERED_PARTITIONS: usize = 1024;
 const MAX_KNOWN_PARTS: usize = 32;
 /// In a commit, this ID stands for the schema that the same commit adds.
 const LAST_ADDED_SCHEMA: i32 = -1;
@@ -196,7 +199,7 @@ impl TopicWriter for TableWriter {
 
     fn is_full(&self) -> bool {
         let written: usize = self.staged.iter().map(|group| group.files.len()).sum();
-        written + self.rows.partition_count() >= MAX_STAGED_FILES
+        written >= MAX_STAGED_FILES || self.rows.partition_count() >= MAX_BUFFERED_PARTITIONS
     }
 
     async fn commit(&mut self, offsets: &TopicOffsets) -> Result<()> {

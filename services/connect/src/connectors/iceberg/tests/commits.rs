@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 use crate::sink::staged::{StagedSink as _, TopicPartitions, TopicWriter};
 use axum::http::StatusCode;
 use millrace_client::uuid::Uuid;
+use millrace_process::clock;
 use serde_json::json;
 use std::ops::Range;
 
@@ -193,6 +194,104 @@ async fn upkeep_keeps_all_rows_their_sequence_numbers_and_tagged_snapshots() -> 
         .keys()
         .filter(|location| location.contains("/snap-"));
     assert_eq!(lists.count(), table.snapshots().len());
+    Ok(())
+}
+
+/// Adds a snapshot with the rows of the current one, as another writer would, and returns its ID.
+fn add_snapshot(lake: &FakeLake, changes: serde_json::Value) -> i64 {
+    let table = lake.table();
+    let current = table.current_snapshot().expect("a snapshot");
+    let id = table.next_sequence_number();
+    let mut snapshot = json!({
+        "snapshot-id": id,
+        "parent-snapshot-id": current.snapshot_id(),
+        "sequence-number": id,
+        "timestamp-ms": clock::now_ms(),
+        "manifest-list": current.manifest_list(),
+        "summary": {"operation": "replace"},
+    });
+    for (name, value) in changes.as_object().expect("an object") {
+        snapshot[name] = value.clone();
+    }
+
+    lake.update(json!({"action": "add-snapshot", "snapshot": snapshot}));
+    id
+}
+
+fn remove_snapshot(lake: &FakeLake, id: Option<i64>) {
+    lake.update(json!({"action": "remove-snapshots", "snapshot-ids": [id]}));
+}
+
+/// Makes enough commits for an expiry, and returns the next offset.
+async fn commit_until_expiry(writer: &mut Box<dyn TopicWriter>, start: i64) -> Result<i64> {
+    let end = start + MIN_EXPIRED as i64 + 2;
+    for offset in start..end {
+        commit(writer, 0, offset..offset + 1).await?;
+    }
+    Ok(end)
+}
+
+#[tokio::test]
+async fn expiry_keeps_the_history_back_to_another_writers_snapshot() -> Result<()> {
+    let lake = FakeLake::start().await;
+    let sink = lake.sink(&[("iceberg.snapshot.retention.ms", "0")]).await;
+    let mut writer = open(&sink, &[0]).await;
+    commit(&mut writer, 0, 0..1).await?;
+    let foreign = Some(add_snapshot(&lake, json!({})));
+    set_ref(&lake, "main", "branch", foreign);
+
+    let end = commit_until_expiry(&mut writer, 1).await?;
+    assert_eq!(lake.table().snapshots().len() as i64, end + 1);
+
+    remove_snapshot(&lake, foreign);
+    commit(&mut writer, 0, end..end + 1).await?;
+    assert_eq!(lake.table().snapshots().len(), 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn expiry_deletes_no_file_that_a_forged_snapshot_names() -> Result<()> {
+    let lake = FakeLake::start().await;
+    let sink = lake.sink(&[("iceberg.snapshot.retention.ms", "0")]).await;
+    let mut writer = open(&sink, &[0]).await;
+    commit(&mut writer, 0, 0..1).await?;
+
+    let victim = lake.entries()[0].file_path().to_owned();
+    let summary = json!({"operation": "append", "millrace.connector": "lake"});
+    let forged = add_snapshot(&lake, json!({"manifest-list": victim, "summary": summary}));
+    let end = commit_until_expiry(&mut writer, 1).await?;
+
+    assert!(lake.table().snapshot_by_id(forged).is_none());
+    assert_has_rows(&lake, 0..end);
+    Ok(())
+}
+
+#[tokio::test]
+async fn history_without_a_parent_is_a_rollback_only_if_the_sinks_snapshot_remains() -> Result<()> {
+    let lake = FakeLake::start().await;
+    let sink = lake.sink(&[]).await;
+    commit(&mut open(&sink, &[0]).await, 0, 0..1).await?;
+    let own = lake.table().current_snapshot_id();
+
+    let root = add_snapshot(&lake, json!({"parent-snapshot-id": null}));
+    set_ref(&lake, "main", "branch", Some(root));
+    assert_fails(sink.open(&partitions(&[0])).await, true, "rolled back");
+
+    remove_snapshot(&lake, own);
+    commit(&mut open(&sink, &[0]).await, 0, 1..2).await
+}
+
+#[tokio::test]
+async fn rows_for_hundreds_of_partitions_wait_for_the_commit_interval() -> Result<()> {
+    let lake = FakeLake::start().await;
+    let sink = lake.sink(&[]).await;
+    let mut writer = open(&sink, &[0]).await;
+    for offset in 0..2000 {
+        let mut record = numbered(offset);
+        record.timestamp_ms = Some(offset % 365 * 86_400_000);
+        assert_eq!(writer.append(&record).await?, Ok(()));
+    }
+    assert!(!writer.is_full());
     Ok(())
 }
 
