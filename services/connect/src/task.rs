@@ -179,6 +179,11 @@ impl TaskContext {
         let reason = String::from_iter(reason.chars().take(MAX_REASON_CHARS));
         if !self.definition.tolerates_errors() {
             let alternative = match self.definition.plugin.kind {
+                // A staged sink commits the earlier records before it reports this error.
+                PluginKind::Sink(_) if self.definition.is_staged => {
+                    ". To skip the record, set the offset past it, or send it to a dead letter \
+                     queue with errors.tolerance=all and errors.deadletterqueue.topic.name"
+                }
                 PluginKind::Sink(_) => {
                     ". With errors.tolerance=all and errors.deadletterqueue.topic.name, the record \
                      would go to a dead letter queue, and would be missing from the target. \

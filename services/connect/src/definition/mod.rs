@@ -44,6 +44,8 @@ const MIN_SECRET_BYTES: usize = 4;
 pub struct ConnectorDefinition {
     pub name: String,
     pub plugin: &'static Plugin,
+    /// Whether the plugin is an [`AnySink::Staged`].
+    pub is_staged: bool,
     /// The common settings and the plugin's own.
     pub config: Config,
     /// The files that the settings may name.
@@ -114,6 +116,7 @@ impl ConnectorDefinition {
             secrets: worker.providers.referenced_values(written, &files),
             name: config.text("name").to_owned(),
             plugin,
+            is_staged: false,
             key_converter,
             value_converter,
             transforms,
@@ -145,7 +148,10 @@ impl ConnectorDefinition {
                 self.check_sink()?;
                 match new(&self.config, &self.files)? {
                     AnySink::Direct(_) => Ok(()),
-                    AnySink::Staged(_) => self.check_staged_sink(),
+                    AnySink::Staged(_) => {
+                        self.is_staged = true;
+                        self.check_staged_sink()
+                    }
                 }
             }
         }
