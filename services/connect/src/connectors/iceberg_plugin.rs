@@ -151,9 +151,26 @@ const SETTINGS: &[Setting] = &[
     ),
 ];
 
+const ADVANCED: &[&str] = &[
+    "iceberg.catalog.oauth2-server-uri",
+    "iceberg.catalog.scope",
+    "iceberg.catalog.token",
+    "iceberg.catalog.rest.sigv4-enabled",
+    "iceberg.catalog.rest.signing-name",
+    "iceberg.catalog.rest.signing-region",
+    "iceberg.catalog.ssl.truststore.location",
+    "iceberg.catalog.ssl.truststore.password",
+    "iceberg.tables.auto-create-enabled",
+    "iceberg.tables.evolve-schema-enabled",
+    "iceberg.buffer.bytes",
+    "iceberg.upkeep.enabled",
+    "iceberg.snapshot.retention.ms",
+];
+
 pub fn plugin() -> Plugin {
     Plugin {
         description: PluginDescription {
+            advanced: ADVANCED,
             fixed: fixed::ICEBERG,
             ..PluginDescription::new("dev.millrace.connect.IcebergSinkConnector", SETTINGS)
         },

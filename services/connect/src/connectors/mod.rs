@@ -45,6 +45,8 @@ pub struct PluginDescription {
     /// Another short name that selects the plugin.
     pub alias: Option<&'static str>,
     pub settings: &'static [Setting],
+    /// The names of the plugin's settings that few connectors need. A form shows them on request.
+    pub advanced: &'static [&'static str],
     /// The settings of the plugins that this one replaces, as far as they have a fixed value here.
     pub fixed: &'static [Setting],
     /// The most tasks that a connector runs, even if `tasks.max` is higher.
@@ -57,6 +59,7 @@ impl PluginDescription {
             class,
             alias: None,
             settings,
+            advanced: &[],
             fixed: &[],
             max_tasks: usize::MAX,
         }

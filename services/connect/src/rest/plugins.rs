@@ -32,7 +32,7 @@ pub async fn settings(Path(class): Path<String>) -> Reply {
             .description
             .settings
             .iter()
-            .map(definition_of)
+            .map(|setting| definition_of(plugin, setting))
             .collect(),
     ))
 }
@@ -86,7 +86,7 @@ pub async fn validate(
         if let Kind::Choice(choices) = setting.kind {
             value["recommended_values"] = json!(choices);
         }
-        json!({ "definition": definition_of(setting), "value": value })
+        json!({ "definition": definition_of(plugin, setting), "value": value })
     }));
 
     let undeclared = errors
@@ -108,7 +108,21 @@ fn default_of(setting: &Setting) -> Option<&'static str> {
     setting.default.filter(|default| !default.is_empty())
 }
 
-fn definition_of(setting: &Setting) -> Value {
+/// Returns whether a form shows a setting at first. It shows the required settings, the choice of
+/// topics, and the plugin's own settings except the advanced ones.
+fn is_important(plugin: &connectors::Plugin, setting: &Setting) -> bool {
+    if setting.default.is_none() || matches!(setting.name, "topics" | "topics.regex") {
+        return true;
+    }
+
+    let is_shared = [COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS]
+        .into_iter()
+        .flatten()
+        .any(|shared| shared.name == setting.name);
+    !is_shared && !plugin.description.advanced.contains(&setting.name)
+}
+
+fn definition_of(plugin: &connectors::Plugin, setting: &Setting) -> Value {
     let kind = match setting.kind {
         Kind::Text | Kind::Verbatim | Kind::Choice(_) | Kind::Fixed(_) | Kind::FixedWith(..) => {
             "STRING"
@@ -121,19 +135,18 @@ fn definition_of(setting: &Setting) -> Value {
         Kind::Number(..) => "LONG",
     };
 
-    // A form shows the important settings first: the plugin's own, and those that it cannot lack.
-    let is_shared = [COMMON_SETTINGS, SINK_SETTINGS, SOURCE_SETTINGS]
-        .into_iter()
-        .flatten()
-        .any(|shared| shared.name == setting.name);
-    let is_important = !is_shared || setting.default.is_none() || setting.name == "topics";
+    let importance = if is_important(plugin, setting) {
+        "HIGH"
+    } else {
+        "MEDIUM"
+    };
 
     json!({
         "name": setting.name,
         "type": kind,
         "required": setting.default.is_none(),
         "default_value": default_of(setting),
-        "importance": if is_important { "HIGH" } else { "MEDIUM" },
+        "importance": importance,
         "documentation": setting.documentation,
         "group": GROUP,
         "width": "NONE",
@@ -141,4 +154,35 @@ fn definition_of(setting: &Setting) -> Value {
         "dependents": [],
         "order": -1,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn form_of_the_iceberg_sink_starts_with_the_usual_settings() {
+        let plugin = connectors::find("IcebergSink").expect("every build lists the plugin");
+        let mut settings = plugin.all_settings();
+        settings.retain(|setting| !setting.is_fixed() && is_important(plugin, setting));
+
+        let names = Vec::from_iter(settings.iter().map(|setting| setting.name));
+        let expected = [
+            "name",
+            "connector.class",
+            "topics",
+            "topics.regex",
+            "iceberg.catalog.uri",
+            "iceberg.namespace",
+            "iceberg.catalog.warehouse",
+            "iceberg.catalog.credential",
+            "iceberg.catalog.header.X-Iceberg-Access-Delegation",
+            "iceberg.catalog.client.region",
+            "iceberg.catalog.s3.endpoint",
+            "iceberg.catalog.s3.access-key-id",
+            "iceberg.catalog.s3.secret-access-key",
+            "iceberg.control.commit.interval-ms",
+        ];
+        assert_eq!(names, expected);
+    }
 }
