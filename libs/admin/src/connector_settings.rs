@@ -130,7 +130,7 @@ pub fn prepare_edit(
 /// choose their own names, so an unknown name counts as an address.
 fn may_redirect(changed: &str, secret: &str) -> bool {
     let first = changed.split('.').next().unwrap_or_default();
-    let last = changed.rsplit('.').next().unwrap_or_default();
+    let last = changed.rsplit(['.', '-']).next().unwrap_or_default();
     // A transform may have a server and a secret of its own.
     let is_unrelated = TUNING_PREFIXES.contains(&first) && !secret.starts_with(first);
     !(is_unrelated || TUNING_SUFFIXES.contains(&last))
@@ -234,6 +234,12 @@ mod tests {
         let stored = json!({"password": "hunter2", "unset": null});
         let expected = json!({"password": "hunter2", "unset": null, "tasks.max": "2"});
         assert_eq!(edit(&stored, "tasks.max", "2"), Ok(expected));
+    }
+
+    #[test]
+    fn interval_whose_unit_follows_a_hyphen_keeps_the_secrets() {
+        let stored = json!({"password": "hunter2"});
+        assert!(edit(&stored, "iceberg.control.commit.interval-ms", "1000").is_ok());
     }
 
     #[test]

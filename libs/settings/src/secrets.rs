@@ -48,6 +48,9 @@ const NAME_LISTS: [&str; 10] = [
     ".exclude.list",
 ];
 
+/// The value with which a client asks an Iceberg catalog for credentials. It contains none itself.
+const VENDED_CREDENTIALS: &str = "vended-credentials";
+
 /// Limits the time for masking. A longer message is cut, and one for more secrets is hidden whole.
 const MAX_MESSAGE_BYTES: usize = 32 * 1024;
 const MAX_SECRETS: usize = 256;
@@ -76,7 +79,8 @@ fn is_secret(name: &str, value: &str) -> bool {
 
     let is_name_list =
         NAME_LISTS.iter().any(|ending| name.ends_with(ending)) && !value.contains(['=', ':', '/']);
-    let searched = if is_name_list { "" } else { value };
+    let is_harmless = is_name_list || value == VENDED_CREDENTIALS;
+    let searched = if is_harmless { "" } else { value };
     let setting = format!("{name}={searched}").to_ascii_lowercase();
 
     let has_user_info =
@@ -205,6 +209,13 @@ mod tests {
         assert!(!is_secret("table.include.list", "public.tokens"));
         assert!(is_secret("topic", "https://host/webhook/x"));
         assert!(is_secret("secret.topic", "x"));
+    }
+
+    #[test]
+    fn request_for_vended_credentials_is_not_secret() {
+        let header = "iceberg.catalog.header.X-Iceberg-Access-Delegation";
+        assert!(!is_secret(header, VENDED_CREDENTIALS));
+        assert!(is_secret("password", VENDED_CREDENTIALS));
     }
 
     #[test]
