@@ -51,18 +51,22 @@ class NodeImage:
             self._kind.shell(node, f"cat >{self._record}", digest)
 
 
-def load_images(kind, *names):
-    """Ensures that every node has the current millrace.invalid/NAME for each name."""
-    images = {name: NodeImage(kind, image_name(name), _inputs(name)) for name in names}
+def load_images(kind, *names, programs=None):
+    """Ensures that every node has the current millrace.invalid/NAME for each name.
+
+    `programs` is a directory with other binaries. A later call without it restores the images.
+    """
+    build = Millrace(programs)
+    images = {name: NodeImage(kind, image_name(name), _inputs(name, build)) for name in names}
     if outdated := [name for name in names if not images[name].is_current()]:
-        environment = os.environ | {"PROGRAMS": str(Millrace().programs)}
+        environment = os.environ | {"PROGRAMS": str(build.programs)}
         built = execute(REPOSITORY / "tools" / "images.sh", *outdated, env=environment).split()
         for name, image in zip(outdated, built, strict=True):
             docker("tag", image, image_name(name))
             images[name].load()
 
 
-def _inputs(name):
+def _inputs(name, build):
     patterns = ["Dockerfile", ".dockerignore", "tools/*image*.sh"]
     if name in PROGRAMS:
         patterns += ["bin/*", "config/image/*"]
@@ -72,4 +76,4 @@ def _inputs(name):
     files = [path for pattern in patterns for path in REPOSITORY.glob(pattern) if path.is_file()]
     # The names count too, because the files in bin/ are links to one script.
     names = sorted(str(path.relative_to(REPOSITORY)) for path in files)
-    return [*names, *sorted(files), *map(Millrace().program, PROGRAMS.get(name, []))]
+    return [*names, *sorted(files), *map(build.program, PROGRAMS.get(name, []))]

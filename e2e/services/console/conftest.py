@@ -1,30 +1,20 @@
 """Chromium, and a gateway on a secured cluster. Tests share the servers and use their own names."""
 
-import os
-import shutil
 from contextlib import closing
 
 import pytest
 from confluent_kafka.admin import AdminClient
 from harness.clients import create_topic
 from harness.gateway import Gateway
-from harness.installed import ensure_installed
 from harness.security import SecuredCluster, password
-from playwright.sync_api import sync_playwright
 
-from .driver import Console
+from .driver import Console, launch_chromium
 
 
 @pytest.fixture(scope="package")
 def browser():
-    if not (program := os.environ.get("CHROMIUM")):
-        ensure_installed("chromium")
-        # The full browser builds a window for each new profile, which takes much more CPU time.
-        program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
-    with sync_playwright() as playwright:
-        options = ["--disable-gpu", "--disable-quic", "--no-proxy-server"]
-        with closing(playwright.chromium.launch(executable_path=program, args=options)) as browser:
-            yield browser
+    with launch_chromium() as browser:
+        yield browser
 
 
 @pytest.fixture(scope="session")

@@ -2,13 +2,15 @@
 
 import os
 import re
+import shutil
+from contextlib import closing, contextmanager
 from functools import cache
 from pathlib import Path
 from urllib.parse import quote
 
-from harness.installed import node_modules
+from harness.installed import ensure_installed, node_modules
 from harness.security import password
-from playwright.sync_api import expect
+from playwright.sync_api import expect, sync_playwright
 
 TIMEOUT_MS = 30_000
 VIEWPORT = {"width": 1440, "height": 900}
@@ -31,6 +33,18 @@ expect.set_options(timeout=TIMEOUT_MS)
 
 def segment(name):
     return quote(name, safe="")
+
+
+@contextmanager
+def launch_chromium():
+    if not (program := os.environ.get("CHROMIUM")):
+        ensure_installed("chromium")
+        # The full browser builds a window for each new profile, which takes much more CPU time.
+        program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
+    with sync_playwright() as playwright:
+        options = ["--disable-gpu", "--disable-quic", "--no-proxy-server"]
+        with closing(playwright.chromium.launch(executable_path=program, args=options)) as browser:
+            yield browser
 
 
 @cache

@@ -6,7 +6,8 @@ checks credentials.
 
 The suite runs `make connect-iceberg`, which builds `millrace-connect` with the Cargo feature
 `iceberg` in target/iceberg, and `make check-iceberg`. With PROGRAMS, it builds nothing, and the
-`millrace-connect` in that directory must have the feature.
+`millrace-connect` in that directory must have the feature. kubernetes/test_iceberg.py uses the same
+build, catalog and readers.
 
 test_figures.py prints the sink's memory and throughput. Only LONG=1 builds with optimization, so
 the throughput of the brief form means little.

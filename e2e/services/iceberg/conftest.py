@@ -1,14 +1,12 @@
-"""The tests share the bucket, the catalog and the readers. Each has its own broker and namespace."""
+"""Each process has one bucket, catalog and pair of readers, and each test a broker and namespace."""
 
-import os
 from contextlib import closing
 
 import pytest
-from harness.installed import REPOSITORY, cargo, execute
 from harness.s3 import S3Server
 from harness.schemas import TypedClient
-from harness.systems import Millrace
 
+from .build import build_connect
 from .catalog import Catalog
 from .engines import Engines
 from .lake import SESSION_TIMEOUT_MS, Lake
@@ -18,16 +16,7 @@ from .proxy import CatalogProxy
 @pytest.fixture(scope="package")
 def programs(is_long):
     """The directory of a `millrace-connect` that has the Iceberg sink."""
-    if os.environ.get("PROGRAMS"):
-        return Millrace().programs
-
-    target = REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target") / "iceberg"
-    if is_long:
-        selection = "--package millrace-connect --features iceberg"
-        cargo(f"build --locked --release {selection}", CARGO_TARGET_DIR=target)
-        return target / "release"
-    execute("make", "connect-iceberg", cwd=REPOSITORY)
-    return target / "debug"
+    return build_connect(is_optimized=is_long)
 
 
 @pytest.fixture(scope="package")

@@ -112,9 +112,9 @@ class CatalogProxy(ThreadingHTTPServer):
 
     request_queue_size = 128
 
-    def __init__(self, catalog):
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+    def __init__(self, catalog, host="127.0.0.1"):
+        super().__init__((host, 0), _Handler)
+        self.url = f"http://{host}:{self.server_port}"
         self.authentication = self.edit_table = self.forbidden = self.hanging = None
         self.hanging_requests, self._released = 0, threading.Event()
         self._api, self._faults, self._lock = catalog.api, [], threading.Lock()

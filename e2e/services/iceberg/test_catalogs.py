@@ -106,6 +106,18 @@ def test_local_manifest_list_is_not_read(lake):
     wait_for_problem(worker, "events", "stopped", "is not in S3")
 
 
+def test_namespace_of_two_levels_is_created(lake):
+    parent = lake.namespace
+    lake.namespace = f"{parent}.sales"
+    lake.create_topic("events", range(3))
+    lake.start_sink()
+
+    lake.assert_arrives("events", range(3))
+    assert lake.catalog.api.get("/v1/namespaces", parent=parent)["namespaces"] == [
+        [parent, "sales"]
+    ]
+
+
 def test_settings_for_upserts_are_rejected(lake):
     lake.create_topic("events")
     worker = lake.start_sink()

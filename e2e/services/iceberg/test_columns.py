@@ -1,5 +1,6 @@
 """The columns of a table, their changes, and records that do not fit them."""
 
+import json
 from datetime import UTC, datetime
 
 import pytest
@@ -130,6 +131,56 @@ def test_unions_become_structs_and_recursion_becomes_json(lake, gateway, client)
     inner = '{"choice":{"string":"a"},"next":null}'
     for rows in lake.read("nodes"):
         assert select(rows, "choice", "next") == [({"int": 1, "string": None}, inner)]
+
+
+def test_each_branch_of_a_union_has_its_own_field(lake, gateway, client):
+    # The type and a value of each branch, by the name of its field.
+    branches = {
+        "boolean": ("boolean", False),
+        "long": ("long", 2**63 - 1),
+        "double": ("double", 0.1),
+        "string": ("string", ""),
+        "bytes": ("bytes", b"\xff"),
+        "array": ({"type": "array", "items": "long"}, [1, 2]),
+        "map": ({"type": "map", "values": "long"}, {"a": 1}),
+        "Card": (record("Card", number="string"), {"number": "4111"}),
+        "Voucher": (record("Voucher", code="string"), {"code": "x"}),
+    }
+    union = ["null", *(avro_type for avro_type, _ in branches.values())]
+    schema = record("Payment", choice=union, items={"type": "array", "items": ["long", "Card"]})
+    choices = [None, *(value for _, value in branches.values())]
+    payments = [{"choice": choice, "items": [7, {"number": "5"}]} for choice in choices]
+    lake.create_topic("payments")
+    client.send("payments", avro(schema), payments)
+    lake.start_sink(converter(gateway, "avro"))
+    lake.wait_for_commit("payments")
+
+    structs = [dict.fromkeys(branches) | {name: value} for name, (_, value) in branches.items()]
+    items = [{"long": 7, "Card": None}, {"long": None, "Card": {"number": "5"}}]
+    for rows in lake.read("payments"):
+        assert select(rows, "choice", "items") == [(struct, items) for struct in [None, *structs]]
+
+
+def test_recursive_type_keeps_all_its_levels_as_json(lake, gateway, client):
+    def node(name, *children, link=None):
+        return {"name": name, "children": list(children), "link": link}
+
+    # A node contains nodes directly, and also through another record.
+    link = record("Link", weight="long", target="Node")
+    children = {"type": "array", "items": "Node"}
+    schema = record("Node", name="string", children=children, link=["null", link])
+    subtrees = [node("a", node("b", node('"é"'))), node("c")]
+    target = node("d", link={"weight": 2**63 - 1, "target": node("e")})
+    trees = [node("root", *subtrees, link={"weight": 1, "target": target}), node("leaf")]
+    lake.create_topic("trees")
+    client.send("trees", avro(schema), trees)
+    lake.start_sink(converter(gateway, "avro"))
+    lake.wait_for_commit("trees")
+
+    for root, leaf in lake.read("trees"):
+        assert [json.loads(child) for child in root["children"]] == subtrees
+        assert (root["link"]["weight"], json.loads(root["link"]["target"])) == (1, target)
+        assert select([leaf], "name", "children", "link") == [("leaf", [], None)]
 
 
 def test_existing_table_keeps_its_columns_and_may_change_its_partitioning(lake):

@@ -69,6 +69,8 @@ def test_table_that_is_recreated_during_a_commit_gets_the_whole_topic(lake, work
     topic_paused("has been recreated"),
     connector_retries("events"),
     task_reconnects("events"),
+    # A waiting fetch can find the new topic while it is still empty.
+    "offset 5 does not exist in events-0",
 )
 def test_topic_with_a_new_id_stops_until_its_offsets_are_set(lake, worker, is_running):
     def recreate_topic():

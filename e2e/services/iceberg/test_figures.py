@@ -2,6 +2,7 @@
 
 import os
 import random
+import sys
 from pathlib import Path
 
 import pytest
@@ -21,8 +22,9 @@ pytestmark = pytest.mark.timeout(2 * TIMEOUT_S)
 @pytest.fixture
 def report(capsys, programs):
     def print_figure(text):
+        # pytest-xdist discards the standard output of its processes.
         with capsys.disabled():
-            print(f"\n{text}, with the build in {programs}")
+            print(f"\n{text}, with the build in {programs}", file=sys.stderr)
 
     return print_figure
 

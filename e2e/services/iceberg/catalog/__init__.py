@@ -16,7 +16,7 @@ REGION = "us-east-1"
 
 
 class Catalog(Server):
-    """A table's name is NAMESPACE.TABLE."""
+    """A table's name is NAMESPACE.TABLE, with further dots between the levels of a namespace."""
 
     def __init__(self, directory, s3):
         jars = f"{maven_jars(SOURCES / 'pom.xml')}/*"
@@ -72,5 +72,5 @@ class Catalog(Server):
 
 
 def _path(table):
-    namespace, name = table.split(".")
-    return f"/v1/namespaces/{namespace}/tables/{name}"
+    *levels, name = table.split(".")
+    return f"/v1/namespaces/{'%1F'.join(levels)}/tables/{name}"

@@ -28,7 +28,9 @@ class Session:
         return _rows(self._catalog.load_table(table).scan().to_arrow())
 
     def read_with_duckdb(self, table):
-        return self.query(f"FROM lake.{table}")
+        # DuckDB has one schema for all levels of a namespace.
+        namespace, name = table.rsplit(".", 1)
+        return self.query(f'FROM lake."{namespace}".{name}')
 
     def query(self, statements, database=":memory:", attaches_catalog=True):
         """Returns the rows of the last statement. The catalog is attached as `lake`."""
@@ -62,7 +64,7 @@ class Session:
 
     def create(self, table, columns):
         """`columns` maps each name to the name of an Arrow type."""
-        self._catalog.create_namespace_if_not_exists(table.split(".")[0])
+        self._catalog.create_namespace_if_not_exists(table.rsplit(".", 1)[0])
         self._catalog.create_table(table, pyarrow.schema(columns.items()))
 
     def partition_by(self, table, column):
