@@ -113,7 +113,7 @@ def test_error_for_a_bad_record_says_what_skipping_costs(start_cluster, connect_
     trace = connect_worker(cluster, [file_sink(tmp_path / "copy")]).wait_for_failure("sink")
     assert trace.startswith("bad record in topic a, partition 0, offset 0: value.converter")
     assert "errors.deadletterqueue.topic.name" in trace and "missing from the target" in trace
-    assert "the records in between are not written yet" in trace
+    assert "records before it may not be written yet" in trace
 
 
 @pytest.mark.expect_warnings(task_failed("max.message.bytes"), RECORD_SKIPPED)

@@ -186,9 +186,8 @@ impl TaskContext {
                 }
                 PluginKind::Sink(_) => {
                     ". With errors.tolerance=all and errors.deadletterqueue.topic.name, the record \
-                     would go to a dead letter queue, and would be missing from the target. \
-                     Move the connector's offset past the record only if the offset has reached \
-                     it, because the records in between are not written yet"
+                     would go to a dead letter queue, and would be missing from the target. Do \
+                     not move the offset past it: records before it may not be written yet"
                 }
                 // A source has no dead letter queue, so skipping would lose the record.
                 PluginKind::Source(_) => "",
