@@ -60,10 +60,18 @@ def client(cluster, gateway):
 
 
 @pytest.fixture
-def lake(programs, catalog, engines, proxy, cluster, connect_worker, name):
+def worker_login():
+    """The client settings of the workers, which a module with a secured cluster overrides."""
+    return None
+
+
+@pytest.fixture
+def lake(programs, catalog, engines, proxy, cluster, connect_worker, worker_login, name):
     """The order of the arguments kills the workers before the proxy closes."""
 
     def start_worker(connector, settings):
-        return connect_worker(cluster, [connector], settings, programs=programs)
+        return connect_worker(
+            cluster, [connector], settings, config=worker_login, programs=programs
+        )
 
     return Lake(cluster, catalog, engines, proxy, start_worker, namespace=name.lower())

@@ -107,6 +107,7 @@ class CatalogProxy(ThreadingHTTPServer):
     - `authentication` is an `OAuth` or a `SignatureV4`.
     - `edit_table` changes the parsed response to each request that creates or loads a table.
     - `forbidden` is a text. Requests whose path contains it get the status 403.
+    - `refusal` is a function of a request and its body. It returns an error status, or None.
     - `hanging` is a text. Requests whose path contains it wait until `release_hanging`.
     """
 
@@ -115,7 +116,8 @@ class CatalogProxy(ThreadingHTTPServer):
     def __init__(self, catalog, host="127.0.0.1"):
         super().__init__((host, 0), _Handler)
         self.url = f"http://{host}:{self.server_port}"
-        self.authentication = self.edit_table = self.forbidden = self.hanging = None
+        self.authentication = self.edit_table = self.forbidden = None
+        self.refusal = self.hanging = None
         self.hanging_requests, self._released = 0, threading.Event()
         self._api, self._faults, self._lock = catalog.api, [], threading.Lock()
 
@@ -152,6 +154,8 @@ class CatalogProxy(ThreadingHTTPServer):
             return _error(401, "NotAuthorizedException", "the proxy rejects the credentials")
         if self.forbidden and self.forbidden in path:
             return _error(403, "ForbiddenException", "the proxy forbids this table")
+        if self.refusal and (status := self.refusal(request, body)):
+            return _error(status, "RESTException", "the proxy refuses this request")
         if self.hanging and self.hanging in path:
             self.hanging_requests += 1
             self._released.wait(MAX_DELAY_S)

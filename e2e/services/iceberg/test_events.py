@@ -1,5 +1,7 @@
 """Changes of a table or a topic that invalidate the offsets, and the remedies in the guide."""
 
+import re
+
 import pytest
 from confluent_kafka.admin import AdminClient
 from harness import wait_until
@@ -217,6 +219,36 @@ def test_table_that_does_not_respond_delays_no_other_topic(lake, worker):
     lake.proxy.release_hanging()
     lake.assert_arrives("events", range(7))
     lake.assert_table_has("other", range(8))
+
+
+def test_throttled_load_keeps_the_uncommitted_rows(lake, worker):
+    statuses = iter([429])
+    lake.proxy.refusal = lambda request, _: request.command == "GET" and next(statuses, None)
+    lake.send("events", [5])
+
+    lake.assert_arrives("events", range(6))
+    assert next(statuses, None) is None
+    assert worker.metric("records_read_total", CONNECTOR) == 11
+
+
+@pytest.mark.expect_warnings(topic_paused("the catalog"))
+def test_retry_of_a_refused_commit_uploads_only_one_poll(lake):
+    added_records = []
+
+    def refuse_snapshot(_, body):
+        if found := re.search(rb'"added-records":"(\d+)"', body):
+            added_records.append(int(found[1]))
+            return 403
+        return None
+
+    lake.create_topic("events", range(2000))
+    lake.proxy.refusal = refuse_snapshot
+    lake.start_sink({INTERVAL: 2000, "consumer.override.max.poll.records": 50})
+    wait_until("the commit has been retried", lambda: len(added_records) >= 2)
+    assert added_records[1] <= 50
+
+    lake.proxy.refusal = None
+    lake.assert_arrives("events", range(2000))
 
 
 @pytest.mark.expect_warnings(topic_stopped("already holds topic"))

@@ -140,6 +140,8 @@ pub struct Consumer {
     buffered_bytes: usize,
     refreshed_at: Option<Instant>,
     must_refresh: bool,
+    /// See [`Consumer::take_failed_partition`].
+    failed_partition: Option<TopicPartition>,
     /// While a topic is missing, the metadata is not refreshed before this time.
     pause_refresh_until: Option<Instant>,
     topic_lookup: PendingLookup<FoundTopics>,
@@ -166,6 +168,7 @@ impl Consumer {
             buffered_bytes: 0,
             refreshed_at: None,
             must_refresh: true,
+            failed_partition: None,
             pause_refresh_until: None,
             topic_lookup: PendingLookup::new(),
             offset_lookup: PendingLookup::new(),
@@ -518,7 +521,7 @@ impl Consumer {
                         self.buffered_bytes += record.size_bytes();
                         self.buffer.push_back(record);
                     }
-                    failure = failure.or(read.error);
+                    failure = failure.or(read.error.map(|error| (fetched.partition, error)));
                 }
                 Ok(_) => {}
                 Err(_) if position.next_offset != Some(fetched.offset) => {}
@@ -546,10 +549,19 @@ impl Consumer {
                     self.must_refresh |= error.needs_metadata_refresh();
                     position.pause_until = Some(pause_until);
                 }
-                Err(error) => failure = failure.or(Some(error)),
+                Err(error) => failure = failure.or(Some((fetched.partition, error))),
             }
         }
-        failure.map_or(Ok(()), Err)
+
+        let (partition, error) = failure.unzip();
+        self.failed_partition = partition;
+        error.map_or(Ok(()), Err)
+    }
+
+    /// Returns the partition that the error of the last poll concerns, if it concerns only one.
+    /// Polls can succeed again once that partition is unassigned.
+    pub fn take_failed_partition(&mut self) -> Option<TopicPartition> {
+        self.failed_partition.take()
     }
 
     /// Handles the failure of a whole request. Returns the error if it is permanent, and the

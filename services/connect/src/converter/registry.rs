@@ -18,8 +18,9 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 /// A cache is emptied when it reaches either limit. The bytes are those of the schemas' texts.
-const MAX_CACHED_SCHEMAS: usize = 256;
-const MAX_CACHED_BYTES: usize = 4 << 20;
+/// A schema counts once for each topic that uses it, and a sink can read thousands of topics.
+const MAX_CACHED_SCHEMAS: usize = 8192;
+const MAX_CACHED_BYTES: usize = 8 << 20;
 
 /// Reads and writes the records of one registered schema.
 pub trait Codec: Send + Sync {

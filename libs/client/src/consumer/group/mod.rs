@@ -208,6 +208,11 @@ impl GroupConsumer {
         self.consumer.resume(partition, offset);
     }
 
+    /// See [`Consumer::take_failed_partition`].
+    pub fn take_failed_partition(&mut self) -> Option<TopicPartition> {
+        self.consumer.take_failed_partition()
+    }
+
     /// See [`Consumer::unread`].
     pub fn unread(&mut self, records: Vec<ConsumerRecord>) {
         self.consumer.unread(records);

@@ -21,9 +21,11 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 use std::collections::HashMap;
+use std::time::Duration;
 
 /// A response holds all metadata of a table. AWS Glue limits that to 20 MB.
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
+const LOAD_RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
@@ -127,7 +129,17 @@ impl Catalog {
     /// Returns `None` if the table or its namespace does not exist.
     pub async fn load_table(&self, name: &str) -> Result<Option<LoadTableResult>> {
         let path = format!("{}/{}", self.tables_path(), encode(name));
-        let response = self.call(Method::GET, &path, None).await?;
+        let mut response = self.call(Method::GET, &path, None).await?;
+
+        // An error would discard the rows of a whole commit interval.
+        for delay in LOAD_RETRY_DELAYS {
+            let status = response.status;
+            if status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error() {
+                tokio::time::sleep(delay).await;
+                response = self.call(Method::GET, &path, None).await?;
+            }
+        }
+
         if response.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }

@@ -11,6 +11,7 @@ use super::storage::Storage;
 use crate::error::Result;
 use arrow_array::RecordBatch;
 use arrow_array::cast::AsArray as _;
+use arrow_select::concat::concat_batches;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::arrow::RecordBatchPartitionSplitter;
 use iceberg::spec::{DataFile, PartitionSpecRef, SchemaRef, Struct, TableMetadata};
@@ -23,6 +24,8 @@ use std::collections::HashMap;
 /// The latest rows become a batch when they reach one of these limits.
 const MAX_BATCH_ROWS: usize = 1024;
 const MAX_BATCH_BYTES: usize = 1 << 20;
+/// A batch with fewer rows is joined with the next, because most of its memory is overhead.
+const TINY_BATCH_ROWS: usize = 64;
 const MAX_CONCURRENT_UPLOADS: usize = 8;
 
 /// Data files that were written with the same schema and partitioning, and can share a manifest.
@@ -152,9 +155,23 @@ impl RowBuffer {
             None => vec![(self.spec.fields().iter().map(|_| None).collect(), batch)],
         };
         for (partition, part) in parts {
-            self.batch_bytes += part.get_array_memory_size();
-            self.batches.entry(partition).or_default().push(part);
+            self.add_batch(partition, part)?;
         }
+        Ok(())
+    }
+
+    fn add_batch(&mut self, partition: Struct, mut batch: RecordBatch) -> Result<()> {
+        let batches = self.batches.entry(partition).or_default();
+        let is_tiny = |last: &mut RecordBatch| {
+            last.num_rows() < TINY_BATCH_ROWS && last.get_array_memory_size() < MAX_BATCH_BYTES
+        };
+        if let Some(last) = batches.pop_if(is_tiny) {
+            self.batch_bytes -= last.get_array_memory_size();
+            batch = concat_batches(&last.schema(), [&last, &batch]).map_err(format_error)?;
+        }
+
+        self.batch_bytes += batch.get_array_memory_size();
+        batches.push(batch);
         Ok(())
     }
 

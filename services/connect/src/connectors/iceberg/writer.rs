@@ -14,11 +14,13 @@ use async_trait::async_trait;
 use iceberg::{TableRequirement, TableUpdate};
 use millrace_client::uuid::Uuid;
 
-/// A writer asks for a commit when it has this many files, whose statistics stay in memory.
+/// A writer asks for a commit when it has uploaded this many files.
 const MAX_STAGED_FILES: usize = 256;
 /// It also asks for one when its rows would become this many files, which must be uploaded within
 /// the time limit of a commit.
 const MAX_BUFFERED_PARTITIONS: usize = 1024;
+/// Each file has statistics for each column, which stay in memory until the commit.
+const MAX_COLUMN_STATISTICS: usize = 50_000;
 const MAX_KNOWN_PARTS: usize = 32;
 /// In a commit, this ID stands for the schema that the same commit adds.
 const LAST_ADDED_SCHEMA: i32 = -1;
@@ -199,7 +201,12 @@ impl TopicWriter for TableWriter {
 
     fn is_full(&self) -> bool {
         let written: usize = self.staged.iter().map(|group| group.files.len()).sum();
-        written >= MAX_STAGED_FILES || self.rows.partition_count() >= MAX_BUFFERED_PARTITIONS
+        let buffered = self.rows.partition_count();
+        let columns = self.rows.schema().field_id_to_fields().len();
+
+        written >= MAX_STAGED_FILES
+            || buffered >= MAX_BUFFERED_PARTITIONS
+            || (written + buffered) * columns >= MAX_COLUMN_STATISTICS
     }
 
     async fn commit(&mut self, offsets: &TopicOffsets) -> Result<()> {

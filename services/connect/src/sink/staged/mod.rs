@@ -84,7 +84,8 @@ pub trait TopicWriter {
     /// Moves the staged records out of memory, without making them visible.
     async fn flush(&mut self) -> Result<()>;
 
-    /// Returns whether the writer needs a commit before its interval has passed.
+    /// Returns whether the writer needs a commit before it takes more records. Called for each
+    /// record.
     fn is_full(&self) -> bool;
 
     /// Makes the staged records visible and stores the offsets, both or neither. If nothing has

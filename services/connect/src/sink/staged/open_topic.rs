@@ -8,9 +8,11 @@ use crate::task::{TaskContext, bounded};
 use millrace_client::Client;
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::Isolation;
+use std::cell::Cell;
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
-/// The first commit comes this early, so that a task makes progress even if it often restarts.
+/// The first commit comes at most this late, so that a task that often restarts makes progress.
 const FIRST_COMMIT_DELAY: Duration = Duration::from_secs(10);
 /// An idle topic checks its target after the commit interval, but no more often than this.
 const MIN_IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -24,17 +26,49 @@ pub struct Shared<'a> {
     pub staging: Staging,
 }
 
+/// Lends a pipeline to each operation that stages records. Operations that overlap need different
+/// ones, because a pipeline holds the schemas of its current records.
+pub struct Pipelines<'a> {
+    template: Pipeline<'a>,
+    /// The pipeline that was returned last, with its caches and its connection to the registry.
+    spare: Cell<Option<Pipeline<'a>>>,
+}
+
+impl<'a> Pipelines<'a> {
+    pub fn new(template: Pipeline<'a>) -> Pipelines<'a> {
+        Pipelines {
+            template,
+            spare: Cell::new(None),
+        }
+    }
+
+    fn take(&self) -> Pipeline<'a> {
+        self.spare.take().unwrap_or_else(|| self.template.clone())
+    }
+
+    fn put_back(&self, pipeline: Pipeline<'a>) {
+        self.spare.set(Some(pipeline));
+    }
+}
+
 /// The part of one poll of the consumer that belongs to one topic.
 #[derive(Default)]
 pub struct Polled {
     pub ranges: Vec<Range>,
-    /// The consumer's positions, which also pass transaction markers and aborted records.
-    pub positions: TopicOffsets,
+    /// The consumer's positions before the poll.
+    pub starts: TopicOffsets,
+    /// Its positions after the poll, which also pass transaction markers and aborted records.
+    pub ends: TopicOffsets,
     /// The error for the deleted records that follow these, if there are any.
     pub gap: Option<Error>,
 }
 
 impl Polled {
+    /// Returns whether the writer has nothing to do for this poll.
+    pub fn is_empty(&self) -> bool {
+        self.ranges.is_empty() && self.gap.is_none()
+    }
+
     pub fn size_bytes(&self) -> usize {
         let records = self.ranges.iter().flat_map(|range| &range.records);
         records.map(|record| record.size_bytes()).sum()
@@ -79,8 +113,12 @@ impl<'a> OpenTopic<'a> {
             }
         }
 
-        let now = Instant::now();
+        // Tasks that share a table start together, and would otherwise conflict at every commit.
         let interval = shared.staging.commit_interval;
+        let percent = 50 + RandomState::new().hash_one(()) as u32 % 50;
+        let first_delay = interval.min(FIRST_COMMIT_DELAY) * percent / 100;
+
+        let now = Instant::now();
         Ok(OpenTopic {
             shared,
             assigned,
@@ -89,22 +127,29 @@ impl<'a> OpenTopic<'a> {
             committed,
             has_committed: false,
             staged_records: 0,
-            commit_at: now + interval.min(FIRST_COMMIT_DELAY),
+            commit_at: now + first_delay,
             check_at: now + interval.max(MIN_IDLE_CHECK_INTERVAL),
         })
     }
 
     /// Passes the records of a poll to the writer, and delivers their dead letters.
-    pub async fn stage(&mut self, pipeline: &Pipeline<'a>, polled: Polled) -> Result<()> {
-        self.shared.context.report_topic(&self.assigned.name);
+    pub async fn stage(&mut self, pipelines: &Pipelines<'a>, polled: Polled) -> Result<()> {
+        let context = self.shared.context;
+        let count: usize = polled.ranges.iter().map(|range| range.records.len()).sum();
+        context.metrics.read.inc_by(count as u64);
+        context.report_topic(&self.assigned.name);
+
+        let mut pipeline = pipelines.take();
+        pipeline.prepare(&polled.ranges).await?;
 
         // With the earlier records in the target, the user can set the offset past a bad one.
-        let batch = Batch::new(pipeline, &polled.ranges);
+        let batch = Batch::new(&pipeline, &polled.ranges);
         if let Err(bad_record) = bounded(self.append_all(&batch)).await? {
             return self.commit().await.and(Err(bad_record));
         }
         bounded(batch.send_dead_letters()).await?;
-        self.positions.extend(polled.positions);
+        self.positions.extend(polled.ends);
+        pipelines.put_back(pipeline);
 
         // The task may hold the last copy of the records before a gap, so it commits them first.
         match polled.gap {
@@ -139,8 +184,11 @@ impl<'a> OpenTopic<'a> {
             }
             self.positions.insert(origin.partition, origin.offset + 1);
 
-            // Small records can expand, so a single batch may exceed the task's limit.
-            if self.writer.buffered_bytes() > self.shared.staging.max_bytes {
+            // A single batch can fill the writer, and small records can expand beyond the limit.
+            if self.writer.is_full() {
+                batch.send_dead_letters().await?;
+                self.commit().await?;
+            } else if self.writer.buffered_bytes() > self.shared.staging.max_bytes {
                 self.writer.flush().await?;
             }
         }

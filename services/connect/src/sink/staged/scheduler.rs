@@ -1,8 +1,7 @@
 //! Decides when the topics of a task are opened, flushed and committed, and runs those operations.
 //!
-//! The task waits briefly for each operation that it starts. A slower operation continues in the
-//! background, and its topic is not read until it ends. A target that does not respond therefore
-//! delays only its own topic.
+//! Operations run in the background while the task polls the consumer, so a target that is slow or
+//! does not respond delays only its own topic.
 
 use super::MAX_CONCURRENT_TOPICS;
 use super::topic::Topic;
@@ -13,8 +12,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-/// How long the task waits for an operation. To continue without a topic, the consumer must discard
-/// the records that it has fetched ahead for that topic.
+/// How long the task waits for a topic to stage records or to flush them. The wait keeps few of
+/// these operations in memory at a time.
 const OPERATION_WAIT: Duration = Duration::from_millis(250);
 
 /// The topics that are assigned to a task.
@@ -51,20 +50,18 @@ impl<'a> Scheduler<'a> {
         .await
     }
 
-    /// Continues all operations until those of the named topics end, or for [`OPERATION_WAIT`].
-    pub async fn wait_for(&mut self, names: &[Arc<str>]) {
+    /// Continues all operations until that of one topic ends, or for [`OPERATION_WAIT`].
+    pub async fn wait_for(&mut self, name: &str) {
         let ended = poll_fn(|context| {
             // Most operations need no I/O, and must not cost a pass over all topics.
-            for name in names {
-                if let Some(topic) = self.topics.get_mut(name) {
-                    topic.poll_operation(context);
-                }
+            if let Some(topic) = self.topics.get_mut(name) {
+                topic.poll_operation(context);
             }
-            if self.is_any_busy(names) {
+            if self.is_busy(name) {
                 self.poll_operations(context);
             }
 
-            if self.is_any_busy(names) {
+            if self.is_busy(name) {
                 Poll::Pending
             } else {
                 Poll::Ready(())
@@ -88,22 +85,19 @@ impl<'a> Scheduler<'a> {
             };
             let name = largest.assigned.name.clone();
             largest.start_flush();
-            self.wait_for(&[name]).await;
+            self.wait_for(&name).await;
         }
     }
 
-    /// Opens or commits the topics that are most overdue. Returns whether there were any.
-    pub async fn open_or_commit(&mut self) -> bool {
+    /// Starts to open or commit the topics that are most overdue.
+    pub fn start_due(&mut self) {
         // Topics that have failed get slots of their own, because their retries may hang again.
-        let mut names = self.start_due(|topic| !topic.has_problem());
-        names.extend(self.start_due(Topic::has_problem));
-
-        self.wait_for(&names).await;
-        !names.is_empty()
+        self.start_due_among(|topic| !topic.has_problem());
+        self.start_due_among(Topic::has_problem);
     }
 
     /// Starts due operations until [`MAX_CONCURRENT_TOPICS`] of the selected topics are busy.
-    fn start_due(&mut self, is_selected: impl Fn(&Topic<'a>) -> bool) -> Vec<Arc<str>> {
+    fn start_due_among(&mut self, is_selected: impl Fn(&Topic<'a>) -> bool) {
         let now = Instant::now();
         let (busy, mut due): (Vec<_>, Vec<_>) = self
             .topics
@@ -111,16 +105,12 @@ impl<'a> Scheduler<'a> {
             .filter(|topic| is_selected(topic))
             .partition(|topic| topic.is_busy());
 
-        due.retain(|topic| topic.is_full() || topic.due_at().is_some_and(|at| at <= now));
-        due.sort_by_key(|topic| (!topic.is_full(), topic.due_at()));
+        due.retain(|topic| topic.due_at(now).is_some_and(|at| at <= now));
+        due.sort_by_key(|topic| topic.due_at(now));
         due.truncate(MAX_CONCURRENT_TOPICS.saturating_sub(busy.len()));
-
-        let mut names = Vec::new();
         for topic in due {
             topic.start_open_or_commit();
-            names.push(topic.assigned.name.clone());
         }
-        names
     }
 
     fn poll_operations(&mut self, context: &mut Context<'_>) {
@@ -129,9 +119,8 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    fn is_any_busy(&self, names: &[Arc<str>]) -> bool {
-        let mut topics = names.iter().filter_map(|name| self.topics.get(name));
-        topics.any(Topic::is_busy)
+    fn is_busy(&self, name: &str) -> bool {
+        self.topics.get(name).is_some_and(Topic::is_busy)
     }
 
     fn total(&self, bytes: impl Fn(&Topic<'a>) -> usize) -> usize {

@@ -1,15 +1,18 @@
 //! The loop of a staged sink's task, from joining the group until an error of Kafka or a stop.
 //!
 //! Each iteration polls the consumer, stages the records, and opens or commits a few topics that
-//! are due. The consumer reads only open topics. A rebalance keeps the staged records of a topic
-//! whose partitions stay with the task. That is safe even if another task had the partitions in
-//! between, because the commit then finds other offsets in the target.
+//! are due. A rebalance keeps the staged records of a topic whose partitions stay with the task.
+//! That is safe even if another task had the partitions in between, because the commit then finds
+//! other offsets in the target.
+//!
+//! **Invariant:** a topic takes only a poll that continues exactly at its positions. Any other
+//! records are dropped, and are fetched again when the topic is open.
 
-use super::open_topic::{Polled, Shared};
+use super::open_topic::{Pipelines, Polled, Shared};
 use super::scheduler::Scheduler;
 use super::topic::Topic;
 use super::{StagedSink, TopicOffsets, TopicPartitions, gaps};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::sink::batch::Pipeline;
 use crate::sink::positions::{self, ExpectedOffsets};
 use crate::sink::session::{POLL_TIMEOUT, new_consumer};
@@ -24,7 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const MAX_POLL_RECORDS: usize = 2000;
-/// The timeout of a poll while more topics may be due, or an operation may end.
+/// The timeout of a poll while an operation may end, and let the next one start.
 const SHORT_POLL_TIMEOUT: Duration = Duration::from_millis(20);
 /// How often the end offsets are sampled, and how long the task waits for them.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -35,9 +38,7 @@ struct Session<'a> {
     shared: Shared<'a>,
     consumer: GroupConsumer,
     isolation: Isolation,
-    /// An operation in the background keeps the pipeline that has the schemas of its records. The
-    /// session then continues with a copy.
-    pipeline: Rc<Pipeline<'a>>,
+    pipelines: Rc<Pipelines<'a>>,
     scheduler: Scheduler<'a>,
     /// The consumer's position in each partition that it reads.
     expected: ExpectedOffsets,
@@ -51,6 +52,7 @@ pub async fn run(context: &TaskContext, mut sink: Box<dyn StagedSink>) -> Result
     config.reset = OffsetReset::Earliest;
 
     let client = context.client("consumer", &context.definition.consumer)?;
+    let pipeline = Pipeline::new(context, client.clone(), true).await?;
     let staging = sink.staging();
     let mut session = Session {
         shared: Shared {
@@ -61,7 +63,7 @@ pub async fn run(context: &TaskContext, mut sink: Box<dyn StagedSink>) -> Result
         },
         isolation: config.isolation,
         consumer: new_consumer(context, &client, config, MAX_POLL_RECORDS)?,
-        pipeline: Rc::new(Pipeline::new(context, client.clone(), true).await?),
+        pipelines: Rc::new(Pipelines::new(pipeline)),
         scheduler: Scheduler::new(staging.max_bytes),
         expected: ExpectedOffsets::default(),
     };
@@ -80,10 +82,8 @@ impl Session<'_> {
         let context = self.shared.context;
         let mut generation = None;
         let mut sampled_at = Instant::now();
-        let mut timeout = POLL_TIMEOUT;
         while !context.stop.is_cancelled() {
-            let poll = self.consumer.poll(timeout);
-            let records = self.scheduler.run_during(poll).await?;
+            let records = self.poll().await?;
             let Some(current) = self.consumer.group_metadata() else {
                 continue;
             };
@@ -97,13 +97,8 @@ impl Session<'_> {
                 generation = Some(current);
             }
 
-            let has_started = self.scheduler.open_or_commit().await;
-            timeout = if has_started || self.scheduler.has_operations() {
-                SHORT_POLL_TIMEOUT
-            } else {
-                POLL_TIMEOUT
-            };
             self.position_consumer();
+            self.scheduler.start_due();
             self.commit_to_group().await;
 
             if sampled_at.elapsed() > SAMPLE_INTERVAL {
@@ -114,6 +109,31 @@ impl Session<'_> {
             *context.topic_statuses.lock() = statuses.collect();
         }
         Ok(())
+    }
+
+    /// Polls the consumer. An error that concerns one partition, such as a missing ACL, only pauses
+    /// its topic.
+    async fn poll(&mut self) -> Result<Vec<ConsumerRecord>> {
+        let timeout = if self.scheduler.has_operations() {
+            SHORT_POLL_TIMEOUT
+        } else {
+            POLL_TIMEOUT
+        };
+        let poll = self.consumer.poll(timeout);
+        let error = match self.scheduler.run_during(poll).await {
+            Ok(records) => return Ok(records),
+            Err(error) => error,
+        };
+
+        let Some(partition) = self.consumer.take_failed_partition() else {
+            return Err(error.into());
+        };
+        if let Some(topic) = self.scheduler.topics.get_mut(&partition.topic) {
+            topic.fail(&Error::retriable(format!(
+                "cannot read {partition}: {error}"
+            )));
+        }
+        Ok(Vec::new())
     }
 
     async fn start_generation(&mut self) -> Result<()> {
@@ -139,48 +159,40 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Makes the consumer read the open topics from their positions, and no other topic.
+    /// Makes the consumer read the open topics from their positions, and no closed topic.
+    ///
+    /// A busy topic is left as it is, because most get no records before their operation ends. To
+    /// resume a partition costs a refresh of the metadata.
     fn position_consumer(&mut self) {
         let has_memory = !self.scheduler.is_memory_exhausted();
-        for topic in self.scheduler.topics.values() {
+        let topics = self.scheduler.topics.values();
+        for topic in topics.filter(|topic| !topic.is_busy()) {
             let positions = if has_memory { topic.positions() } else { None };
             for partition in topic.assigned.partitions() {
                 let wanted = positions.and_then(|positions| positions.get(&partition.partition));
-                if wanted == self.expected.0.get(&partition) {
-                    continue;
-                }
-
-                if let Some(offset) = wanted {
-                    self.consumer.resume(&partition, *offset);
-                    self.expected.0.insert(partition, *offset);
-                } else {
-                    self.consumer.unassign(&partition);
-                    self.expected.0.remove(&partition);
-                }
+                seek(&mut self.consumer, &mut self.expected, partition, wanted);
             }
         }
     }
 
     /// Stages the records of a poll, and advances the positions of the open topics.
     async fn stage(&mut self, records: Vec<ConsumerRecord>) -> Result<()> {
-        let metrics = &self.shared.context.metrics;
-        metrics.read.inc_by(records.len() as u64);
-
         for (name, polled) in self.split_by_topic(records).await? {
             let Some(topic) = self.scheduler.topics.get_mut(&name) else {
                 continue;
             };
-            if polled.ranges.is_empty() && polled.gap.is_none() {
-                topic.advance(polled.positions);
-                continue;
-            }
 
-            let pipeline = Rc::make_mut(&mut self.pipeline);
-            match pipeline.prepare(&polled.ranges).await {
-                Ok(()) => topic.start_stage(self.pipeline.clone(), polled),
-                Err(error) => topic.fail(&error),
+            let is_continuous = topic.positions() == Some(&polled.starts);
+            if is_continuous && polled.is_empty() {
+                topic.advance(polled.ends);
+            } else if is_continuous {
+                topic.start_stage(self.pipelines.clone(), polled);
+                self.scheduler.wait_for(&name).await;
+            } else if !polled.is_empty() {
+                for partition in topic.assigned.partitions() {
+                    seek(&mut self.consumer, &mut self.expected, partition, None);
+                }
             }
-            self.scheduler.wait_for(&[name]).await;
         }
         Ok(())
     }
@@ -192,6 +204,10 @@ impl Session<'_> {
     ) -> Result<BTreeMap<Arc<str>, Polled>> {
         let mut positions = positions::of_consumer(&self.consumer);
         let mut topics = BTreeMap::<Arc<str>, Polled>::new();
+        for (partition, offset) in &self.expected.0 {
+            let polled = topics.entry(partition.topic.clone()).or_default();
+            polled.starts.insert(partition.partition, *offset);
+        }
 
         let config = &self.shared.context.definition.config;
         let jumps = self.expected.advance(&records, &positions);
@@ -208,7 +224,7 @@ impl Session<'_> {
         }
         for (partition, offset) in positions {
             let polled = topics.entry(partition.topic).or_default();
-            polled.positions.insert(partition.partition, offset);
+            polled.ends.insert(partition.partition, offset);
         }
         Ok(topics)
     }
@@ -264,6 +280,26 @@ impl Session<'_> {
                 .collect();
             topic.backlog.record_ends(ends, now);
         }
+    }
+}
+
+/// Makes the consumer read a partition from `offset`, or not at all.
+fn seek(
+    consumer: &mut GroupConsumer,
+    expected: &mut ExpectedOffsets,
+    partition: TopicPartition,
+    offset: Option<&i64>,
+) {
+    if offset == expected.0.get(&partition) {
+        return;
+    }
+
+    if let Some(offset) = offset {
+        consumer.resume(&partition, *offset);
+        expected.0.insert(partition, *offset);
+    } else {
+        consumer.unassign(&partition);
+        expected.0.remove(&partition);
     }
 }
 

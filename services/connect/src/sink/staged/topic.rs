@@ -6,10 +6,9 @@
 //! because each further attempt could leave more files in the target.
 
 use super::backlog::Backlog;
-use super::open_topic::{OpenTopic, Polled, Shared};
+use super::open_topic::{OpenTopic, Pipelines, Polled, Shared};
 use super::{TopicOffsets, TopicPartitions, TopicStatus};
 use crate::error::{Error, Result};
-use crate::sink::batch::Pipeline;
 use crate::task::bounded;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -102,20 +101,21 @@ impl<'a> Topic<'a> {
     }
 
     /// Returns when the topic must next be opened or committed.
-    pub fn due_at(&self) -> Option<Instant> {
-        match &self.state {
-            TopicState::Closed { open_at } => Some(*open_at),
-            // A topic that has been paused soon reports whether it has recovered.
-            TopicState::Open(open) if open.positions != open.committed || self.has_problem() => {
-                Some(open.commit_at)
-            }
-            TopicState::Open(open) => Some(open.check_at),
-            TopicState::Busy { .. } | TopicState::Stopped => None,
-        }
-    }
+    pub fn due_at(&self, now: Instant) -> Option<Instant> {
+        let open = match &self.state {
+            TopicState::Closed { open_at } => return Some(*open_at),
+            TopicState::Open(open) => open,
+            TopicState::Busy { .. } | TopicState::Stopped => return None,
+        };
 
-    pub fn is_full(&self) -> bool {
-        matches!(&self.state, TopicState::Open(open) if open.writer.is_full())
+        // A topic that has been paused commits its first records at once. If commits still fail,
+        // each retry then leaves few unused files, and repeats few dead letters.
+        let has_changes = open.positions != open.committed;
+        Some(match (has_changes, self.has_problem()) {
+            (true, true) => open.commit_at.min(now),
+            (true, false) | (false, true) => open.commit_at,
+            (false, false) => open.check_at,
+        })
     }
 
     pub fn is_busy(&self) -> bool {
@@ -148,10 +148,10 @@ impl<'a> Topic<'a> {
         }
     }
 
-    pub fn start_stage(&mut self, pipeline: Rc<Pipeline<'a>>, polled: Polled) {
+    pub fn start_stage(&mut self, pipelines: Rc<Pipelines<'a>>, polled: Polled) {
         let record_bytes = polled.size_bytes();
         self.start(record_bytes, async move |open| {
-            open.stage(&pipeline, polled).await
+            open.stage(&pipelines, polled).await
         });
     }
 
