@@ -86,7 +86,7 @@ pub struct OpenTopic<'a> {
     pub committed: TopicOffsets,
     /// Whether a commit has succeeded since the flag was last cleared.
     pub has_committed: bool,
-    staged_records: u64,
+    pub staged_records: u64,
     /// When changed positions are committed.
     pub commit_at: Instant,
     /// When the target is checked even if the positions have not changed.

@@ -110,12 +110,13 @@ impl<'a> Topic<'a> {
 
         // A topic that has been paused commits its first records at once. If commits still fail,
         // each retry then leaves few unused files, and repeats few dead letters.
-        let has_changes = open.positions != open.committed;
-        Some(match (has_changes, self.has_problem()) {
-            (true, true) => open.commit_at.min(now),
-            (true, false) | (false, true) => open.commit_at,
-            (false, false) => open.check_at,
-        })
+        if self.has_problem() && open.staged_records > 0 {
+            Some(open.commit_at.min(now))
+        } else if self.has_problem() || open.positions != open.committed {
+            Some(open.commit_at)
+        } else {
+            Some(open.check_at)
+        }
     }
 
     pub fn is_busy(&self) -> bool {
