@@ -5,7 +5,14 @@ import threading
 from contextlib import suppress
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 
-PRODUCE, FETCH, LIST_OFFSETS, END_TXN, DESCRIBE_CONFIGS, DESCRIBE_CLUSTER = 0, 1, 2, 26, 32, 60
+PRODUCE = 0
+FETCH = 1
+LIST_OFFSETS = 2
+METADATA = 3
+API_VERSIONS = 18
+END_TXN = 26
+DESCRIBE_CONFIGS = 32
+DESCRIBE_CLUSTER = 60
 
 
 class BrokerProxy(ThreadingTCPServer):

@@ -165,7 +165,8 @@ async fn id_is_looked_up_and_cached_for_each_topic() {
 #[tokio::test]
 async fn batch_may_have_more_schemas_than_the_cache() {
     let registry = FakeRegistry::start().await;
-    let batch = Vec::from_iter((0..300).map(|_| one(registry.add("t", "AVRO", "'int'", &[]))));
+    let large = format!("{{'type': 'int', 'doc': '{}'}}", "x".repeat(32 << 10));
+    let batch = Vec::from_iter((0..300).map(|_| one(registry.add("t", "AVRO", &large, &[]))));
     let mut converter = registry.converter(AVRO, "");
     converter
         .prepare(batch.iter().chain(&batch).map(|record| ("t", record)))
@@ -183,6 +184,18 @@ async fn batch_may_have_more_schemas_than_the_cache() {
         301,
         "the first one has been evicted"
     );
+}
+
+#[tokio::test]
+async fn schemas_of_hundreds_of_topics_stay_cached() {
+    let registry = FakeRegistry::start().await;
+    let records = Vec::from_iter((0..300).map(|_| one(registry.add("t", "AVRO", "'int'", &[]))));
+    let mut converter = registry.converter(AVRO, "");
+
+    for record in records.iter().chain(&records) {
+        decode(&mut converter, record.clone()).await.expect("valid");
+    }
+    assert_eq!(registry.state.lock().requests.len(), 300);
 }
 
 #[tokio::test]

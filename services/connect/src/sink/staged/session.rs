@@ -7,6 +7,9 @@
 //!
 //! **Invariant:** a topic takes only a poll that continues exactly at its positions. Any other
 //! records are dropped, and are fetched again when the topic is open.
+//!
+//! **Invariant:** the session waits for Kafka only within [`Scheduler::run_during`]. The operations
+//! of the topics share its client, and one that is not polled could keep a connection locked.
 
 use super::open_topic::{Pipelines, Polled, Shared};
 use super::scheduler::Scheduler;
@@ -71,6 +74,7 @@ pub async fn run(context: &TaskContext, mut sink: Box<dyn StagedSink>) -> Result
 
     // Leaving lets the other members take over at once.
     context.topic_statuses.lock().clear();
+    drop(session.scheduler);
     if let Err(error) = session.consumer.close().await {
         tracing::debug!(%error, "cannot leave the group");
     }
@@ -138,7 +142,8 @@ impl Session<'_> {
 
     async fn start_generation(&mut self) -> Result<()> {
         let assigned = Vec::from_iter(self.consumer.assignment().cloned());
-        let partitions = assigned_partitions(self.shared.client, &assigned).await?;
+        let lookup = assigned_partitions(self.shared.client, &assigned);
+        let partitions = self.scheduler.run_during(lookup).await?;
 
         self.expected = ExpectedOffsets::default();
         for partition in &assigned {
@@ -212,7 +217,8 @@ impl Session<'_> {
         let config = &self.shared.context.definition.config;
         let jumps = self.expected.advance(&records, &positions);
         if !jumps.is_empty() && config.text("behavior.on.offset.out.of.range") == "fail" {
-            let errors = positions::out_of_range(self.shared.client, &jumps).await?;
+            let lookup = positions::out_of_range(self.shared.client, &jumps);
+            let errors = self.scheduler.run_during(lookup).await?;
             for (name, gap) in gaps::cut(jumps, errors, &mut records, &mut positions) {
                 topics.entry(name).or_default().gap = Some(gap);
             }
@@ -243,7 +249,8 @@ impl Session<'_> {
             }
         }
 
-        if let Err(error) = self.consumer.commit_offsets(&offsets).await {
+        let commit = self.consumer.commit_offsets(&offsets);
+        if let Err(error) = self.scheduler.run_during(commit).await {
             tracing::debug!(%error, "cannot commit offsets");
         }
     }
@@ -264,7 +271,8 @@ impl Session<'_> {
             .shared
             .client
             .list_offsets_once(&requests, self.isolation);
-        let Ok(Ok(found)) = tokio::time::timeout(SAMPLE_TIMEOUT, lookup).await else {
+        let lookup = tokio::time::timeout(SAMPLE_TIMEOUT, lookup);
+        let Ok(Ok(found)) = self.scheduler.run_during(lookup).await else {
             return;
         };
 
