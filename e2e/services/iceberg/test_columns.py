@@ -10,7 +10,15 @@ from services.connect.records import TOLERANT, read_dead_letters
 from services.connect.task_warnings import RECORD_SKIPPED
 
 from . import generated
-from .lake import CONNECTOR, converter, numbered, topic_stopped, wait_for_problem
+from .lake import (
+    CONNECTOR,
+    INTERVAL,
+    converter,
+    numbered,
+    topic_paused,
+    topic_stopped,
+    wait_for_problem,
+)
 
 DAY_MS = 86_400_000
 SCHEMALESS = {"value.converter.schemas.enable": False}
@@ -246,3 +254,23 @@ def test_record_that_does_not_fit_stops_only_its_topic(lake):
 
     worker.call("PATCH", f"/connectors/{CONNECTOR}/config", TOLERANT)
     lake.assert_arrives("events", range(3))
+
+
+@pytest.mark.expect_warnings(topic_paused("refuses this request"))
+def test_topic_stays_paused_while_the_catalog_refuses_a_new_column(lake):
+    """Each retry commits some of the earlier records, which is no recovery yet."""
+    count = 10_000
+    lake.create_topic("events", [0])
+    worker = lake.start_sink({INTERVAL: 5000})
+    lake.wait_for_commit("events")
+
+    fields = [{"field": name, "type": "int64"} for name in ("id", "added")]
+    wider = {"schema": {"type": "struct", "fields": fields}, "payload": {"id": count, "added": 1}}
+    lake.proxy.refusal = lambda _, body: 403 if b"add-schema" in body else None
+    write(lake.cluster, "events", [*map(numbered, range(1, count)), json.dumps(wider)])
+    worker.wait_until("the second retry", lambda: worker.metric("retries_total", CONNECTOR) > 2)
+    assert "the topic has recovered" not in worker.log()
+
+    lake.proxy.refusal = None
+    lake.assert_arrives("events", range(count + 1))
+    worker.wait_until("the topic has recovered", lambda: "the topic has recovered" in worker.log())

@@ -1,5 +1,8 @@
 """The sink merges its manifests and expires its snapshots, and leaves other writers' alone."""
 
+from itertools import pairwise
+
+import pytest
 from harness import wait_until
 
 # The sink merges this many manifests at once, and expires snapshots in groups of this size.
@@ -37,30 +40,37 @@ def test_merged_manifests_keep_every_file_and_its_sequence_number(lake):
     lake.assert_table_has("events", [FOREIGN_ROW["id"], *range(total)])
 
 
-def test_expiry_spares_tags_branches_and_the_snapshots_of_other_writers(lake):
-    table, total = lake.table("events"), 2 * EXPIRY_COUNT + 5
+@pytest.mark.parametrize("kind", ["tag", "branch", "append"])
+def test_expiry_keeps_the_history_back_to_a_snapshot_that_another_writer_needs(lake, kind):
+    """Iceberg 1.9 for Java deletes the data files of an expired snapshot that is no ancestor."""
+    table, total = lake.table("events"), EXPIRY_COUNT + 5
     lake.create_topic("events")
     lake.start_sink(SHORT_RETENTION)
-
-    # Make two snapshots that must stay, and several that must not.
     commit_each(lake, [0])
-    lake.catalog.set_ref(table, "audit", lake.catalog.snapshots(table)[-1])
-    commit_each(lake, [1])
-    lake.catalog.set_ref(table, "monthly", lake.catalog.snapshots(table)[-1], kind="tag")
-    protected = snapshot_ids(lake)
-    commit_each(lake, range(2, EXPIRY_COUNT + 2))
-    ordinary = snapshot_ids(lake) - protected
 
-    # Another writer's snapshot must stay an ancestor of all later ones.
-    lake.engines.call("append", table, [FOREIGN_ROW])
-    commit_each(lake, range(EXPIRY_COUNT + 2, total))
-    wait_until("the old snapshots have expired", lambda: not ordinary & snapshot_ids(lake))
+    if kind == "append":
+        lake.engines.call("append", table, [FOREIGN_ROW])
+    else:
+        lake.catalog.set_ref(table, "audit", lake.catalog.snapshots(table)[-1], kind=kind)
+    needed = lake.catalog.snapshots(table)[-1]["snapshot-id"]
+    commit_each(lake, range(1, total))
 
-    later = snapshot_ids(lake) - protected
-    assert protected <= snapshot_ids(lake)
-    assert len(later) == 1 + total - (EXPIRY_COUNT + 2)
-    assert set(lake.catalog.metadata(table)["refs"]) == {"main", "audit", "monthly"}
-    lake.assert_table_has("events", [FOREIGN_ROW["id"], *range(total)])
+    history = lake.catalog.snapshots(table)[-total:]
+    assert history[0]["snapshot-id"] == needed
+    assert all(new["parent-snapshot-id"] == old["snapshot-id"] for old, new in pairwise(history))
+
+
+def test_old_snapshots_expire(lake):
+    total = EXPIRY_COUNT + 2
+    lake.create_topic("events")
+    lake.start_sink(SHORT_RETENTION)
+    commit_each(lake, [0])
+    first = snapshot_ids(lake)
+
+    commit_each(lake, range(1, total))
+
+    wait_until("the first snapshot has expired", lambda: not first & snapshot_ids(lake))
+    lake.assert_table_has("events", range(total))
 
 
 def test_one_setting_turns_the_upkeep_off(lake, is_long):

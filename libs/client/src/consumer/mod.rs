@@ -314,7 +314,10 @@ impl Consumer {
                     sleep(self.client.config().retry_backoff).await;
                     return Ok(());
                 }
-                Some(Err(error)) => return Err(error),
+                Some(Err(error)) => {
+                    self.failed_partition = self.find_rejected_partition();
+                    return Err(error);
+                }
             }
         }
         match self.resolve_start_offsets(deadline).await {
@@ -326,6 +329,15 @@ impl Consumer {
             }
             result => result,
         }
+    }
+
+    /// Returns a consumed partition whose topic has a permanent error, such as a missing ACL.
+    fn find_rejected_partition(&self) -> Option<TopicPartition> {
+        let is_rejected = |partition: &&TopicPartition| {
+            let error = self.client.last_topic_error(&partition.topic);
+            error.is_some_and(|error| !error.is_retriable())
+        };
+        self.positions.keys().find(is_rejected).cloned()
     }
 
     /// Adds the partitions of the subscribed topics that are not consumed yet.

@@ -133,8 +133,8 @@ pub async fn expire_snapshots(table: &Table, before: TableState) {
         tracing::warn!(
             table = table.full_name,
             kept,
-            "cannot expire snapshots that follow one of another writer; expire the table's old \
-             snapshots with that writer"
+            "cannot expire snapshots that follow a tag, a branch or a snapshot of another writer; \
+             expire the table's old snapshots with a query engine"
         );
     }
 
@@ -267,20 +267,31 @@ fn select_snapshots<'a>(table: &Table, state: &'a TableState) -> Vec<&'a Snapsho
 
 /// Returns the IDs of the snapshots that branches, tags and other writers need.
 fn needed_snapshots(table: &Table, state: &TableState, min_count: usize) -> HashSet<i64> {
-    let mut needed = HashSet::new();
-    for (name, reference) in &state.refs {
-        let count = match reference.retention {
-            _ if name == MAIN_BRANCH => min_count.max(depth_of_other_writers(table, state)),
-            SnapshotRetention::Branch { .. } => usize::MAX,
-            SnapshotRetention::Tag { .. } => 1,
-        };
-        let snapshots = history(&state.metadata, reference.snapshot_id).take(count);
+    let mut needed = referenced_snapshots(state);
+    if let Some(main) = state.refs.get(MAIN_BRANCH) {
+        let count = min_count.max(depth_of_other_writers(table, state));
+        let snapshots = history(&state.metadata, main.snapshot_id).take(count);
         needed.extend(snapshots.map(|snapshot| snapshot.snapshot_id()));
     }
     needed
 }
 
-/// Returns how many snapshots of `main` are newer than its oldest snapshot of another writer.
+/// Returns the IDs of the tagged snapshots, and of the history of every branch except `main`.
+fn referenced_snapshots(state: &TableState) -> HashSet<i64> {
+    let mut referenced = HashSet::new();
+    for (_, reference) in state.refs.iter().filter(|(name, _)| *name != MAIN_BRANCH) {
+        let count = match reference.retention {
+            SnapshotRetention::Branch { .. } => usize::MAX,
+            SnapshotRetention::Tag { .. } => 1,
+        };
+        let snapshots = history(&state.metadata, reference.snapshot_id).take(count);
+        referenced.extend(snapshots.map(|snapshot| snapshot.snapshot_id()));
+    }
+    referenced
+}
+
+/// Returns how many snapshots of `main` are newer than the oldest snapshot that another writer has
+/// added, tagged or made part of a branch.
 ///
 /// These must stay, or that snapshot would no longer be an ancestor of `main`. Iceberg 1.9 for Java
 /// would regard it as rolled back, and delete its data files when it expires the snapshot.
@@ -289,7 +300,10 @@ fn depth_of_other_writers(table: &Table, state: &TableState) -> usize {
         return 0;
     };
     let main = Vec::from_iter(history(&state.metadata, current_id));
-    let oldest = main.iter().rposition(|snapshot| !is_own(table, snapshot));
+    let referenced = referenced_snapshots(state);
+    let oldest = main.iter().rposition(|snapshot| {
+        !is_own(table, snapshot) || referenced.contains(&snapshot.snapshot_id())
+    });
     oldest.unwrap_or(0)
 }
 

@@ -41,6 +41,23 @@ enum Outcome<'a> {
     Finished(Box<OpenTopic<'a>>, Result<()>),
 }
 
+/// A topic's latest error. It is reported, and the backoff keeps growing, until a commit has
+/// succeeded and the topic has staged all records that it had staged before the error.
+struct Problem {
+    message: Arc<str>,
+    /// The positions of the writer that failed. Empty if the error was not a writer's.
+    positions: TopicOffsets,
+    /// Whether a commit has succeeded since the error.
+    has_committed: bool,
+}
+
+impl Problem {
+    fn is_over(&self, positions: &TopicOffsets) -> bool {
+        let is_reached = |(index, offset)| positions.get(index) >= Some(offset);
+        self.has_committed && self.positions.iter().all(is_reached)
+    }
+}
+
 /// The partitions of a topic that are assigned to this task, with their writer if they have one.
 pub struct Topic<'a> {
     pub assigned: TopicPartitions,
@@ -49,8 +66,7 @@ pub struct Topic<'a> {
     pub has_new_offsets: bool,
     shared: Shared<'a>,
     state: TopicState<'a>,
-    /// The latest error. It is reported until a commit succeeds.
-    problem: Option<Arc<str>>,
+    problem: Option<Problem>,
     backoff: Duration,
 }
 
@@ -110,7 +126,9 @@ impl<'a> Topic<'a> {
 
         // A topic that has been paused commits its first records at once. If commits still fail,
         // each retry then leaves few unused files, and repeats few dead letters.
-        if self.has_problem() && open.staged_records > 0 {
+        let problem = self.problem.as_ref();
+        let is_unproven = problem.is_some_and(|problem| !problem.has_committed);
+        if is_unproven && open.staged_records > 0 {
             Some(open.commit_at.min(now))
         } else if self.has_problem() || open.positions != open.committed {
             Some(open.commit_at)
@@ -130,7 +148,7 @@ impl<'a> Topic<'a> {
     pub fn status(&self) -> TopicStatus {
         TopicStatus {
             topic: self.assigned.name.clone(),
-            problem: self.problem.clone(),
+            problem: self.problem.as_ref().map(|problem| problem.message.clone()),
             behind_since: self.backlog.behind_since(),
             commit_interval: self.shared.staging.commit_interval,
         }
@@ -197,11 +215,16 @@ impl<'a> Topic<'a> {
                 self.assigned.id = open.assigned.id;
                 if std::mem::take(&mut open.has_committed) {
                     self.record_offsets(&open);
-                    self.clear_problem();
+                    if let Some(problem) = &mut self.problem {
+                        problem.has_committed = true;
+                    }
                 }
                 match result {
-                    Ok(()) => self.state = TopicState::Open(open),
-                    Err(error) => self.fail(&error),
+                    Ok(()) => {
+                        self.clear_problem_if_over(&open.positions);
+                        self.state = TopicState::Open(open);
+                    }
+                    Err(error) => self.fail_at(open.positions, &error),
                 }
             }
         }
@@ -212,9 +235,10 @@ impl<'a> Topic<'a> {
         self.has_new_offsets = true;
     }
 
-    fn clear_problem(&mut self) {
-        self.backoff = MIN_BACKOFF;
-        if self.problem.take().is_some() {
+    fn clear_problem_if_over(&mut self, positions: &TopicOffsets) {
+        let ended = self.problem.take_if(|problem| problem.is_over(positions));
+        if ended.is_some() {
+            self.backoff = MIN_BACKOFF;
             let connector = &self.shared.context.definition.name;
             let topic = &*self.assigned.name;
             tracing::info!(connector, topic, "the topic has recovered");
@@ -223,13 +247,17 @@ impl<'a> Topic<'a> {
 
     /// Drops the writer with its staged records, and pauses or stops the topic.
     pub fn fail(&mut self, error: &Error) {
+        self.fail_at(TopicOffsets::new(), error);
+    }
+
+    fn fail_at(&mut self, positions: TopicOffsets, error: &Error) {
         let context = self.shared.context;
         let connector = &context.definition.name;
         let task = context.id;
         let topic = &*self.assigned.name;
         let cause = context.definition.hide_secrets(error.to_string());
 
-        let problem = if let Error::Fatal(_) = error {
+        let message = if let Error::Fatal(_) = error {
             tracing::error!(connector, task, topic, cause, "stopped a topic");
             self.state = TopicState::Stopped;
             format!("topic {topic} is stopped until the task restarts: {cause}")
@@ -243,6 +271,10 @@ impl<'a> Topic<'a> {
             self.backoff = (backoff * 2).min(MAX_BACKOFF);
             format!("topic {topic} is paused: {cause}")
         };
-        self.problem = Some(problem.into());
+        self.problem = Some(Problem {
+            message: message.into(),
+            positions,
+            has_committed: false,
+        });
     }
 }
