@@ -144,6 +144,8 @@ fn edit_field(harness: &Harness, rng: &mut SmallRng, path: &str) {
             ["spec", "selector" | "volumeClaimTemplates" | "replicas", ..] => {
                 !path.starts_with("statefulsets/")
             }
+            // The StatefulSet is the record of a node pool's broker IDs.
+            ["spec", "ordinals", ..] => false,
             ["spec" | "data", ..] | ["metadata", "labels" | "annotations", ..] => true,
             _ => false,
         },
