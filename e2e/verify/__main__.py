@@ -71,6 +71,9 @@ def format_duration(seconds):
 def run(runner, pending, options):
     if any(suite.tests for suite in pending):
         subprocess.run(["make", "--silent", "programs"], cwd=options.root, check=True)
+    if options.long and any(suite.optimized_if_long for suite in pending):
+        subprocess.run(["make", "--silent", "tools", "RELEASE=1"], cwd=options.root, check=True)
+
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         # nohup ignores SIGHUP so that the run outlives its terminal.
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:

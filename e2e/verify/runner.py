@@ -110,6 +110,9 @@ class Runner:
         environment = os.environ | {"LONG": str(int(is_long))}
         if suite.shares_operator:
             environment["SHARED_SUITE"] = suite.name.removeprefix("kubernetes-")
+        if is_long and suite.optimized_if_long:
+            target = Path(os.environ.get("CARGO_TARGET_DIR", "target"))
+            environment.setdefault("PROGRAMS", str(target / "release"))
 
         with log_path.open("w") as log:
             process = subprocess.Popen(

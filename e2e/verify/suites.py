@@ -37,6 +37,7 @@ class Suite:
     cores: float = DEFAULT_CORES
     alone: bool = False
     shares_operator: bool = False
+    optimized_if_long: bool = False
 
     @property
     def is_kubernetes(self):

@@ -83,6 +83,19 @@ def test_only_suites_with_changed_inputs_run_again(repository):
     assert repository.runs() == ["first", "second"]
 
 
+def test_long_run_builds_and_uses_the_optimized_programs(repository, monkeypatch):
+    monkeypatch.delenv("CARGO_TARGET_DIR", raising=False)
+    repository.write("Makefile", "tools:\n\techo RELEASE=$(RELEASE) >>runs")
+    suite = 'third = { command = "echo ${PROGRAMS-quick} >>runs", optimized_if_long = true }'
+    repository.write("e2e/suites.toml", TABLE + suite)
+
+    repository.verify("third")
+    assert repository.runs() == ["quick"]
+
+    repository.verify("--long", "third")
+    assert repository.runs() == ["RELEASE=1", "target/release"]
+
+
 def test_pass_on_a_retry_is_a_failure_until_an_input_changes(repository):
     repository.write("behavior", "false")
     assert repository.verify("second") == (1, ["failed"])
