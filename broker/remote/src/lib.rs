@@ -154,9 +154,8 @@ impl RemoteStorage {
 
         // Signing, encrypting and verifying objects takes CPU time that requests must not wait for.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let runtime = tokio::runtime::Builder::new_multi_thread()
+        let runtime = millrace_process::runtime_builder("remote-storage")
             .worker_threads(cores.div_ceil(4))
-            .thread_name("remote-storage")
             .enable_all()
             .build()
             .map_err(|error| format!("cannot start the threads: {error}"))?;

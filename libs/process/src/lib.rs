@@ -25,7 +25,21 @@ pub use signals::{Shutdown, StopSignal};
 use std::fmt::Display;
 use std::io;
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio::runtime::Builder;
+
+/// How long an idle blocking thread lives. Each thread keeps a few MiB of allocator pages, and
+/// Tokio wakes idle threads in turn, so with its default of ten seconds a trickle of jobs keeps
+/// every thread that a burst has started.
+const IDLE_THREAD_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Configures a multi-threaded runtime whose pool of blocking threads shrinks after a burst.
+pub fn runtime_builder(thread_name: &str) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.thread_name(thread_name);
+    builder.thread_keep_alive(IDLE_THREAD_TIMEOUT);
+    builder
+}
 
 /// Builds a runtime, runs a program's main future on it, and abandons the remaining tasks. The
 /// process must exit afterwards.

@@ -13,11 +13,6 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How long an idle blocking thread lives. Each thread keeps allocator pages of its own, and Tokio
-/// wakes idle threads in turn, so with its default of ten seconds a trickle of jobs keeps every
-/// thread that a burst has started.
-const IDLE_THREAD_TIMEOUT: Duration = Duration::from_millis(100);
-
 /// Time limit for shutting down after a failure, since the disk may be hung.
 const FAILURE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -69,9 +64,8 @@ fn log_warnings(startup: &StartupConfig) {
 pub fn run(options: Options, filter: LogFilter) -> Result<(), String> {
     #[cfg(feature = "fault-injection")]
     millrace_common::injected::init_from_env()?;
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.thread_keep_alive(IDLE_THREAD_TIMEOUT);
-    millrace_process::block_on(runtime.thread_name("clients"), serve(options, filter))
+    let mut runtime = millrace_process::runtime_builder("clients");
+    millrace_process::block_on(&mut runtime, serve(options, filter))
         .map_err(|error| format!("cannot start threads: {error}"))?
 }
 
