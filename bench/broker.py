@@ -67,10 +67,10 @@ class Broker:
         self.topics.create(topic, partitions, self._topic_config)
         result = self._prepare(records * size)
         cpu_s, written = machine.cpu_s(self.pid), machine.device_written_bytes(self.data)
-        summary = programs.produce(self._cluster, topic, records, size, properties, client=client)
+        mib = programs.produce(self._cluster, topic, records, size, properties, client=client)
         if self._run.round:
             machine.wait_until_idle(self.data, [self.pid])
-        result |= {"mib": summary["mib"], "cpu": self._cpu_s_per_gb(cpu_s, records * size)}
+        result |= {"mib": mib, "cpu": self._cpu_s_per_gb(cpu_s, records * size)}
         if written is not None:
             written = machine.device_written_bytes(self.data) - written
             result["written"] = round(written / (records * size), 2)

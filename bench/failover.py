@@ -24,7 +24,6 @@ from .common.machine import load_average, wait_at_most
 from .common.options import NAMESPACES, OUT, comparison, option
 from .common.tables import KAFKA, table
 from .common.topics import UNLIMITED_RETENTION, Topics
-from .pages.page import write_page
 
 CASES = {
     "partitions": "kill -9 of a partition leader",
@@ -191,5 +190,3 @@ def main(run):
     if out:
         out.mkdir(parents=True, exist_ok=True)
         (out / "failover.md").write_text(f"# Failover times\n\n{text}\n")
-        if (out / "results.json").exists():
-            write_page(out)

@@ -36,4 +36,4 @@ def main(run):
     # In this order, Kafka and Millrace always run one after the other.
     production.measure(run, synced + options.systems + tiered, cases)
     broker.measure(run, synced + options.systems, cases)
-    publish(run, page="")
+    publish(run)

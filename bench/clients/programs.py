@@ -2,7 +2,6 @@
 
 import re
 import select
-import signal
 import subprocess
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,13 +10,10 @@ from harness.installed import java_classes
 from harness.systems import Millrace, java
 
 BENCH = Path(__file__).parents[1]
-TIMEOUT_S, INTERRUPT_TIMEOUT_S = 300, 20
+TIMEOUT_S = 300
 JAVA_OPTIONS = ("-Xmx512M", "-XX:+UseSerialGC")
 # 12 records sent, 6.7 records/sec (0.66 MB/sec), 1.20 ms avg latency, ..., 3 ms 99th, 4 ms 99.9th.
-PRODUCER_SUMMARY = (
-    r"^(?P<records>[1-9]\d*) records sent, .* \((?P<mib>[\d.]+) MB/sec\), "
-    r"(?P<mean>[\d.]+) ms avg.* (?P<p99>\d+) ms 99th"
-)
+PRODUCER_SUMMARY = r"^(?P<records>\d+) records sent, .* \((?P<mib>[\d.]+) MB/sec\), .* ms 99th"
 
 
 class ClientError(Exception):
@@ -25,30 +21,27 @@ class ClientError(Exception):
 
 
 def output_of(command, timeout_s=TIMEOUT_S):
-    """Runs a client. After the timeout it gets SIGINT, at which the tools print partial results."""
+    """Runs a client, and returns its standard output and standard error."""
     with _running(command, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT) as process:
         try:
             return process.communicate(timeout=timeout_s)[0]
         except subprocess.TimeoutExpired:
-            process.send_signal(signal.SIGINT)
-        try:
-            return process.communicate(timeout=INTERRUPT_TIMEOUT_S)[0]
-        except subprocess.TimeoutExpired:
-            raise ClientError(f"{command} did not exit after SIGINT") from None
+            raise ClientError(f"{command} did not finish within {timeout_s} s") from None
 
 
-def produce(cluster, topic, records, size=1024, options="", rate=-1, client="rust", seconds=None):
-    """Sends all `records`, or as many as fit into `seconds`. Returns the PRODUCER_SUMMARY.
+def produce(cluster, topic, records, size=1024, options="", client="rust"):
+    """Sends `records` as fast as possible, and returns the rate in MiB/s.
 
     `options` are producer properties, followed by further options of the tool.
     """
     command = _perf_test("producer", client, cluster, topic, records)
-    command += ["--record-size", size, "--throughput", rate, "--command-property", "acks=all"]
-    output = output_of([*command, *options.split()], seconds or TIMEOUT_S)
+    command += ["--record-size", size, "--throughput", -1, "--command-property", "acks=all"]
+    output = output_of([*command, *options.split()])
+
     summary = re.search(PRODUCER_SUMMARY, output, re.M)
-    if not summary or not (seconds or int(summary["records"]) == records):
+    if not summary or int(summary["records"]) != records:
         raise ClientError(f"the records for {topic} were not acknowledged: {output[-500:]}")
-    return {name: float(value) for name, value in summary.groupdict().items()}
+    return float(summary["mib"])
 
 
 def consume(cluster, topic, records, client="rust"):

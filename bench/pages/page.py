@@ -4,8 +4,19 @@ import json
 
 from ..common.tables import ratios, spread, table
 from .chart import bar_chart
-from .labels import CASES, CHARTS, PAGES, RATIOS, SECTIONS, SUMMARY, SYSTEMS
+from .labels import CASES, CHARTS, RATIOS, SECTIONS, SUMMARY, SYSTEMS
 from .overview import write_overview
+
+INTRODUCTION = """\
+# Full results of the comparison with Apache Kafka
+
+`make bench LONG=1` measures these figures. See also the [overview](README.md), the
+[method](benchmark.md) and [tuning](../operations/tuning.md)."""
+SETUP = (
+    "first with three brokers each (three replicas, `acks=all`, TLS, lz4, records of 1 KiB with "
+    "keys, 30 partitions, two consumer groups; CPU is the total of all three), and from the "
+    "section Producing on with one broker each"
+)
 
 
 def section_results(figures, prefix, measure):
@@ -49,7 +60,7 @@ def sections(data):
         if cases := section_results(data["figures"], prefix, measure):
             name = f"{prefix}-{measure}"
             is_comparison = any(len(by_system) > 1 for by_system in cases.values())
-            has_chart = is_comparison and (data["page"] == "cluster" or name in CHARTS)
+            has_chart = is_comparison and name in CHARTS
             yield title, cases, f"{name}.svg" if has_chart else None
 
 
@@ -57,12 +68,11 @@ def paragraphs(data, has_charts):
     results = [result for case in data["figures"].values() for result in case.values()]
     rounds = {number for result in results for by_round in result.values() for number in by_round}
     loads = [load for result in results for load in result.get("load", {}).values()]
-    setup = PAGES[data["page"]].setup
     if "note" in data:
         yield f"> {data['note']}"
     yield (
         f"Apache Kafka {data['kafka']} (heap {data['kafka_heap']}) and "
-        f"Millrace {data['millrace']}, {setup},\n"
+        f"Millrace {data['millrace']}, {SETUP},\n"
         f"on the same machine as the clients: {data['cores']} cores, {data['memory_gib']} GiB.\n"
         f"Rounds: up to {len(rounds)}, on {data['date']}, load average {spread(loads)}. Values "
         "are medians with ranges. Ratios are computed per round, and their median is shown."
@@ -82,29 +92,10 @@ def write_page(directory):
         if chart:
             (directory / chart).write_text(bar_chart(title, cases))
 
-    page = PAGES[data["page"]]
-    up = "../" if data["page"] else ""
-    links = {
-        "Overview": "README.md",
-        "Tuning": "../operations/tuning.md",
-        "Methodology": "benchmark.md",
-    }
-    links |= {other.title: other.path for other in PAGES.values() if other != page}
-    navigation = ", ".join(f"[{text}]({up}{path})" for text, path in links.items())
     durability = "By default, Kafka acknowledges records before they are on disk, unlike Millrace."
     if any("kafka-synced" in case for case in data["figures"].values()):
         durability += " **Synced** Kafka (`flush.messages=1`) waits for the disk too."
-    parts = [
-        f"# {page.title}",
-        f"`{page.command}` measures these figures. {navigation}",
-        durability,
-        *paragraphs(data, has_charts=True),
-    ]
-    if (failover := directory / "failover.md").exists():
-        _title, body = failover.read_text().split("\n\n", 1)
-        parts += ["## Failover", body.rstrip()]
-    (directory / page.path.name).write_text("\n\n".join(parts) + "\n")
+    parts = [INTRODUCTION, durability, *paragraphs(data, has_charts=True)]
+    (directory / "results.md").write_text("\n\n".join(parts) + "\n")
 
-    # Only the main comparison has an overview.
-    if not data["page"]:
-        write_overview(directory, data)
+    write_overview(directory, data)

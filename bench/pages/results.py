@@ -16,15 +16,15 @@ from harness.systems import Millrace
 from .page import paragraphs, write_page
 
 
-def publish(run, page):
+def publish(run):
     """Prints the tables. With --out, also stores the results and their page."""
-    data = collect(run, page) | ({"note": " ".join(run.notes)} if run.notes else {})
+    data = collect(run) | ({"note": " ".join(run.notes)} if run.notes else {})
     print(*paragraphs(data, has_charts=False), sep="\n\n")
     if run.options.out:
         store(data, run.options.out)
 
 
-def collect(run, page):
+def collect(run):
     figures = {}
     for case, system, measure in run.samples:
         rounds = run.by_round(case, system, measure).items()
@@ -32,7 +32,6 @@ def collect(run, page):
         measures[measure] = {str(number): round(float(value), 4) for number, value in rounds}
     commit = tools.run(["git", "-C", REPOSITORY, "describe", "--always", "--dirty"], check=False)
     return {
-        "page": page,
         "date": time.strftime("%Y-%m-%d"),
         # Cargo names the directory after the profile.
         "millrace": f"{commit.stdout.strip()} (`{Millrace().programs.name}`)",
