@@ -1,5 +1,5 @@
-//! FindCoordinator: returns the broker that coordinates a group or a transactional ID. Share
-//! groups are not supported yet.
+//! FindCoordinator: returns the broker that coordinates a group or a transactional ID. There
+//! is no share coordinator, so a lookup of one fails.
 
 use crate::{Broker, Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::HostedTopic;
