@@ -38,7 +38,7 @@ def write_overview(directory, data):
 
     fields = data | {
         "table": table(["", *map(SYSTEMS.get, COLUMNS), "Millrace to Kafka"], rows),
-        "note": f"> {data['note']}" if "note" in data else "",
+        "note": f"\n\n> {data['note']}" if "note" in data else "",
     }
     (directory / "summary.svg").write_text(ratio_chart(bars))
     (directory / "README.md").write_text(TEMPLATE.read_text().format_map(fields))
