@@ -29,7 +29,6 @@ SCENARIOS = [
     admin.client_metrics,
     admin.acls,
     admin.finished_reassignment,
-    pytest.param(admin.stalled_reassignment, marks=pytest.mark.expect_warnings(*MOVE_CANCELLED)),
     admin.leader_election,
     records.console_producer,
     records.other_producers,
@@ -63,6 +62,14 @@ def cluster(start_module_cluster, settings):
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_both_tools_make_the_same_changes(scenario, cluster, jvm, tmp_path):
     compare(scenario, lambda: Run(cluster, tmp_path), jvm)
+
+
+@pytest.mark.expect_warnings(*MOVE_CANCELLED)
+def test_both_tools_cancel_a_stalled_reassignment(start_cluster, settings, jvm, tmp_path):
+    # A throttled transfer notices the cancellation only when it sends again, seconds later. In the
+    # shared cluster, its warning would fail the next test.
+    cluster = start_cluster(nodes=3, settings=settings)
+    compare(admin.stalled_reassignment, lambda: Run(cluster, tmp_path), jvm)
 
 
 @pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)
