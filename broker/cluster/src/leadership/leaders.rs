@@ -66,6 +66,11 @@ impl LeaderCache {
         Some(self.table.read().get(group)?.leader.term)
     }
 
+    /// Returns the last announced leader epoch, even if that leadership has ended.
+    pub fn last_epoch(&self, group: RaftGroupId) -> Option<i32> {
+        leader_epoch_of(self.last_term(group)?)
+    }
+
     /// Returns the last announced ISR, even if that leadership has ended.
     pub(crate) fn last_isr(&self, group: RaftGroupId) -> Option<Arc<[BrokerId]>> {
         Some(self.table.read().get(group)?.leader.in_sync)

@@ -7,10 +7,12 @@ use crate::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_cluster::Cluster;
 use millrace_cluster::reconcile::HostedTopics;
+use millrace_common::ports::RaftGroupId;
 use millrace_config::topic_name;
 use millrace_coordinator::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{self as metadata, MetadataImage, Topic};
+use millrace_partition::Positions;
 use millrace_serving::ApiError;
 use millrace_serving::topics::epoch;
 use millrace_wire::ErrorCode;
@@ -434,6 +436,7 @@ impl TopicMetadataBuilder<'_> {
         response.replica_nodes = ids(replicas);
 
         let me = self.cluster.me();
+        let group = topic.partitions[index as usize].group;
         let hosted = self.hosting.topic_by_id(&topic.id);
         let handle = hosted.and_then(|hosted| hosted.partition(index));
         let healthy = handle.filter(|handle| !handle.is_offline());
@@ -441,7 +444,7 @@ impl TopicMetadataBuilder<'_> {
         let announced = self
             .cluster
             .leaders()
-            .get(topic.partitions[index as usize].group)
+            .get(group)
             .filter(|lead| self.cluster.may_lead(lead.broker));
 
         let local_is_offline = hosted.is_some() && healthy.is_none();
@@ -472,7 +475,7 @@ impl TopicMetadataBuilder<'_> {
             (positions, _) => {
                 response.error_code = code(ErrorCode::LeaderNotAvailable);
                 response.leader_id = BrokerId(-1);
-                response.leader_epoch = positions.map_or(-1, |positions| epoch(&positions));
+                response.leader_epoch = self.epoch_without_leader(group, positions);
             }
         }
 
@@ -484,6 +487,22 @@ impl TopicMetadataBuilder<'_> {
             self.omit_down_replicas(&mut response);
         }
         response
+    }
+
+    /// Returns the epoch to report for a partition that has no known leader. Clients compare it
+    /// with the epochs in other brokers' responses (KIP-320), so it is that of an earlier leader:
+    ///
+    /// - With the next leader's epoch, librdkafka would not validate its position on that leader.
+    /// - With -1, clients would forget the leader that another broker has already named. librdkafka
+    ///   then validates its position during a fetch, and can report a truncation by mistake.
+    fn epoch_without_leader(&self, group: RaftGroupId, local: Option<Positions>) -> i32 {
+        if let Some(announced) = self.cluster.leaders().last_epoch(group) {
+            return announced;
+        }
+
+        // No leader has been announced since this broker started. The local replica's term may
+        // belong to a leader that is about to be announced.
+        local.map_or(-1, |positions| (epoch(&positions) - 1).max(-1))
     }
 
     fn omit_down_replicas(&self, response: &mut MetadataResponsePartition) {

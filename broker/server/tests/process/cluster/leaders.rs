@@ -247,3 +247,41 @@ async fn requests_during_failover_return_new_leaders() {
         "the dead broker is still reported as coordinator: {new_coordinators:?}"
     );
 }
+
+/// Waits until the connected broker reports a leader or, if `has_leader` is false, no leader.
+/// Returns the leader epoch of that response.
+async fn wait_for_epoch(connection: &Connection, has_leader: bool) -> i32 {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let metadata = partition_metadata(connection).await;
+        if (metadata.leader_id.0 >= 0) == has_leader {
+            return metadata.leader_epoch;
+        }
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for (there is a leader) == {has_leader}: {metadata:?}"
+        );
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn partition_without_leader_keeps_its_last_epoch_on_every_broker() {
+    let harness = Harness::new(false);
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    let client = harness.client();
+    create_topic(&client, new_topic(TOPIC, vec![vec![0, 1]])).await;
+    wait_for_preferred_leader(&client, true).await;
+    let with_replica = client.broker(1).await.expect("connect to broker");
+    let without_replica = client.broker(2).await.expect("connect to broker");
+    let last_epoch = wait_for_epoch(&with_replica, true).await;
+    assert_eq!(wait_for_epoch(&without_replica, true).await, last_epoch);
+
+    // The remaining replica is no majority, so it cannot elect a successor.
+    drop(brokers[0].take());
+    assert_eq!(wait_for_epoch(&with_replica, false).await, last_epoch);
+    assert_eq!(wait_for_epoch(&without_replica, false).await, last_epoch);
+
+    brokers[0] = Some(tokio::task::block_in_place(|| harness.start(0)));
+    assert!(wait_for_epoch(&without_replica, true).await > last_epoch);
+}
