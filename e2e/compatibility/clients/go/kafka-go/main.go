@@ -310,10 +310,18 @@ func checkFetch() {
 				Expect("first record", fmt.Sprintf("%d v%d 100", offset, offset),
 					fmt.Sprintf("%d %s %d", message.Offset, message.Value, message.HighWaterMark))
 			}
+
+			// The reader looks up the end in the background, and skips what is sent before that.
 			ExpectNoError(from.SetOffset(kafka.LastOffset))
-			send(ctx, numberedRecords(topicName, 0, 1))
 			Eventually("a record arrives after seeking to the end", func() bool {
-				message := poll(ctx, from, 1)[0]
+				send(ctx, numberedRecords(topicName, 0, 1))
+				waitCtx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				message, err := from.FetchMessage(waitCtx)
+				if errors.Is(err, context.DeadlineExceeded) {
+					return false
+				}
+				ExpectNoError(err)
 				Expect("the offset is at or after the previous end", true, message.Offset >= 100)
 				return true
 			})
