@@ -47,4 +47,7 @@ def shell_prefix(tmp_path_factory):
         "XDG_CONFIG_HOME": config,
     }
     assignments = [f"{name}={value}" for name, value in variables.items()]
-    return ["env", f"--chdir={root}", "--unset=MILLRACECTL_CONTEXT", *assignments]
+
+    # Unbuffered, Python writes a line in two parts, and librdkafka's log can come between them.
+    removals = ["--unset=MILLRACECTL_CONTEXT", "--unset=PYTHONUNBUFFERED"]
+    return ["env", f"--chdir={root}", *removals, *assignments]
