@@ -33,6 +33,9 @@ COMMON_SETTINGS = {
 PRODUCER_SETTINGS = COMMON_SETTINGS | {
     "transactional.id": TRANSACTIONAL_ID,
     "transaction.timeout.ms": TRANSACTION_TIMEOUT_S * 1000,
+    # By default, send_offsets_to_transaction() can block forever after all brokers were down, also
+    # with Apache Kafka (librdkafka issues 5511 and 5456).
+    "metadata.recovery.strategy": "none",
 }
 CONSUMER_SETTINGS = COMMON_SETTINGS | {
     "group.id": GROUP,
