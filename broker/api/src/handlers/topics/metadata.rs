@@ -489,12 +489,13 @@ impl TopicMetadataBuilder<'_> {
         response
     }
 
-    /// Returns the epoch to report for a partition that has no known leader. Clients compare it
-    /// with the epochs in other brokers' responses (KIP-320), so it is that of an earlier leader:
+    /// Returns the leader epoch to report while a partition has no known leader. The result is
+    /// lower than the next leader's epoch, because librdkafka checks for log truncation (KIP-320)
+    /// only when it sees a leader with a higher epoch.
     ///
-    /// - With the next leader's epoch, librdkafka would not validate its position on that leader.
-    /// - With -1, clients would forget the leader that another broker has already named. librdkafka
-    ///   then validates its position during a fetch, and can report a truncation by mistake.
+    /// The result is -1 only if no earlier epoch is known. Clients ignore an old epoch as stale,
+    /// but -1 makes them forget a leader that another broker has already named. librdkafka then
+    /// repeats the check while a fetch is in flight, and can report a truncation that never was.
     fn epoch_without_leader(&self, group: RaftGroupId, local: Option<Positions>) -> i32 {
         if let Some(announced) = self.cluster.leaders().last_epoch(group) {
             return announced;

@@ -277,7 +277,7 @@ async fn partition_without_leader_keeps_its_last_epoch_on_every_broker() {
     let last_epoch = wait_for_epoch(&with_replica, true).await;
     assert_eq!(wait_for_epoch(&without_replica, true).await, last_epoch);
 
-    // The remaining replica is no majority, so it cannot elect a successor.
+    // One of two replicas is not a majority, so no new leader can be elected.
     drop(brokers[0].take());
     assert_eq!(wait_for_epoch(&with_replica, false).await, last_epoch);
     assert_eq!(wait_for_epoch(&without_replica, false).await, last_epoch);
