@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient
 from harness import security
 from harness.certificates import CertificateAuthority
 from harness.clients import TIMEOUT_S, consume, create_topic, produce
+from harness.faults import COPIER_INTERRUPTED, USER_DELETED
 from harness.installed import REPOSITORY
 from harness.markdown import code
 from harness.ports import PortPool
@@ -132,6 +133,8 @@ def assert_rejects_producer(config):
     assert [error and error.code() for error in errors] == [KafkaError.POLICY_VIOLATION]
 
 
+# Deleting mirror.yaml can revoke the mirror's user before its pod has stopped.
+@pytest.mark.expect_warnings(*USER_DELETED, *COPIER_INTERRUPTED)
 @pytest.mark.timeout(900)
 def test_clients_continue_with_their_offsets_and_credentials(
     source, namespace, follow, authorities
