@@ -1,7 +1,7 @@
 """The job writes each result once while it is changed, suspended and loses its pods."""
 
 import pytest
-from harness.faults import USER_DELETED
+from harness.faults import CERTIFICATE_WITHDRAWN
 
 from ..support.commands import CommandError
 from ..support.wait import wait_for
@@ -149,7 +149,7 @@ def test_renamed_stream_continues_from_the_state(job, orders):
 
 
 # This test deletes the shared job, so it must be the last.
-@pytest.mark.expect_warnings(*USER_DELETED)
+@pytest.mark.expect_warnings(*CERTIFICATE_WITHDRAWN)
 def test_deleting_a_stuck_job_aborts_its_transaction_and_deletes_its_state(kind, kafka, job, s3):
     before = job.status()["run"]["number"]
     job.change(sql=NO_CHECKPOINTS + INCOMPATIBLE_SQL, allowStateLoss=True)
