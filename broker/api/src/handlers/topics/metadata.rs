@@ -493,9 +493,10 @@ impl TopicMetadataBuilder<'_> {
     /// lower than the next leader's epoch, because librdkafka checks for log truncation (KIP-320)
     /// only when it sees a leader with a higher epoch.
     ///
-    /// The result is -1 only if no earlier epoch is known. Clients ignore an old epoch as stale,
-    /// but -1 makes them forget a leader that another broker has already named. librdkafka then
-    /// repeats the check while a fetch is in flight, and can report a truncation that never was.
+    /// The result is -1 only if no earlier epoch is known. A client that has already learned the
+    /// new leader from another broker ignores an older epoch, but accepts -1 and forgets that
+    /// leader. librdkafka then repeats its truncation check during a fetch, and can report a false
+    /// truncation.
     fn epoch_without_leader(&self, group: RaftGroupId, local: Option<Positions>) -> i32 {
         if let Some(announced) = self.cluster.leaders().last_epoch(group) {
             return announced;
