@@ -59,7 +59,7 @@ class Connection:
                 (size,) = struct.unpack(">i", await self._reader.readexactly(4))
                 response = await self._reader.readexactly(size)
                 self._waiting.pop(struct.unpack_from(">i", response)[0]).set_result(response)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             for future in self._waiting.values():
                 future.set_exception(ConnectionError("the broker closed the connection"))
 

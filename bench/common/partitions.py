@@ -91,7 +91,7 @@ class Partitions:
         self.start_clock(name)
         try:
             yield
-        except (Exception, StepFailed):
+        except Exception, StepFailed:
             for message, count in _log_messages(positions).most_common(10):
                 log(f"logged {count} times: {message}")
             raise
@@ -245,6 +245,6 @@ def _log_messages(positions):
             for line in file:
                 try:
                     messages[json.loads(line)["message"]] += 1
-                except (ValueError, KeyError, TypeError):
+                except ValueError, KeyError, TypeError:
                     messages["a line that is not JSON"] += 1
     return messages

@@ -49,7 +49,7 @@ def pytest_runtest_teardown(item):
 def _check_after(item, phase):
     try:
         result = yield
-    except (Exception, pytest.fail.Exception):
+    except Exception, pytest.fail.Exception:
         if phase == "call" and item.get_closest_marker("xfail"):
             # An expected failure would hide the warnings, so the teardown's check reports them.
             raise

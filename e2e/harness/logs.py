@@ -139,7 +139,7 @@ def matches(line, patterns):
 def is_warning(line):
     try:
         return json.loads(line)["level"] not in ("TRACE", "DEBUG", "INFO")
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return bool(line.strip())
 
 

@@ -76,7 +76,7 @@ def is_accepted(config):
     try:
         with connect(config) as connection:
             return connection.is_served()
-    except (LoginRejected, ssl.SSLError, ConnectionError):
+    except LoginRejected, ssl.SSLError, ConnectionError:
         return False
 
 
@@ -120,7 +120,7 @@ class Connection:
         """Sends a request that needs no rights, and returns whether the broker responds."""
         try:
             return bool(self.request("Metadata", 9, {"Topics": []})["Brokers"])
-        except (ssl.SSLError, ConnectionError):
+        except ssl.SSLError, ConnectionError:
             return False
 
     def send_fetch(self, topic, max_wait_ms=0, replica=-1):

@@ -50,7 +50,7 @@ def advertised_addresses(connection):
         with connection.makefile("rb") as stream:
             size = stream.read(4)
             response = stream.read(int.from_bytes(size))
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return None
     if not response:
         return None

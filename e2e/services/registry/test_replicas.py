@@ -97,7 +97,7 @@ class Registrations:
             subject = f"subject-{number % SUBJECTS}"
             try:
                 response = submit(registry, subject, numbered(number))
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 continue
             if response.status < 500:
                 assert response.status == 200, response.content

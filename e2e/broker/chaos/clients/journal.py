@@ -20,7 +20,7 @@ def decode(partition, value):
         producer, named_partition, sequence, _ = value.decode().split(" ", 3)
         if named_partition == partition and encode(producer, partition, int(sequence)) == value:
             return producer, int(sequence)
-    except (AttributeError, ValueError, UnicodeDecodeError):
+    except AttributeError, ValueError, UnicodeDecodeError:
         pass
     return None
 
