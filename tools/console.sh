@@ -8,14 +8,12 @@ set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root/services/gateway/console"
 
-NODE_VERSION=22
+# The oldest supported version. "engines" in package.json has the same one.
+NODE_VERSION=26
 
-# The versions that Vite and ESLint support; package.json has the same range.
 has_node() {
     command -v npm >/dev/null || return 1
-    [[ $(node --version 2>/dev/null) =~ ^v([0-9]+)\.([0-9]+) ]] || return 1
-    local major=${BASH_REMATCH[1]} minor=${BASH_REMATCH[2]}
-    ((major == 20 && minor >= 19 || major == 22 && minor >= 13 || major >= 24))
+    [[ $(node --version 2>/dev/null) =~ ^v([0-9]+) ]] && ((BASH_REMATCH[1] >= NODE_VERSION))
 }
 
 # Debian 12 and Ubuntu 24.04 package Node.js 18, so apt is no help.
@@ -26,9 +24,8 @@ ensure_node() {
         PATH=$("$root/tools/conda.sh" nodejs "$NODE_VERSION")/bin:$PATH
         has_node && return
     fi
-    echo "console: the web console needs Node.js 20.19, 22.13, 24 or newer, with npm." >&2
-    echo "  Install it from https://nodejs.org/en/download, or install micromamba" >&2
-    echo "  (https://mamba.readthedocs.io), with which this script installs Node.js itself." >&2
+    echo "console: install Node.js $NODE_VERSION or later with npm (https://nodejs.org/en/download)," \
+        "or micromamba (https://mamba.readthedocs.io), with which this script installs it" >&2
     exit 1
 }
 
