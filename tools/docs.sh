@@ -8,6 +8,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+PATH=$(tools/python-env.sh)/bin:$PATH
+
 build_site() {
     MDBOOK_LOG=warn "$(tools/tool.sh mdbook)" build tools/docs --dest-dir "$1"
 }
@@ -19,7 +21,7 @@ check_links() {
 }
 
 crd_page=docs/reference/crds.md
-crd_reference=$("$(tools/python-env.sh)/bin/python" tools/docs/crd_reference.py)
+crd_reference=$(python3 tools/docs/crd_reference.py)
 
 case ${1-} in
 generate)

@@ -81,12 +81,13 @@ def conda_prefix(package, version):
 def python_environment(sources):
     """Returns the bin directory of an environment with the requirements.txt in `sources`."""
     requirements = sources / "requirements.txt"
+    python = execute(REPOSITORY / "tools" / "python.sh")
 
     def build(directory):
-        execute("python3", "-m", "venv", directory)
+        execute(python, "-m", "venv", directory)
         execute(directory / "bin" / "pip", "install", "--quiet", "--requirement", requirements)
 
-    return cached("venv", [requirements], build) / "bin"
+    return cached("venv", [python, requirements], build) / "bin"
 
 
 def node_modules(sources):

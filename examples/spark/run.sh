@@ -9,10 +9,15 @@ here=$(cd "$(dirname "$0")" && pwd)
 
 [[ $# == 2 || ${1-} == --install ]] || die "usage: $0 BOOTSTRAP_SERVERS CHECKPOINT_DIRECTORY"
 
+python=$("$REPOSITORY/tools/python.sh")
+
 install_pyspark() { # directory
     echo "installing Apache Spark from PyPI"
-    python3 -m pip install --quiet --disable-pip-version-check --no-compile \
-        --requirement "$here/requirements.txt" --target "$1"
+    # The interpreter may have pip only in a virtual environment.
+    "$python" -m venv "$1/installer" &&
+        "$1/installer/bin/pip" install --quiet --disable-pip-version-check --no-compile \
+            --requirement "$here/requirements.txt" --target "$1" &&
+        rm -r "$1/installer"
 }
 
 packages=$(cache_path pyspark <"$here/requirements.txt")
@@ -20,7 +25,7 @@ create_once "$packages" install_pyspark
 connector=$(maven_jars "$here")
 [[ $1 != --install ]] || exit 0
 
-export SPARK_HOME=$packages/pyspark SPARK_LOCAL_IP=127.0.0.1 PYSPARK_PYTHON=python3
+export SPARK_HOME=$packages/pyspark SPARK_LOCAL_IP=127.0.0.1 PYSPARK_PYTHON=$python
 export PYTHONPATH=$packages
 # The default of 200 shuffle partitions is meant for a cluster.
 exec "$SPARK_HOME/bin/spark-submit" --master 'local[2]' \
