@@ -20,6 +20,7 @@ import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from itertools import batched
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -100,9 +101,8 @@ def in_sync(config, partitions, _value):
 def run(task, config, topics, partitions_per_topic, value):
     slices, output_lock = queue.SimpleQueue(), threading.Lock()
     step = max(1, SLICE_PARTITIONS // partitions_per_topic)
-    for first in range(0, len(topics), step):
+    for names in batched(topics, step):
         # Each topic appears early in the slice, so that one request fetches the metadata of all.
-        names = topics[first : first + step]
         slices.put([(name, number) for number in range(partitions_per_topic) for name in names])
 
     def work():

@@ -2,6 +2,7 @@
 
 import struct
 from collections import defaultdict
+from itertools import batched
 
 from harness.wire_client import WireClient
 
@@ -42,8 +43,8 @@ class OldRecords:
     def consume(self, partitions, end_offset, record_bytes, max_bytes):
         """Reads partitions up to `end_offset`, until about `max_bytes`. Returns the bytes read."""
         total_bytes = 0
-        for first in range(0, len(partitions), PARTITIONS_PER_FETCH):
-            offsets = dict.fromkeys(partitions[first : first + PARTITIONS_PER_FETCH], 0)
+        for fetched in batched(partitions, PARTITIONS_PER_FETCH):
+            offsets = dict.fromkeys(fetched, 0)
             while offsets and total_bytes < max_bytes:
                 # The additional record leaves room for the batch headers.
                 remaining_bytes = (end_offset - min(offsets.values()) + 1) * record_bytes

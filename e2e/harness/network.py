@@ -1,13 +1,11 @@
 """The network between the nodes of a cluster: loopback, or namespaces that allow network faults."""
 
-import ctypes
 import os
 import subprocess
 from contextlib import ExitStack
 
 # The endpoint of the test and its clients, which share one address. Nodes use their IDs.
 CLIENTS = 0
-CLONE_NEWNET = 0x4000_0000
 NETEM = "netem delay 80ms 40ms loss 2%"
 # Without the netem kernel module, a slow link has a low rate and a long queue instead.
 TOKEN_BUCKET = "tbf rate 512kbit burst 16kb latency 400ms"
@@ -39,8 +37,12 @@ class Namespaces:
     def __enter__(self):
         with ExitStack() as cleanup:
             original = cleanup.enter_context(open("/proc/thread-self/ns/net"))
-            system_call("unshare", CLONE_NEWNET)
-            cleanup.callback(system_call, "setns", original.fileno(), CLONE_NEWNET)
+            try:
+                os.unshare(os.CLONE_NEWNET)
+            except PermissionError as error:
+                error.add_note("Network namespaces need root.")
+                raise
+            cleanup.callback(os.setns, original, os.CLONE_NEWNET)
             self._run(CLIENTS, "ip link add eth0 type bridge")
             for node in self.endpoints[1:]:
                 # A namespace lives as long as its processes, and `cat` exits when this one does.
@@ -109,13 +111,6 @@ class Namespaces:
         result = subprocess.run(command, capture_output=True, text=True)
         if result.returncode:
             raise OSError(f"{line}: {result.stderr.strip()}")
-
-
-def system_call(name, *arguments):
-    """Calls unshare or setns, which the os module has only since Python 3.12."""
-    if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments):
-        code = ctypes.get_errno()
-        raise OSError(code, f"{name} failed, and needs root: {os.strerror(code)}")
 
 
 def _mac_address(endpoint):

@@ -1,6 +1,7 @@
 """Kafka Streams with processing.guarantee=exactly_once_v2."""
 
 from contextlib import closing
+from itertools import pairwise
 
 import pytest
 from confluent_kafka import Producer
@@ -142,4 +143,4 @@ def test_sums_stay_exact_while_brokers_and_instances_are_killed(
         updates = [tuple(map(int, value.split())) for value in sums[b"%d" % digit]]
         assert [count for count, _ in updates] == list(range(1, len(inputs) + 1))
         totals = [0, *(total for _, total in updates)]
-        assert sorted(after - before for before, after in zip(totals, totals[1:])) == inputs
+        assert sorted(after - before for before, after in pairwise(totals)) == inputs

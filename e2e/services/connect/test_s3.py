@@ -3,12 +3,11 @@
 import gzip
 import json
 import re
-import subprocess
+from compression import zstd
 
 import pytest
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER
-from harness.installed import ensure_installed
 from harness.s3 import CREDENTIALS
 from harness.server import http
 
@@ -219,12 +218,10 @@ def test_separator_may_be_a_tab(upload, topic, separator):
     assert list(stored.values()) == [b"a\tb\t"]
 
 
-def test_zstd_object_is_readable_by_the_zstd_tool(upload):
-    ensure_installed("zstd")
+def test_zstd_object_is_readable_by_libzstd(upload):
     stored = upload("packed", [{"id": 0}, {"id": 1}], {"s3.compression.type": "zstd"})
     content = stored["partition=0/packed+0+0000000000.json.zst"]
-    text = subprocess.check_output(["zstd", "--decompress"], input=content, timeout=60)
-    assert text == b'{"id":0}\n{"id":1}\n'
+    assert zstd.decompress(content) == b'{"id":0}\n{"id":1}\n'
 
 
 def test_recreated_topic_overwrites_no_object(upload):

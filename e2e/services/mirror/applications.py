@@ -1,6 +1,7 @@
 """The consumer groups and the Kafka Streams application that move to the target."""
 
 from contextlib import closing, contextmanager
+from itertools import pairwise
 from pathlib import Path
 
 from harness.clients import TIMEOUT_S
@@ -70,7 +71,7 @@ def assert_exact_sums(sums, numbers):
         assert [count for count, _ in updates] == list(range(1, len(inputs) + 1))
 
         totals = [0, *(total for _, total in updates)]
-        assert sorted(after - before for before, after in zip(totals, totals[1:])) == inputs
+        assert sorted(after - before for before, after in pairwise(totals)) == inputs
 
 
 def _properties(cluster):

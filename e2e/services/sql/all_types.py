@@ -4,6 +4,7 @@ Dates and times are counts since 1970, as in `services.connect.extremes`.
 """
 
 import base64
+import csv
 import json
 import math
 import re
@@ -168,9 +169,6 @@ def to_csv(row):
 
 
 def from_csv(data):
-    """Unlike the module `csv` before Python 3.13, tells an empty field from a quoted one."""
-    fields = re.findall(r'("(?:[^"]|"")*"|[^,"]*),', data.decode() + ",")
-    return from_texts(
-        field[1:-1].replace('""', '"') if field.startswith('"') else field or None
-        for field in fields
-    )
+    """An empty field is null, unless it is quoted."""
+    (fields,) = csv.reader([data.decode()], quoting=csv.QUOTE_NOTNULL, strict=True)
+    return from_texts(fields)

@@ -1,5 +1,6 @@
 """Exactly-once processing: aborted input, and kills of the job and of brokers."""
 
+from itertools import pairwise
 from typing import NamedTuple
 
 import pytest
@@ -139,7 +140,7 @@ def test_kills_lose_and_duplicate_nothing(run_with_kills, is_long):
         inputs = [number for number in outcome.numbers if number % 10 == digit]
         assert [count for count, _ in updates] == list(range(1, len(inputs) + 1))
         totals = [0, *(total for _, total in updates)]
-        assert sorted(after - before for before, after in zip(totals, totals[1:])) == inputs
+        assert sorted(after - before for before, after in pairwise(totals)) == inputs
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)
