@@ -41,7 +41,7 @@ class Session:
             connection.execute("SET TimeZone = 'UTC'; SET enable_progress_bar = false")
             if attaches_catalog:
                 self._attach(connection)
-            return _rows(connection.execute(statements).to_arrow_table())
+            return _rows(connection.sql(statements).to_arrow_table())
 
     def column_types(self, table):
         fields = self._catalog.load_table(table).schema().fields
