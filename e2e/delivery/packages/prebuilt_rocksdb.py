@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness.installed import conda_prefix, execute
 
-PATCHELF_VERSION = "0.17.2"
+PATCHELF_VERSION = "0.19.2"
 LIBRARY_DIRECTORY = ".libraries"
 
 
@@ -39,9 +39,7 @@ def _relocate(program, artifacts):
     execute("chmod", "--recursive", "a+rX", artifacts)
 
     # strip can corrupt a file that patchelf has rearranged, unless it has nothing left to remove.
-    execute("strip", "--remove-section=.comment", program)
+    execute("strip", program)
     patchelf = Path(conda_prefix("patchelf", PATCHELF_VERSION), "bin", "patchelf")
     execute(patchelf, "--replace-needed", rocksdb, rocksdb.name, program)
     execute(patchelf, "--set-rpath", f"/artifacts/{LIBRARY_DIRECTORY}", program)
-    # A release links the C++ library directly, and the .deb must declare that dependency.
-    execute(patchelf, "--add-needed", "libstdc++.so.6", program)

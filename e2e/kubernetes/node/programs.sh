@@ -47,9 +47,8 @@ from_module() { # package (built at the version that go/go.mod pins)
     (cd "$here/go" && go build -ldflags "-s -w $stamp" -o "$directory/$program.part" "$1") &&
         mv "$directory/$program.part" "$directory/$program"
 }
-from_release() { # package@version [VARIABLE=VALUE...] (built with its own dependencies)
-    local variables=("${@:2}")
-    GOBIN=$directory go install -ldflags "-s -w ${variables[*]/#/-X }" "$1"
+from_release() { # package@version (built with its own dependencies)
+    GOBIN=$directory go install -ldflags "-s -w" "$1"
 }
 
 for program in "$@"; do
@@ -67,10 +66,7 @@ for program in "$@"; do
     local-path-provisioner) from_module github.com/rancher/local-path-provisioner ;;
     pause) ${CC:-cc} -Os -static -o "$directory/pause" "$here/pause.c" ;;
     kind) from_release "sigs.k8s.io/kind@$KIND_VERSION" ;;
-    helm) # `helm template` has no cluster to query, so compile in the Kubernetes version.
-        charts=helm.sh/helm/v3/pkg/chartutil.k8sVersion
-        from_release "helm.sh/helm/v3/cmd/helm@$HELM_VERSION" "${charts}Major=1" "${charts}Minor=${minor%%.*}"
-        ;;
+    helm) from_release "helm.sh/helm/v4/cmd/helm@$HELM_VERSION" ;;
     *)
         echo "kubernetes: unknown program $program; known: ${ALL[*]}" >&2
         exit 2
