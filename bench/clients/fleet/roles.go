@@ -43,7 +43,7 @@ func (i idler) interval() time.Duration { return metadataInterval }
 func (i idler) resume(c connection) error { return i.step(c, false) }
 
 func (i idler) step(c connection, _ bool) error {
-	topic := kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(topicName(i.number))}
+	topic := kmsg.MetadataRequestTopic{Topic: new(topicName(i.number))}
 	_, err := call[kmsg.Response](c, 12, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{topic}})
 	return err
 }

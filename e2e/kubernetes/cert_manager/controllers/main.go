@@ -10,6 +10,7 @@ import (
 	"context"
 	"log"
 	"os"
+	"time"
 
 	"github.com/cert-manager/cert-manager/pkg/controller"
 
@@ -33,6 +34,11 @@ func main() {
 		Namespace:          os.Args[2],
 		KubernetesAPIQPS:   50,
 		KubernetesAPIBurst: 100,
+		// These are cert-manager's defaults. With zero, it would retry a failed request at once.
+		CertificateOptions: controller.CertificateOptions{
+			CertificateRequestMinimumBackoffDuration: time.Hour,
+			CertificateRequestMaximumBackoffDuration: 32 * time.Hour,
+		},
 	}))
 
 	// Each imported controller has registered its constructor.

@@ -1,6 +1,8 @@
+// These modules are not the latest releases. They share their dependencies with Kubernetes, so they
+// change together with KUBERNETES_VERSION in ../../versions.env, which says why that is held back.
 module millrace.dev/e2e/kubernetes
 
-go 1.26.8
+go 1.27.0
 
 replace k8s.io/api => k8s.io/api v0.34.3
 

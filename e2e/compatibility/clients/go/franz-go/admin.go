@@ -66,7 +66,7 @@ func checkAdmin() {
 			ExpectErrorCode("INVALID_REPLICATION_FACTOR", create(topicName+"rf", 1, 4, nil))
 			ExpectErrorCode("INVALID_PARTITIONS", create(topicName+"p", 0, 1, nil))
 			ExpectErrorCode("INVALID_CONFIG",
-				create(topicName+"c", 1, 1, map[string]*string{"retention.ms": kadm.StringPtr("soon")}))
+				create(topicName+"c", 1, 1, map[string]*string{"retention.ms": new("soon")}))
 			ExpectNoError(Must(admin.ValidateCreateTopics(ctx, 1, 1, nil,
 				topicName+"v"))[topicName+"v"].Err)
 			Expect("listed", false, Must(admin.ListTopics(ctx)).Has(topicName+"v"))
@@ -75,7 +75,7 @@ func checkAdmin() {
 	RunCheck("IncrementalAlterConfigs sets, appends, subtracts and deletes values, rejects an invalid value, and honors validate-only",
 		func(ctx context.Context) {
 			topicName := createTestTopic(ctx, "settings", 1,
-				map[string]*string{"retention.ms": kadm.StringPtr("4711")})
+				map[string]*string{"retention.ms": new("4711")})
 			value := func(key string) string {
 				for _, config := range Must(Must(admin.DescribeTopicConfigs(ctx,
 					topicName)).On(topicName, nil)).Configs {
@@ -102,16 +102,16 @@ func checkAdmin() {
 			ExpectErrorCode("INVALID_CONFIG", alter(kadm.SetConfig, "retention.ms", "soon"))
 			ExpectNoError(Must(admin.ValidateAlterTopicConfigs(ctx,
 				[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: "retention.ms",
-					Value: kadm.StringPtr("5")}}, topicName))[0].Err)
+					Value: new("5")}}, topicName))[0].Err)
 			Expect("retention.ms after a validate-only request", "604800000", value("retention.ms"))
 		})
 	RunCheck("AlterConfigs resets omitted topic configs to their defaults",
 		func(ctx context.Context) {
 			topicName := createTestTopic(ctx, "state", 1,
-				map[string]*string{"retention.ms": kadm.StringPtr("4711")})
+				map[string]*string{"retention.ms": new("4711")})
 			ExpectNoError(Must(admin.AlterTopicConfigsState(ctx,
 				[]kadm.AlterConfig{{Name: "cleanup.policy",
-					Value: kadm.StringPtr("compact")}}, topicName))[0].Err)
+					Value: new("compact")}}, topicName))[0].Err)
 			Eventually("replaced", func() bool {
 				now := map[string]string{}
 				for _, config := range Must(Must(admin.DescribeTopicConfigs(ctx,

@@ -24,7 +24,7 @@ var (
 		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 	// Disables retention for topics with old record timestamps. Otherwise Kafka would delete those
 	// records at an unpredictable time.
-	noRetention = map[string]*string{"retention.ms": kadm.StringPtr("-1")}
+	noRetention = map[string]*string{"retention.ms": new("-1")}
 )
 
 func newClient(options ...kgo.Opt) *kgo.Client {
@@ -235,7 +235,7 @@ func checkProduce() {
 	RunCheck("LogAppendTime replaces the record timestamp with the broker time",
 		func(ctx context.Context) {
 			topicName := createTestTopic(ctx, "append-time", 1,
-				map[string]*string{"message.timestamp.type": kadm.StringPtr("LogAppendTime")})
+				map[string]*string{"message.timestamp.type": new("LogAppendTime")})
 			before := time.Now().Truncate(time.Millisecond)
 			for _, compression := range Compressions {
 				send(ctx, []*kgo.Record{{Topic: topicName, Value: []byte("v"),
@@ -257,7 +257,7 @@ func checkProduce() {
 	RunCheck("a keyless record in a compacted topic fails with INVALID_RECORD",
 		func(ctx context.Context) {
 			topicName := createTestTopic(ctx, "compact", 1,
-				map[string]*string{"cleanup.policy": kadm.StringPtr("compact")})
+				map[string]*string{"cleanup.policy": new("compact")})
 			_, err := trySend(ctx, []*kgo.Record{{Topic: topicName, Value: []byte("v")}})
 			ExpectErrorCode("INVALID_RECORD", err)
 			Expect("offset", int64(0), send(ctx,

@@ -80,8 +80,7 @@ func trySend(ctx context.Context, messages []kafka.Message,
 	}
 	defer writer.Close()
 	err := writer.WriteMessages(ctx, messages...)
-	var writeErrors kafka.WriteErrors
-	if errors.As(err, &writeErrors) {
+	if writeErrors, ok := errors.AsType[kafka.WriteErrors](err); ok {
 		for _, one := range writeErrors {
 			if one != nil {
 				return one

@@ -73,8 +73,8 @@ func write(orders []string) any {
 		records = append(records, hex.EncodeToString(must(serde.Encode(order{[]byte(text)}))))
 	}
 	_, err := register(3)
-	var rejection *sr.ResponseError
-	if !errors.As(err, &rejection) {
+	rejection, ok := errors.AsType[*sr.ResponseError](err)
+	if !ok {
 		panic(fmt.Sprint("the incompatible schema was not rejected: ", err))
 	}
 	return map[string]any{"records": records, "rejected": rejection.StatusCode}
