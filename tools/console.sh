@@ -24,7 +24,7 @@ ensure_node() {
         PATH=$("$root/tools/conda.sh" nodejs "$NODE_VERSION")/bin:$PATH
         has_node && return
     fi
-    echo "console: install Node.js $NODE_VERSION or later with npm (https://nodejs.org/en/download)," \
+    echo "console: install Node.js $NODE_VERSION or later with npm (https://nodejs.org)," \
         "or micromamba (https://mamba.readthedocs.io), with which this script installs it" >&2
     exit 1
 }

@@ -18,6 +18,7 @@ REPOSITORY = E2E.parent
 KAFKA_FILES = E2E / "harness" / "kafka"
 KAFKA_VERSION = re.search(r"<kafka>(.*)</kafka>", (KAFKA_FILES / "pom.xml").read_text())[1]
 INSTALL_TIMEOUT_S = 3600
+NODE_VERSION = 26
 
 
 def execute(*command, **options):
@@ -74,6 +75,11 @@ def cargo(arguments, workspace=REPOSITORY, **variables):
     execute("env", toolchain, *assignments, "cargo", *arguments.split(), cwd=workspace)
 
 
+def go(*arguments, **options):
+    """Runs go and returns its output."""
+    return execute(REPOSITORY / "tools" / "go.sh", *arguments, **options)
+
+
 def conda_prefix(package, version):
     return execute(REPOSITORY / "tools" / "conda.sh", package, version)
 
@@ -92,6 +98,7 @@ def python_environment(sources):
 
 def node_modules(sources):
     """Returns the node_modules directory for the package-lock.json in `sources`."""
+    _require_node()
     files = sorted(sources.glob("package*.json"))
 
     def build(directory):
@@ -107,7 +114,7 @@ def go_program(module, package="."):
 
     def build(directory):
         output = directory / "program"
-        execute("go", "build", "-buildvcs=false", "-o", output, f"./{package}", cwd=module)
+        go("build", "-buildvcs=false", "-o", output, f"./{package}", cwd=module)
 
     files = sorted([*module.rglob("*.go"), *module.glob("go.*")])
     return cached("go", [package, *files], build) / "program"
@@ -170,6 +177,12 @@ def service_class_path(service, profile=""):
     script = REPOSITORY / "services" / "java-class-path.sh"
     argument_file = Path(execute(script, service, service, profile))
     return re.match(r'-cp "(.*)"', argument_file.read_text())[1]
+
+
+def _require_node():
+    version = execute("node", "--print", "process.versions.node") if shutil.which("node") else "0"
+    if int(version.split(".")[0]) < NODE_VERSION:
+        raise RuntimeError(f"install Node.js {NODE_VERSION} or later: https://nodejs.org")
 
 
 def _maven(goal, directory, *options):

@@ -31,7 +31,7 @@ def crashing_image(kind, operator, tmp_path_factory):
     image = NodeImage(kind, name, [CRASH_SOURCE, docker("images", "--quiet", base)])
     if not image.is_current():
         context = tmp_path_factory.mktemp("image")
-        run("cc", "-shared", "-fPIC", CRASH_SOURCE, "-o", context / "crash.so")
+        run("cc", "-std=gnu23", "-shared", "-fPIC", CRASH_SOURCE, "-o", context / "crash.so")
         (context / "crash.so").chmod(0o755)
         steps = f"FROM {base}\nCOPY crash.so /\nENV LD_PRELOAD=/crash.so\n"
         (context / "Dockerfile").write_text(steps)

@@ -31,7 +31,7 @@ int fdatasync(int descriptor) {
 def test_slow_follower_stays_in_the_isr_but_leads_only_after_catching_up(start_cluster, tmp_path):
     source, library, flag = tmp_path / "slow.c", tmp_path / "slow.so", tmp_path / "slow"
     source.write_text(SLOW_SYNC)
-    run(["cc", "-shared", "-fPIC", source, "-o", library])
+    run(["cc", "-std=gnu23", "-shared", "-fPIC", source, "-o", library])
 
     def slow_down_third(node):
         if node.id == 3:

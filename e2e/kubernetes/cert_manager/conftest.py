@@ -4,7 +4,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from harness.installed import execute, go_program
+from harness.installed import go, go_program
 from harness.program import Program
 
 from ..support.commands import environment, kubectl
@@ -18,8 +18,8 @@ MODULE = "github.com/cert-manager/cert-manager"
 def controllers(kind):
     """Installs the CRDs, and returns the program."""
     program = go_program(CONTROLLERS)
-    execute("go", "mod", "download", MODULE, cwd=CONTROLLERS)
-    sources = execute("go", "list", "-m", "-f", "{{.Dir}}", MODULE, cwd=CONTROLLERS)
+    go("mod", "download", MODULE, cwd=CONTROLLERS)
+    sources = go("list", "-m", "-f", "{{.Dir}}", MODULE, cwd=CONTROLLERS)
 
     crds = f"--filename={sources}/deploy/crds"
     kubectl("apply", "--server-side", crds)

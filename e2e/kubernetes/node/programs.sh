@@ -44,27 +44,23 @@ from_conda_forge() {
         ln "$prefix/bin/$program" "$directory"
 }
 from_module() { # package (built at the version that go/go.mod pins)
-    (cd "$here/go" && go build -ldflags "-s -w $stamp" -o "$directory/$program.part" "$1") &&
-        mv "$directory/$program.part" "$directory/$program"
+    (cd "$here/go" && "$tools/go.sh" build -ldflags "-s -w $stamp" -o "$directory/$program.part" "$1")
+    mv "$directory/$program.part" "$directory/$program"
 }
 from_release() { # package@version (built with its own dependencies)
-    GOBIN=$directory go install -ldflags "-s -w" "$1"
+    GOBIN=$directory "$tools/go.sh" install -ldflags "-s -w" "$1"
 }
 
 for program in "$@"; do
     [[ -x $directory/$program ]] && continue
     from_conda_forge && continue
-    command -v go >/dev/null || {
-        echo "kubernetes: Go is needed to build $program: https://go.dev/dl" >&2
-        exit 1
-    }
     echo "kubernetes: building $program" >&2
     case $program in
     kube*) from_module "k8s.io/kubernetes/cmd/$program" ;;
     etcd) from_module go.etcd.io/etcd/server/v3 ;;
     coredns) from_module ./coredns ;;
     local-path-provisioner) from_module github.com/rancher/local-path-provisioner ;;
-    pause) ${CC:-cc} -Os -static -o "$directory/pause" "$here/pause.c" ;;
+    pause) ${CC:-cc} -std=gnu23 -Os -static -o "$directory/pause" "$here/pause.c" ;;
     kind) from_release "sigs.k8s.io/kind@$KIND_VERSION" ;;
     helm) from_release "helm.sh/helm/v4/cmd/helm@$HELM_VERSION" ;;
     *)

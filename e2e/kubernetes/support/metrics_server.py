@@ -5,7 +5,7 @@ import os
 import socket
 from contextlib import contextmanager
 
-from harness.installed import cached, execute
+from harness.installed import cached, go
 from harness.server import Server
 
 from .commands import environment, kubectl
@@ -13,7 +13,7 @@ from .kind import METRICS_API_SERVICE
 from .namespace import manifest
 from .wait import wait_for
 
-PACKAGE = "sigs.k8s.io/metrics-server/cmd/metrics-server@v0.8.1"
+PACKAGE = "sigs.k8s.io/metrics-server/cmd/metrics-server@v0.9.2"
 METRICS_API = "/apis/metrics.k8s.io/v1beta1"
 
 
@@ -22,7 +22,7 @@ def _program():
         # The server does little work, and compiles much faster without optimizations.
         options = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w"]
         variables = {"GOBIN": str(directory), "CGO_ENABLED": "0", "GOGC": "400"}
-        execute("go", "install", *options, PACKAGE, env=os.environ | variables)
+        go("install", *options, PACKAGE, env=os.environ | variables)
 
     return cached("metrics-server", [PACKAGE], build) / "metrics-server"
 

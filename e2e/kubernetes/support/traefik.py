@@ -9,7 +9,7 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.installed import conda_prefix, execute
+from harness.installed import conda_prefix, go
 
 from .commands import docker, kubectl
 
@@ -57,7 +57,7 @@ def parent_refs(listener):
 
 def crd_options():
     """Returns kubectl's options for the standard CRDs, without their admission policy."""
-    module = json.loads(execute("go", "mod", "download", "-json", GATEWAY_API_MODULE))
+    module = json.loads(go("mod", "download", "-json", GATEWAY_API_MODULE))
     files = Path(module["Dir"], "config", "crd", "standard").glob("*.yaml")
     return [f"--filename={path}" for path in files if "_vap_" not in path.name]
 
