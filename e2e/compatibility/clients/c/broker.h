@@ -7,10 +7,10 @@
 
 static const char *bootstrap;
 static rd_kafka_t *admin;
-static const char *const NO_SETTINGS[] = {NULL};
+static const char *const NO_SETTINGS[] = {nullptr};
 /* Disables retention for topics with old record timestamps. Otherwise Kafka would delete those
  * records at an unpredictable time. */
-static const char *const NO_RETENTION[] = {"retention.ms", "-1", NULL};
+static const char *const NO_RETENTION[] = {"retention.ms", "-1", nullptr};
 
 static void expect_ok(rd_kafka_resp_err_t code, const char *operation) {
     if (code) fail_check("%s: %s", operation, rd_kafka_err2name(code));
@@ -27,10 +27,9 @@ struct reports {
     int32_t partition[2000];
 };
 
-static void on_delivery(rd_kafka_t *client, const rd_kafka_message_t *message, void *opaque) {
+static void on_delivery(rd_kafka_t *, const rd_kafka_message_t *message, void *opaque) {
     struct reports *reports = opaque;
     intptr_t i = (intptr_t)message->_private;
-    (void)client;
     reports->code[i] = message->err;
     reports->offset[i] = message->offset;
     reports->partition[i] = message->partition;
@@ -40,7 +39,7 @@ static rd_kafka_t *new_client(rd_kafka_type_t type, const char *const *settings,
     char error[300];
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     const char *base[] = {
-        "bootstrap.servers", bootstrap, "log.connection.close", "false", "client.id", "c", NULL};
+        "bootstrap.servers", bootstrap, "log.connection.close", "false", "client.id", "c", nullptr};
     const char *consumer_defaults[] = {"group.id",
                                        "unused",
                                        "enable.auto.commit",
@@ -55,7 +54,7 @@ static rd_kafka_t *new_client(rd_kafka_type_t type, const char *const *settings,
                                        "500",
                                        "topic.metadata.refresh.interval.ms",
                                        "2000",
-                                       NULL};
+                                       nullptr};
     const char *const *all[] = {base, type == RD_KAFKA_CONSUMER ? consumer_defaults : NO_SETTINGS,
                                 settings};
     for (size_t list = 0; list < 3; list++)
@@ -86,7 +85,7 @@ static rd_kafka_resp_err_t create_topic(const char *topic, int partitions, int r
     for (; *settings; settings += 2)
         rd_kafka_NewTopic_set_config(instance, settings[0], settings[1]);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_CreateTopics(admin, &instance, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_CreateTopics(admin, &instance, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to CreateTopics");
     expect_ok(rd_kafka_event_error(response), "CreateTopics");
     size_t count;
@@ -102,7 +101,7 @@ static rd_kafka_resp_err_t create_topic(const char *topic, int partitions, int r
 static int partition_count(const char *topic_name) {
     const struct rd_kafka_metadata *all;
     int partitions = 0;
-    expect_ok(rd_kafka_metadata(admin, 1, NULL, &all, WAIT_TIMEOUT_MS), "metadata");
+    expect_ok(rd_kafka_metadata(admin, 1, nullptr, &all, WAIT_TIMEOUT_MS), "metadata");
     for (int t = 0; t < all->topic_cnt; t++)
         if (strcmp(all->topics[t].topic, topic_name) == 0)
             partitions = all->topics[t].partition_cnt;
@@ -143,14 +142,14 @@ static void produce_records(const char *to, const struct record *records, intptr
     rd_kafka_t *producer = new_client(RD_KAFKA_PRODUCER, settings, reports);
     for (intptr_t i = 0; i < count; i++) {
         const struct record *one = &records[i];
+        rd_kafka_headers_t *headers = one->headers ? rd_kafka_headers_copy(one->headers) : nullptr;
         expect_ok(rd_kafka_producev(
                       producer, RD_KAFKA_V_TOPIC(to), RD_KAFKA_V_PARTITION(one->partition),
                       RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
                       RD_KAFKA_V_KEY((void *)one->key, one->key_length),
                       RD_KAFKA_V_VALUE((void *)one->value, one->value_length),
                       RD_KAFKA_V_TIMESTAMP(one->timestamp), RD_KAFKA_V_OPAQUE((void *)i),
-                      RD_KAFKA_V_HEADERS(one->headers ? rd_kafka_headers_copy(one->headers) : NULL),
-                      RD_KAFKA_V_END),
+                      RD_KAFKA_V_HEADERS(headers), RD_KAFKA_V_END),
                   "produce");
     }
     expect_ok(rd_kafka_flush(producer, WAIT_TIMEOUT_MS), "flush");
@@ -180,8 +179,8 @@ static void produce_numbered(const char *to, int32_t partition, int count,
 /* Returns the next record. A consumer error fails the current check. */
 static rd_kafka_message_t *next_message(rd_kafka_t *reader) {
     int64_t since = now_ms(CLOCK_MONOTONIC);
-    rd_kafka_message_t *message = NULL;
-    while (keep_waiting("a record arrives", since, message != NULL))
+    rd_kafka_message_t *message = nullptr;
+    while (keep_waiting("a record arrives", since, message != nullptr))
         message = rd_kafka_consumer_poll(reader, 200);
     expect_ok(message->err, "read");
     return message;
@@ -189,7 +188,7 @@ static rd_kafka_message_t *next_message(rd_kafka_t *reader) {
 
 static rd_kafka_t *new_consumer(const char *topic_name, int partitions, int64_t offset,
                                 const char *const *settings) {
-    rd_kafka_t *instance = new_client(RD_KAFKA_CONSUMER, settings, NULL);
+    rd_kafka_t *instance = new_client(RD_KAFKA_CONSUMER, settings, nullptr);
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(partitions);
     for (int p = 0; p < partitions; p++)
         rd_kafka_topic_partition_list_add(list, topic_name, p)->offset = offset;

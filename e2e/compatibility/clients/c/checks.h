@@ -10,15 +10,15 @@
 #include <string.h>
 #include <time.h>
 
-#define WAIT_TIMEOUT_MS 60000
+constexpr int WAIT_TIMEOUT_MS = 60'000;
 
 static jmp_buf check_jump;
 static char failure_reason[600];
 
 /* Aborts the current check and marks it as failed. */
-__attribute__((format(printf, 1, 2), noreturn)) static void fail_check(const char *format, ...) {
+[[noreturn, gnu::format(printf, 1, 2)]] static void fail_check(const char *format, ...) {
     va_list arguments;
-    va_start(arguments, format);
+    va_start(arguments);
     vsnprintf(failure_reason, sizeof failure_reason, format, arguments);
     va_end(arguments);
     longjmp(check_jump, 1);
@@ -61,13 +61,13 @@ static int64_t now_ms(clockid_t clock) {
     return (int64_t)at.tv_sec * 1000 + at.tv_nsec / 1000000;
 }
 
-/* Loop condition for polling: `while (keep_waiting(...)) { retry; }`. Returns 0 once `done` is
- * true, and fails the check if WAIT_TIMEOUT_MS have elapsed since `since`. */
-static int keep_waiting(const char *what, int64_t since, int done) {
-    if (done) return 0;
+/* Loop condition for polling: `while (keep_waiting(...)) { retry; }`. Returns false once `done`
+ * is true, and fails the check if WAIT_TIMEOUT_MS have elapsed since `since`. */
+static bool keep_waiting(const char *what, int64_t since, bool done) {
+    if (done) return false;
     if (now_ms(CLOCK_MONOTONIC) - since > WAIT_TIMEOUT_MS)
         fail_check("timed out after %d s waiting until: %s", WAIT_TIMEOUT_MS / 1000, what);
-    return 1;
+    return true;
 }
 
 /* Returns a topic or group name that is unique across runs. The string is never freed. */

@@ -7,23 +7,23 @@ static const char *const COMPRESSIONS[] = {"none", "gzip", "snappy", "lz4", "zst
 static void check_round_trip(const void *arg) {
     const char *compression = arg;
     const char *topic_name = create_test_topic(compression, 1, NO_RETENTION);
-    const char *settings[] = {"compression.type", compression, "linger.ms", "50", NULL};
+    const char *settings[] = {"compression.type", compression, "linger.ms", "50", nullptr};
     static struct record records[200];
     static struct reports reports;
     static char keys[200][12];
     char *bytes = random_bytes(2000);
     for (int i = 0; i < 200; i++) {
         snprintf(keys[i], sizeof keys[i], "key%d", i);
-        records[i] = (struct record){.key = i % 5 == 1 ? NULL : keys[i],
+        records[i] = (struct record){.key = i % 5 == 1 ? nullptr : keys[i],
                                      .key_length = i % 5 == 1 ? 0 : strlen(keys[i]),
-                                     .value = i % 5 == 2 ? NULL : bytes,
+                                     .value = i % 5 == 2 ? nullptr : bytes,
                                      .value_length = i % 5 == 2 ? 0 : (size_t)i * 10,
                                      .timestamp = 1600000000000 + i * 37 % 101,
                                      .headers = rd_kafka_headers_new(4)};
         /* The headers include duplicate keys and are not in alphabetical order. */
         for (int h = 0; h < i % 4; h++)
-            rd_kafka_header_add(records[i].headers, h % 2 ? "a" : "z", 1, h == 2 ? NULL : keys[i],
-                                h == 2 ? 0 : -1);
+            rd_kafka_header_add(records[i].headers, h % 2 ? "a" : "z", 1,
+                                h == 2 ? nullptr : keys[i], h == 2 ? 0 : -1);
     }
     produce_records(topic_name, records, 200, settings, &reports);
     rd_kafka_t *from = new_consumer(topic_name, 1, RD_KAFKA_OFFSET_BEGINNING, NO_SETTINGS);
@@ -32,15 +32,16 @@ static void check_round_trip(const void *arg) {
         rd_kafka_timestamp_type_t type;
         expect_number("reported offset", i, reports.offset[i]);
         expect_number("offset", i, message->offset);
-        expect_number("the key is null", records[i].key == NULL, message->key == NULL);
+        expect_number("the key is null", records[i].key == nullptr, message->key == nullptr);
         expect_bytes("key", records[i].key, records[i].key_length, message->key, message->key_len);
-        expect_number("the value is null", records[i].value == NULL, message->payload == NULL);
+        expect_number("the value is null", records[i].value == nullptr,
+                      message->payload == nullptr);
         expect_bytes("value", records[i].value, records[i].value_length, message->payload,
                      message->len);
         expect_number("timestamp", records[i].timestamp,
                       rd_kafka_message_timestamp(message, &type));
         expect_number("timestamp type", RD_KAFKA_TIMESTAMP_CREATE_TIME, type);
-        rd_kafka_headers_t *headers = NULL;
+        rd_kafka_headers_t *headers = nullptr;
         rd_kafka_message_headers(message, &headers);
         expect_number("headers", i % 4, headers ? (int64_t)rd_kafka_header_cnt(headers) : 0);
         for (int h = 0; h < i % 4; h++) {
@@ -59,7 +60,7 @@ static void check_round_trip(const void *arg) {
 }
 
 static void check_large_record(const void *arg) {
-    const char *settings[] = {"compression.type", arg, "message.max.bytes", "2000000", NULL};
+    const char *settings[] = {"compression.type", arg, "message.max.bytes", "2000000", nullptr};
     const char *topic_name = create_test_topic(arg, 1, NO_SETTINGS);
     static struct reports reports;
     char *bytes = random_bytes(1000000);
@@ -89,9 +90,8 @@ static void check_acks(const void *arg) {
     close_consumer(from);
 }
 
-static void check_oversized_record(const void *arg) {
-    (void)arg;
-    const char *settings[] = {"message.max.bytes", "2000000", NULL};
+static void check_oversized_record(const void *) {
+    const char *settings[] = {"message.max.bytes", "2000000", nullptr};
     const char *topic_name = create_test_topic("large", 1, NO_SETTINGS);
     static struct reports reports;
     char *bytes = random_bytes(1100000);
@@ -104,9 +104,8 @@ static void check_oversized_record(const void *arg) {
     free(bytes);
 }
 
-static void check_invalid_records(const void *arg) {
-    (void)arg;
-    const char *compact[] = {"cleanup.policy", "compact", NULL};
+static void check_invalid_records(const void *) {
+    const char *compact[] = {"cleanup.policy", "compact", nullptr};
     static struct reports reports;
     struct record one = {.value = "v", .value_length = 1};
     produce_records(create_test_topic("compact", 1, compact), &one, 1, NO_SETTINGS, &reports);
@@ -116,15 +115,14 @@ static void check_invalid_records(const void *arg) {
     expect_error("INVALID_TIMESTAMP", reports.code[0]);
 }
 
-static void check_log_append_time(const void *arg) {
-    (void)arg;
-    const char *append[] = {"message.timestamp.type", "LogAppendTime", NULL};
+static void check_log_append_time(const void *) {
+    const char *append[] = {"message.timestamp.type", "LogAppendTime", nullptr};
     const char *topic_name = create_test_topic("append-time", 1, append);
     int64_t before = now_ms(CLOCK_REALTIME);
     static struct reports reports;
     struct record one = {.value = "v", .value_length = 1, .timestamp = 1000};
     for (int i = 0; i < 5; i++) {
-        const char *settings[] = {"compression.type", COMPRESSIONS[i], NULL};
+        const char *settings[] = {"compression.type", COMPRESSIONS[i], nullptr};
         produce_records(topic_name, &one, 1, settings, &reports);
     }
     rd_kafka_t *from = new_consumer(topic_name, 1, RD_KAFKA_OFFSET_BEGINNING, NO_SETTINGS);
@@ -140,9 +138,8 @@ static void check_log_append_time(const void *arg) {
     close_consumer(from);
 }
 
-static void check_start_offsets(const void *arg) {
-    (void)arg;
-    const char *settings[] = {"compression.type", "gzip", "linger.ms", "100", NULL};
+static void check_start_offsets(const void *) {
+    const char *settings[] = {"compression.type", "gzip", "linger.ms", "100", nullptr};
     const char *topic_name = create_test_topic("offsets", 1, NO_SETTINGS);
     produce_numbered(topic_name, 0, 100, settings);
     const int64_t from[][2] = {
@@ -170,8 +167,7 @@ static void check_start_offsets(const void *arg) {
     close_consumer(one);
 }
 
-static void check_pause(const void *arg) {
-    (void)arg;
+static void check_pause(const void *) {
     const char *topic_name = create_test_topic("pause", 2, NO_SETTINGS);
     rd_kafka_t *one = new_consumer(topic_name, 2, RD_KAFKA_OFFSET_BEGINNING, NO_SETTINGS);
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
@@ -190,8 +186,7 @@ static void check_pause(const void *arg) {
     close_consumer(one);
 }
 
-static void check_timestamp_lookup(const void *arg) {
-    (void)arg;
+static void check_timestamp_lookup(const void *) {
     const char *topic_name = create_test_topic("times", 1, NO_RETENTION);
     static struct record records[30];
     static struct reports reports;
@@ -214,9 +209,8 @@ static void check_timestamp_lookup(const void *arg) {
     }
 }
 
-static void check_out_of_range(const void *arg) {
-    (void)arg;
-    const char *strict[] = {"auto.offset.reset", "error", NULL};
+static void check_out_of_range(const void *) {
+    const char *strict[] = {"auto.offset.reset", "error", nullptr};
     const char *topic_name = create_test_topic("range", 1, NO_SETTINGS);
     produce_numbered(topic_name, 0, 10, NO_SETTINGS);
     rd_kafka_t *one = new_consumer(topic_name, 1, 1000, NO_SETTINGS);
@@ -225,32 +219,31 @@ static void check_out_of_range(const void *arg) {
     rd_kafka_message_destroy(message);
     close_consumer(one);
     one = new_consumer(topic_name, 1, 1000, strict);
-    message = NULL;
+    message = nullptr;
     int64_t since = now_ms(CLOCK_MONOTONIC);
-    while (keep_waiting("the consumer reports an error", since, message != NULL))
+    while (keep_waiting("the consumer reports an error", since, message != nullptr))
         message = rd_kafka_consumer_poll(one, 200);
     expect_error("_AUTO_OFFSET_RESET", message->err);
     rd_kafka_message_destroy(message);
     close_consumer(one);
 }
 
-static void check_partition_eof(const void *arg) {
-    (void)arg;
+static void check_partition_eof(const void *) {
     const char *settings[] = {"enable.partition.eof",
                               "true",
                               "isolation.level",
                               "read_committed",
                               "check.crcs",
                               "true",
-                              NULL};
+                              nullptr};
     const char *topic_name = create_test_topic("eof", 1, NO_SETTINGS);
     produce_numbered(topic_name, 0, 50, NO_SETTINGS);
     rd_kafka_t *one = new_consumer(topic_name, 1, RD_KAFKA_OFFSET_BEGINNING, settings);
     for (int i = 0; i < 50; i++)
         rd_kafka_message_destroy(next_message(one));
-    rd_kafka_message_t *message = NULL;
+    rd_kafka_message_t *message = nullptr;
     int64_t since = now_ms(CLOCK_MONOTONIC);
-    while (keep_waiting("the consumer reports the end of the partition", since, message != NULL))
+    while (keep_waiting("the consumer reports the end of the partition", since, message != nullptr))
         message = rd_kafka_consumer_poll(one, 200);
     expect_error("_PARTITION_EOF", message->err);
     expect_number("offset of the EOF event", 50, message->offset);
@@ -261,7 +254,7 @@ static void check_partition_eof(const void *arg) {
 static rd_kafka_resp_err_t delete_topic(const char *topic_name) {
     rd_kafka_DeleteTopic_t *deletion = rd_kafka_DeleteTopic_new(topic_name);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_DeleteTopics(admin, &deletion, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_DeleteTopics(admin, &deletion, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to DeleteTopics");
     size_t count;
     const rd_kafka_topic_result_t **results =
@@ -277,7 +270,7 @@ static rd_kafka_resp_err_t add_partitions(const char *topic_name, size_t to) {
     rd_kafka_NewPartitions_t *new_partitions =
         rd_kafka_NewPartitions_new(topic_name, to, error, sizeof error);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_CreatePartitions(admin, &new_partitions, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_CreatePartitions(admin, &new_partitions, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to CreatePartitions");
     size_t count;
     const rd_kafka_topic_result_t **results = rd_kafka_CreatePartitions_result_topics(
@@ -288,8 +281,7 @@ static rd_kafka_resp_err_t add_partitions(const char *topic_name, size_t to) {
     return code;
 }
 
-static void check_topic_lifecycle(const void *arg) {
-    (void)arg;
+static void check_topic_lifecycle(const void *) {
     const char *topic_name = create_test_topic("topics", 3, NO_SETTINGS);
     int64_t since = now_ms(CLOCK_MONOTONIC);
     expect_number("partitions", 3, partition_count(topic_name));
@@ -303,9 +295,8 @@ static void check_topic_lifecycle(const void *arg) {
     expect_error("UNKNOWN_TOPIC_OR_PART", delete_topic(topic_name));
 }
 
-static void check_invalid_topics(const void *arg) {
-    (void)arg;
-    const char *invalid_config[] = {"retention.ms", "soon", NULL};
+static void check_invalid_topics(const void *) {
+    const char *invalid_config[] = {"retention.ms", "soon", nullptr};
     const char *topic_name = create_test_topic("exists", 1, NO_SETTINGS);
     expect_error("TOPIC_ALREADY_EXISTS", create_topic(topic_name, 1, 1, NO_SETTINGS));
     expect_error("TOPIC_EXCEPTION", create_topic("bad name", 1, 1, NO_SETTINGS));
@@ -319,7 +310,7 @@ static rd_kafka_resp_err_t delete_records(const char *topic_name, int64_t before
     rd_kafka_topic_partition_list_add(list, topic_name, 0)->offset = before;
     rd_kafka_DeleteRecords_t *deletion = rd_kafka_DeleteRecords_new(list);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_DeleteRecords(admin, &deletion, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_DeleteRecords(admin, &deletion, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to DeleteRecords");
     expect_ok(rd_kafka_event_error(response), "DeleteRecords");
     const rd_kafka_topic_partition_list_t *reports =
@@ -332,8 +323,7 @@ static rd_kafka_resp_err_t delete_records(const char *topic_name, int64_t before
     return code;
 }
 
-static void check_delete_records(const void *arg) {
-    (void)arg;
+static void check_delete_records(const void *) {
     const char *topic_name = create_test_topic("delete", 1, NO_SETTINGS);
     int64_t low;
     produce_numbered(topic_name, 0, 20, NO_SETTINGS);
@@ -354,7 +344,7 @@ static void describe_config(const char *topic_name, const char *key, char *value
     rd_kafka_ConfigResource_t *resource =
         rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic_name);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_DescribeConfigs(admin, &resource, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_DescribeConfigs(admin, &resource, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to DescribeConfigs");
     size_t count;
     const rd_kafka_ConfigResource_t **reports = rd_kafka_DescribeConfigs_result_resources(
@@ -375,7 +365,7 @@ static rd_kafka_resp_err_t alter_config(const char *topic_name, const char *key,
         rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic_name);
     rd_kafka_ConfigResource_set_config(resource, key, value);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_AlterConfigs(admin, &resource, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_AlterConfigs(admin, &resource, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to AlterConfigs");
     size_t count;
     const rd_kafka_ConfigResource_t **reports = rd_kafka_AlterConfigs_result_resources(
@@ -386,9 +376,8 @@ static rd_kafka_resp_err_t alter_config(const char *topic_name, const char *key,
     return code;
 }
 
-static void check_topic_configs(const void *arg) {
-    (void)arg;
-    const char *given[] = {"retention.ms", "4711", NULL};
+static void check_topic_configs(const void *) {
+    const char *given[] = {"retention.ms", "4711", nullptr};
     const char *topic_name = create_test_topic("settings", 1, given);
     char value[100];
     describe_config(topic_name, "retention.ms", value, sizeof value);
@@ -404,12 +393,11 @@ static void check_topic_configs(const void *arg) {
     expect_error("INVALID_CONFIG", alter_config(topic_name, "retention.ms", "soon"));
 }
 
-static void check_cluster_metadata(const void *arg) {
-    (void)arg;
+static void check_cluster_metadata(const void *) {
     char *id = rd_kafka_clusterid(admin, WAIT_TIMEOUT_MS);
     expect_number("length of the cluster id", 22, id ? (int64_t)strlen(id) : -1);
     const struct rd_kafka_metadata *all;
-    expect_ok(rd_kafka_metadata(admin, 1, NULL, &all, WAIT_TIMEOUT_MS), "metadata");
+    expect_ok(rd_kafka_metadata(admin, 1, nullptr, &all, WAIT_TIMEOUT_MS), "metadata");
     char address[300];
     snprintf(address, sizeof address, "%s:%d", all->brokers[0].host, all->brokers[0].port);
     expect_text("address", bootstrap, address);
@@ -436,8 +424,9 @@ static int poll_once(rd_kafka_t *member) {
 }
 
 static rd_kafka_t *join(const char *group, const char *topic_name, const char *strategy) {
-    const char *settings[] = {"group.id", group, "partition.assignment.strategy", strategy, NULL};
-    rd_kafka_t *member = new_client(RD_KAFKA_CONSUMER, settings, NULL);
+    const char *settings[] = {"group.id", group, "partition.assignment.strategy", strategy,
+                              nullptr};
+    rd_kafka_t *member = new_client(RD_KAFKA_CONSUMER, settings, nullptr);
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
     rd_kafka_topic_partition_list_add(list, topic_name, RD_KAFKA_PARTITION_UA);
     expect_ok(rd_kafka_subscribe(member, list), "subscribe");
@@ -470,7 +459,7 @@ static void check_rebalance(const void *arg) {
 static rd_kafka_resp_err_t delete_group(const char *group) {
     rd_kafka_DeleteGroup_t *deletion = rd_kafka_DeleteGroup_new(group);
     rd_kafka_event_t *response =
-        ADMIN_REQUEST(rd_kafka_DeleteGroups(admin, &deletion, 1, NULL, admin_queue));
+        ADMIN_REQUEST(rd_kafka_DeleteGroups(admin, &deletion, 1, nullptr, admin_queue));
     if (!response) fail_check("no response to DeleteGroups");
     size_t count;
     const rd_kafka_group_result_t **results =
@@ -482,8 +471,7 @@ static rd_kafka_resp_err_t delete_group(const char *group) {
     return code;
 }
 
-static void check_commit_and_resume(const void *arg) {
-    (void)arg;
+static void check_commit_and_resume(const void *) {
     const char *topic_name = create_test_topic("resume", 1, NO_SETTINGS),
                *group = unique_name("group");
     produce_numbered(topic_name, 0, 10, NO_SETTINGS);
@@ -529,7 +517,7 @@ int main(int count, char **arguments) {
         fprintf(stderr, "%s\n", failure_reason);
         return 2;
     }
-    admin = new_client(RD_KAFKA_PRODUCER, NO_SETTINGS, NULL);
+    admin = new_client(RD_KAFKA_PRODUCER, NO_SETTINGS, nullptr);
     admin_queue = rd_kafka_queue_new(admin);
 
     char description[200];
@@ -541,10 +529,10 @@ int main(int count, char **arguments) {
                  COMPRESSIONS[i]);
         run_check(description, check_large_record, COMPRESSIONS[i]);
     }
-    const char *acks[][5] = {{"acks", "0", NULL},
-                             {"acks", "1", "batch.num.messages", "20", NULL},
-                             {"acks", "all", "batch.num.messages", "20", NULL},
-                             {"enable.idempotence", "true", "batch.num.messages", "20", NULL}};
+    const char *acks[][5] = {{"acks", "0", nullptr},
+                             {"acks", "1", "batch.num.messages", "20", nullptr},
+                             {"acks", "all", "batch.num.messages", "20", nullptr},
+                             {"enable.idempotence", "true", "batch.num.messages", "20", nullptr}};
     for (int i = 0; i < 4; i++) {
         snprintf(description, sizeof description,
                  "%s=%s: records keep their order across many produce requests", acks[i][0],
@@ -552,37 +540,37 @@ int main(int count, char **arguments) {
         run_check(description, check_acks, acks[i]);
     }
     run_check("a record larger than max.message.bytes fails with MSG_SIZE_TOO_LARGE",
-              check_oversized_record, NULL);
+              check_oversized_record, nullptr);
     run_check("a keyless record in a compacted topic fails with INVALID_RECORD, and a future "
               "timestamp with INVALID_TIMESTAMP",
-              check_invalid_records, NULL);
+              check_invalid_records, nullptr);
     run_check("LogAppendTime replaces the record timestamp with the broker time",
-              check_log_append_time, NULL);
+              check_log_append_time, nullptr);
     run_check("a consumer starts at the beginning, mid-batch or relative to the end, and seek "
               "updates its position",
-              check_start_offsets, NULL);
+              check_start_offsets, nullptr);
     run_check("a paused partition returns no records until resumed, while others continue",
-              check_pause, NULL);
+              check_pause, nullptr);
     run_check("ListOffsets returns the watermarks and looks up offsets by timestamp",
-              check_timestamp_lookup, NULL);
+              check_timestamp_lookup, nullptr);
     run_check("an out-of-range offset fails or resets, depending on auto.offset.reset",
-              check_out_of_range, NULL);
+              check_out_of_range, nullptr);
     run_check(
         "read_committed with check.crcs returns all non-transactional records, then partition EOF",
-        check_partition_eof, NULL);
+        check_partition_eof, nullptr);
     run_check("a topic can be created, described, expanded and deleted", check_topic_lifecycle,
-              NULL);
+              nullptr);
     run_check(
         "CreateTopics rejects a duplicate topic and an invalid name, replication factor or config",
-        check_invalid_topics, NULL);
+        check_invalid_topics, nullptr);
     run_check("DeleteRecords advances the log start offset, -1 deletes all records, and an offset "
               "past the end fails with OFFSET_OUT_OF_RANGE",
-              check_delete_records, NULL);
+              check_delete_records, nullptr);
     run_check("topic configs can be described and replaced with AlterConfigs; an invalid value "
               "fails with INVALID_CONFIG",
-              check_topic_configs, NULL);
+              check_topic_configs, nullptr);
     run_check("metadata reports the cluster id, the broker and the controller",
-              check_cluster_metadata, NULL);
+              check_cluster_metadata, nullptr);
     const char *strategies[] = {"range", "roundrobin", "cooperative-sticky"};
     for (int i = 0; i < 3; i++) {
         snprintf(description, sizeof description,
@@ -593,6 +581,6 @@ int main(int count, char **arguments) {
     }
     run_check("groups: a new member resumes from the committed offset and sees its metadata; the "
               "group can be described, and deleted once empty",
-              check_commit_and_resume, NULL);
+              check_commit_and_resume, nullptr);
     return 0;
 }
