@@ -9,13 +9,9 @@ title=$1 module=$2 profile=${3-}
 
 java=${JAVA_HOME:+$JAVA_HOME/bin/}java
 modules=$("$java" --list-modules 2>/dev/null || true)
-if [[ ! $modules =~ jdk\.compiler@([0-9]+) ]] || ((BASH_REMATCH[1] < 17)); then
-    cat >&2 <<END
-$title needs a JDK, version 17 or newer, on the PATH or in JAVA_HOME. Install one with:
-  Debian, Ubuntu:  sudo apt-get install default-jdk-headless
-  Fedora:          sudo dnf install java-latest-openjdk-devel
-  macOS:           brew install --cask temurin
-END
+if [[ ! $modules =~ jdk\.compiler@([0-9]+) ]] || ((BASH_REMATCH[1] < 25)); then
+    echo "$title needs a JDK, version 25 or newer, on the PATH or in JAVA_HOME:" \
+        "install one, such as Eclipse Temurin (https://adoptium.net)." >&2
     exit 1
 fi
 
@@ -40,7 +36,7 @@ show_progress() {
 compile() {
     # With useSystemProperties, Maven follows the JVM's proxy settings.
     ./mvnw --batch-mode --projects "$module" ${profile:+-P "$profile"} \
-        -Daether.connector.http.useSystemProperties=true -Dmillrace.target="$target" \
+        -Daether.transport.apache.useSystemProperties=true -Dmillrace.target="$target" \
         compile </dev/null 2>&1 | tee "$target/log" | show_progress || return
     # If a library's POM is unavailable, Maven only warns, and omits that library's dependencies.
     ! grep -qE 'The POM for .* is (missing|invalid)' "$target/log"

@@ -14,8 +14,7 @@
   </modules>
 
   <properties>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <maven.compiler.proc>none</maven.compiler.proc>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The launchers build into the cache instead, because the sources may be read-only. -->
@@ -26,7 +25,7 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.14.5</version>
+      <version>6.1.3</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -34,6 +33,30 @@
   <build>
     <directory>${millrace.target}</directory>
     <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+            <configuration>
+              <rules>
+                <!-- Older versions silently ignore some of the settings in .mvn/maven.config. -->
+                <requireMavenVersion>
+                  <version>3.10</version>
+                  <message>Install Maven 3.10 or newer, or use services/mvnw.</message>
+                </requireMavenVersion>
+                <requireJavaVersion>
+                  <version>25</version>
+                  <message>Install a JDK, version 25 or newer, such as Eclipse Temurin.</message>
+                </requireJavaVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
         <version>3.5.0</version>
@@ -61,7 +84,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.6</version>
+        <version>3.7.0</version>
         <configuration>
           <argLine>@jvm.options -Dorg.slf4j.simpleLogger.defaultLogLevel=error</argLine>
         </configuration>
@@ -69,8 +92,7 @@
       <plugin>
         <groupId>com.diffplug.spotless</groupId>
         <artifactId>spotless-maven-plugin</artifactId>
-        <!-- Recent versions reject this version of google-java-format on Java 25. -->
-        <version>3.0.0</version>
+        <version>3.12.0</version>
         <configuration>
           <java>
             <includes>
@@ -80,8 +102,7 @@
               <include>src/**/*.java</include>
             </includes>
             <googleJavaFormat>
-              <!-- The last version that runs on Java 17. -->
-              <version>1.28.0</version>
+              <version>2.0.0</version>
               <reorderImports>true</reorderImports>
             </googleJavaFormat>
           </java>

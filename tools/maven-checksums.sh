@@ -10,7 +10,7 @@ trap 'rm -rf "$scratch"' EXIT
 # A profile can change the versions that Maven selects, so the build runs without and with it.
 for profile in '!kubernetes' kubernetes,kafka-tests; do
     # New downloads are checked against the repository's SHA-1, because few have a SHA-256 there.
-    ./mvnw --batch-mode --quiet -P "$profile" -Daether.checksums.algorithms=SHA-1 \
+    ./mvnw --batch-mode --quiet -P "$profile" -Daether.checksums.checksumAlgorithms=SHA-1 \
         -Daether.trustedChecksumsSource.summaryFile.basedir="$scratch" \
         -Daether.artifactResolver.postProcessor.trustedChecksums.record=true \
         -Dmaven.test.failure.ignore=true clean spotless:apply package

@@ -10,6 +10,7 @@
   <description>Runs Apache Kafka's integration tests against Millrace processes</description>
 
   <properties>
+    <!-- The newest release for which Maven found the two integration-tests artifacts. -->
     <kafka.version>4.3.1</kafka.version>
   </properties>
 
@@ -180,7 +181,7 @@
     <dependency>
       <groupId>org.mockito</groupId>
       <artifactId>mockito-core</artifactId>
-      <version>5.20.0</version>
+      <version>5.25.0</version>
     </dependency>
     <!-- StreamsGroupDescribeRequestTest uses the assertions of JUnit 4. -->
     <dependency>
@@ -207,12 +208,12 @@
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-slf4j-impl</artifactId>
-      <version>2.25.4</version>
+      <version>2.26.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-1.2-api</artifactId>
-      <version>2.25.4</version>
+      <version>2.26.1</version>
     </dependency>
   </dependencies>
 </project>

@@ -10,8 +10,23 @@
   <description>The SQL runner, on Apache Flink</description>
 
   <properties>
+    <!-- Flink 2.4.0 could not be resolved: its table runtime and RocksDB backend were missing. -->
     <flink.version>2.3.0</flink.version>
+    <slf4j.version>2.0.20</slf4j.version>
   </properties>
+
+  <dependencyManagement>
+    <dependencies>
+      <!-- The schema validator's Jackson 3 needs newer annotations than the Kafka connector has. -->
+      <dependency>
+        <groupId>com.fasterxml.jackson</groupId>
+        <artifactId>jackson-bom</artifactId>
+        <version>2.23.1</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
 
   <dependencies>
     <dependency>
@@ -77,15 +92,15 @@
     <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>
-      <version>4.36.2</version>
+      <version>4.37.1</version>
     </dependency>
     <dependency>
       <groupId>com.networknt</groupId>
       <artifactId>json-schema-validator</artifactId>
-      <version>1.5.9</version>
+      <version>3.0.9</version>
       <exclusions>
         <exclusion>
-          <groupId>com.fasterxml.jackson.dataformat</groupId>
+          <groupId>tools.jackson.dataformat</groupId>
           <artifactId>jackson-dataformat-yaml</artifactId>
         </exclusion>
       </exclusions>
@@ -93,12 +108,18 @@
     <dependency>
       <groupId>org.jline</groupId>
       <artifactId>jline</artifactId>
-      <version>3.30.6</version>
+      <version>4.7.1</version>
+    </dependency>
+    <!-- Maven would otherwise choose Flink's slf4j 1.7, which does not find this logger. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>${slf4j.version}</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>${slf4j.version}</version>
     </dependency>
   </dependencies>
 

@@ -149,8 +149,8 @@ def test_killed_installation_is_completed_by_concurrent_starts(mirror, cache):
 @pytest.mark.quick
 @pytest.mark.parametrize(
     "modules",
-    [None, "java.base@21.0.1", "java.base@11.0.2 jdk.compiler@11.0.2"],
-    ids=["no Java", "no compiler", "Java 11"],
+    [None, "java.base@25.0.1", "java.base@21.0.2 jdk.compiler@21.0.2"],
+    ids=["no Java", "no compiler", "Java 21"],
 )
 def test_launcher_explains_how_to_get_java(tmp_path, modules):
     if modules:
@@ -162,5 +162,6 @@ def test_launcher_explains_how_to_get_java(tmp_path, modules):
     result = run([LAUNCHER, "--help"], {"JAVA_HOME": str(tmp_path)}, check=False)
 
     assert result.returncode == 1
-    assert "needs a JDK, version 17 or newer" in result.stderr
-    assert "apt-get install default-jdk-headless" in result.stderr
+    [line] = result.stderr.splitlines()
+    assert "needs a JDK, version 25 or newer" in line
+    assert "Eclipse Temurin" in line

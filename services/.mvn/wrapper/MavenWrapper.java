@@ -18,14 +18,24 @@ import java.util.zip.ZipInputStream;
  * serialize concurrent runs, and without unzip it downloads an archive with another checksum.
  */
 public class MavenWrapper {
-  static final String VERSION = "3.9.16";
-  static final String SHA256 = "5af3b743dd8b876b5c45da33b676251e5f1687712644abb4ee519ca56e1d89ce";
+  static final String VERSION = "3.10.3";
+  static final String SHA256 = "2de8fb0ea3128cf57d070602a2aa05821647943e1e09bd36f29eb1f7b2bd935d";
   static final String CENTRAL = "https://repo.maven.apache.org/maven2";
+  static final int MIN_JAVA_VERSION = 25;
   static final int ATTEMPTS = 3;
   static final int TIMEOUT_MS = 120_000;
   static final int MAX_ARCHIVE_BYTES = 32 << 20;
 
   public static void main(String[] arguments) throws Exception {
+    // This file avoids newer syntax, so that an older JDK gets as far as this message.
+    if (Runtime.version().feature() < MIN_JAVA_VERSION) {
+      System.err.printf(
+          "error: install a JDK, version %d or newer, such as Eclipse Temurin"
+              + " (https://adoptium.net)%n",
+          MIN_JAVA_VERSION);
+      System.exit(1);
+    }
+
     Path cache = Path.of(System.getProperty("millrace.cache"));
     Path home = cache.resolve("apache-maven-" + VERSION);
     // The lock also protects the local repository. It is released even if this process is killed.

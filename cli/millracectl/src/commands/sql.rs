@@ -46,7 +46,7 @@ pub fn run(options: Options, session: &Session) -> Result<()> {
     }
 
     let script = find_script().context(
-        "millrace-sql.sh is not installed. It needs a JDK (17 or later), and is in bin/ of the \
+        "millrace-sql.sh is not installed. It needs a JDK (25 or later), and is in bin/ of the \
          archive millrace-VERSION-linux-ARCH.tar.gz and of the source code. Add that directory to \
          PATH, or use the image millrace.invalid/streams",
     )?;

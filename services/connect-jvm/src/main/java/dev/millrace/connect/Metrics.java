@@ -80,12 +80,8 @@ final class Metrics {
   private static String format(Map<String, String> labels) {
     var pairs =
         labels.entrySet().stream()
-            .map(
-                it ->
-                    sanitize(it.getKey())
-                        + "=\""
-                        + it.getValue().replaceAll("[\"\\\\\\n]", "")
-                        + "\"");
+            .map(it ->
+                sanitize(it.getKey()) + "=\"" + it.getValue().replaceAll("[\"\\\\\\n]", "") + "\"");
     return String.join(",", pairs.toList());
   }
 

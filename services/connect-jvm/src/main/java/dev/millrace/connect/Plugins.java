@@ -100,7 +100,7 @@ public final class Plugins {
       if (Files.exists(TERMINATION_LOG)) {
         Files.writeString(TERMINATION_LOG, message);
       }
-    } catch (IOException ignored) {
+    } catch (IOException _) {
       // The message is already in the container's log.
     }
   }

@@ -87,7 +87,7 @@ public final class SecretConfigProvider implements ConfigProvider {
   private String read(String name) {
     try {
       return Files.readString(directory.resolve(name));
-    } catch (NoSuchFileException error) {
+    } catch (NoSuchFileException _) {
       return null;
     } catch (IOException error) {
       throw new ConfigException("cannot read the secret key %s: %s".formatted(name, error));

@@ -26,7 +26,8 @@ public final class Worker {
              connect-standalone.sh --jvm WORKER.properties [CONNECTOR]... [--command-config FILE]
 
         --command-config FILE  Read the connection settings of all clients, such as TLS and SASL,
-                               from this file. The worker's own settings take precedence.""";
+                               from this file. The worker's own settings take precedence.\
+      """;
 
   public static void main(String[] args) {
     if (List.of(args).contains("--help")) {

@@ -88,7 +88,7 @@ public final class Worker {
   }
 
   private void listMethods(String testClass) {
-    TestPlan plan = launcher.discover(select(testClass, method -> true));
+    TestPlan plan = launcher.discover(select(testClass, _ -> true));
     plan.getRoots().stream()
         .flatMap(root -> plan.getDescendants(root).stream())
         .flatMap(test -> TestName.methodOf(test.getSource()).stream())

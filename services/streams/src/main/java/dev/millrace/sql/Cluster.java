@@ -117,7 +117,7 @@ public final class Cluster {
     NewTopic topic = new NewTopic(name, Optional.empty(), Optional.empty());
     topic.configs(isCompacted ? Map.of("cleanup.policy", "compact") : Map.of());
     KafkaFuture<Void> created = admin.createTopics(List.of(topic)).all();
-    if (!(created.toCompletionStage().handle((done, error) -> error).toCompletableFuture().join()
+    if (!(created.toCompletionStage().handle((_, error) -> error).toCompletableFuture().join()
         instanceof TopicExistsException)) {
       await("create topic " + name, created);
     }

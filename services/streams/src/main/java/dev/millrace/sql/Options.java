@@ -67,7 +67,7 @@ public final class Options {
   public Options(String... arguments) {
     List<String> remaining = new ArrayList<>(List.of(arguments));
     while (!remaining.isEmpty()) {
-      String[] parts = remaining.remove(0).split("=", 2);
+      String[] parts = remaining.removeFirst().split("=", 2);
       String name = parts[0].startsWith("--") ? parts[0].substring(2) : "";
       if (FLAGS.contains(name) && parts.length == 1) {
         given.put(name, "");
@@ -76,7 +76,7 @@ public final class Options {
       } else if (parts.length == 1 && remaining.isEmpty()) {
         throw new UserError("--%s needs a value", name);
       } else {
-        given.put(name, parts.length == 2 ? parts[1] : remaining.remove(0));
+        given.put(name, parts.length == 2 ? parts[1] : remaining.removeFirst());
       }
     }
     if (has("file") && has("execute")) {

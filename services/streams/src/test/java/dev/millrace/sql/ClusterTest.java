@@ -17,12 +17,11 @@ class ClusterTest {
   private static UserError errorFor(RuntimeException cause) {
     KafkaFuture<Object> failed =
         KafkaFuture.completedFuture(0)
-            .thenApply(
-                value -> {
-                  throw cause;
-                });
+            .thenApply(_ -> {
+              throw cause;
+            });
     UserError error = assertThrows(UserError.class, () -> CLUSTER.await("list the topics", failed));
-    return Statement.split("test", "SHOW TABLES;").get(0).locate(error);
+    return Statement.split("test", "SHOW TABLES;").getFirst().locate(error);
   }
 
   @Test

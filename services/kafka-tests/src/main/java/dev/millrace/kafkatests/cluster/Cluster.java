@@ -37,13 +37,13 @@ public final class Cluster {
   public static Node nodeOf(BrokerServer server) {
     Cluster cluster = Scope.current().cluster(server.sharedServer().clusterId());
     return cluster.nodesByServer.computeIfAbsent(
-        server, key -> new Node(cluster, server.config(), Node.Role.BROKER));
+        server, _ -> new Node(cluster, server.config(), Node.Role.BROKER));
   }
 
   public static Node nodeOf(ControllerServer server) {
     Cluster cluster = Scope.current().cluster(server.sharedServer().clusterId());
     return cluster.nodesByServer.computeIfAbsent(
-        server, key -> new Node(cluster, server.config(), Node.Role.CONTROLLER));
+        server, _ -> new Node(cluster, server.config(), Node.Role.CONTROLLER));
   }
 
   /**
@@ -125,7 +125,7 @@ public final class Cluster {
     return brokers.stream()
         .filter(broker -> broker.id() == preferredId)
         .findAny()
-        .orElse(brokers.get(0))
+        .orElse(brokers.getFirst())
         .ownClient();
   }
 

@@ -127,7 +127,7 @@ public final class Node {
     settings.write(settingsFile);
     if (cluster.claimFormatting(id)) {
       format(settings.logDirectories(), bootstrap);
-      InitialUsers.write(Path.of(settings.logDirectories().get(0)), bootstrap);
+      InitialUsers.write(Path.of(settings.logDirectories().getFirst()), bootstrap);
     }
 
     for (LoginRelay.Route route : settings.routes()) {

@@ -100,13 +100,12 @@ final class NodeSettings {
   private void copyTestSettings() {
     node.config()
         .originals()
-        .forEach(
-            (name, value) -> {
-              boolean isKnown = KNOWN.contains(name) || name.startsWith("listener.name.");
-              if (isKnown && value != null && !WIRING.matcher(name).matches()) {
-                values.put(name, toText(value));
-              }
-            });
+        .forEach((name, value) -> {
+          boolean isKnown = KNOWN.contains(name) || name.startsWith("listener.name.");
+          if (isKnown && value != null && !WIRING.matcher(name).matches()) {
+            values.put(name, toText(value));
+          }
+        });
     List.of(
             "listeners",
             "advertised.listeners",
@@ -150,7 +149,7 @@ final class NodeSettings {
 
     // With ACLs, a controller serves only clients that log in, which those of the tests do not.
     int port = node.port(Node.PEER_PORT);
-    String name = node.config().getList("controller.listener.names").get(0);
+    String name = node.config().getList("controller.listener.names").getFirst();
     if (!node.isBroker() && node.hasAuthorizer()) {
       listenWithLogin(name, port, BrokerClient.USER);
       routes.add(new LoginRelay.Route(node.adminPort(), port, BrokerClient.USER));

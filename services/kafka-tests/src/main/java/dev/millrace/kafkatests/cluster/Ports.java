@@ -24,7 +24,7 @@ final class Ports {
   private final Map<String, DatagramSocket> reservations = new ConcurrentHashMap<>();
 
   int get(String name) {
-    return reservations.computeIfAbsent(name, key -> reserve()).getLocalPort();
+    return reservations.computeIfAbsent(name, _ -> reserve()).getLocalPort();
   }
 
   private static DatagramSocket reserve() {

@@ -18,7 +18,7 @@ public final class Fake<T> {
   }
 
   public static <T> Fake<T> of(Class<T> type) {
-    return new Fake<>(type).on("toString", call -> type.getSimpleName());
+    return new Fake<>(type).on("toString", _ -> type.getSimpleName());
   }
 
   /** Answers all overloads of a method. */

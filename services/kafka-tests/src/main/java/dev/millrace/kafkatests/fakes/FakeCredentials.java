@@ -19,7 +19,7 @@ import org.apache.kafka.security.CredentialProvider;
 /** Imitates the caches in which tests wait for a broker's SCRAM users and delegation tokens. */
 public record FakeCredentials(Node node) {
   public DelegationTokenCache tokenCache() {
-    return Fake.of(DelegationTokenCache.class).on("tokens", call -> tokens()).build();
+    return Fake.of(DelegationTokenCache.class).on("tokens", _ -> tokens()).build();
   }
 
   /** Returns the current users, without their salts and keys. */

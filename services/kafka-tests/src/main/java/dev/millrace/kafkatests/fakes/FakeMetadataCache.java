@@ -24,8 +24,8 @@ public record FakeMetadataCache(Node node) {
   public KRaftMetadataCache build() {
     return Fake.of(KRaftMetadataCache.class)
         .on("contains", call -> contains(call.getArgument(0)))
-        .on("getAllTopics", call -> node.client().topicIds().keySet())
-        .on("topicNamesToIds", call -> node.client().topicIds())
+        .on("getAllTopics", _ -> node.client().topicIds().keySet())
+        .on("topicNamesToIds", _ -> node.client().topicIds())
         .on("getTopicId", call -> topicId(call.getArgument(0)))
         .on("topicConfig", call -> topicConfig(call.getArgument(0)))
         .on("numPartitions", call -> partitionCount(call.getArgument(0)))
@@ -60,7 +60,7 @@ public record FakeMetadataCache(Node node) {
     var response = node.client().send(request, DescribeConfigsResponseData.class);
 
     var overrides = new Properties();
-    for (var config : response.results().get(0).configs()) {
+    for (var config : response.results().getFirst().configs()) {
       if (config.configSource() == DescribeConfigsResponse.ConfigSource.TOPIC_CONFIG.id()) {
         overrides.put(config.name(), config.value());
       }

@@ -34,11 +34,11 @@ public record FakeReplica(Node node, TopicPartition id) {
     }
     return Option.apply(
         Fake.of(UnifiedLog.class)
-            .on("dir", call -> directory())
-            .on("logStartOffset", call -> offset(EARLIEST_TIMESTAMP, READ_UNCOMMITTED))
-            .on("logEndOffset", call -> offset(LATEST_TIMESTAMP, READ_UNCOMMITTED))
-            .on("highWatermark", call -> offset(LATEST_TIMESTAMP, READ_UNCOMMITTED))
-            .on("lastStableOffset", call -> offset(LATEST_TIMESTAMP, READ_COMMITTED))
+            .on("dir", _ -> directory())
+            .on("logStartOffset", _ -> offset(EARLIEST_TIMESTAMP, READ_UNCOMMITTED))
+            .on("logEndOffset", _ -> offset(LATEST_TIMESTAMP, READ_UNCOMMITTED))
+            .on("highWatermark", _ -> offset(LATEST_TIMESTAMP, READ_UNCOMMITTED))
+            .on("lastStableOffset", _ -> offset(LATEST_TIMESTAMP, READ_COMMITTED))
             .build());
   }
 
@@ -49,13 +49,11 @@ public record FakeReplica(Node node, TopicPartition id) {
     }
     return Option.apply(
         Fake.of(Partition.class)
-            .on("isLeader", call -> isLeader())
-            .on("leaderLogIfLocal", call -> isLeader() ? log() : Option.empty())
-            .on("leaderIdIfLocal", call -> Option.when(isLeader(), node::id))
-            .on(
-                "leaderReplicaIdOpt",
-                call -> Option.apply(leaderId()).filter(leader -> leader >= 0))
-            .on("getLeaderEpoch", call -> metadata().orElseThrow().leaderEpoch())
+            .on("isLeader", _ -> isLeader())
+            .on("leaderLogIfLocal", _ -> isLeader() ? log() : Option.empty())
+            .on("leaderIdIfLocal", _ -> Option.when(isLeader(), node::id))
+            .on("leaderReplicaIdOpt", _ -> Option.apply(leaderId()).filter(leader -> leader >= 0))
+            .on("getLeaderEpoch", _ -> metadata().orElseThrow().leaderEpoch())
             .build());
   }
 
@@ -111,6 +109,6 @@ public record FakeReplica(Node node, TopicPartition id) {
         ListOffsetsRequest.Builder.forConsumer(true, isolation).setTargetTimes(List.of(topic));
 
     var response = node.cluster().client(leaderId()).send(request, ListOffsetsResponseData.class);
-    return response.topics().get(0).partitions().get(0).offset();
+    return response.topics().getFirst().partitions().getFirst().offset();
   }
 }

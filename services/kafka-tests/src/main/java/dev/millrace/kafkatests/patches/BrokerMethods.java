@@ -78,13 +78,13 @@ public final class BrokerMethods {
   public static SocketServer socketServer(@This BrokerServer server) {
     return Fake.of(SocketServer.class)
         .on("boundPort", call -> boundPort(server, call.getArgument(0)))
-        .on("config", call -> server.config())
+        .on("config", _ -> server.config())
         .build();
   }
 
   public static BrokerLifecycleManager lifecycleManager() {
     return Fake.of(BrokerLifecycleManager.class)
-        .on("initialUnfenceFuture", call -> completedFuture(null))
+        .on("initialUnfenceFuture", _ -> completedFuture(null))
         .build();
   }
 
@@ -109,18 +109,18 @@ public final class BrokerMethods {
     return Fake.of(GroupCoordinator.class)
         .on(
             "groupMetadataTopicConfigs",
-            call -> Utils.mkProperties(Map.of("cleanup.policy", "compact")))
+            _ -> Utils.mkProperties(Map.of("cleanup.policy", "compact")))
         .build();
   }
 
   public static KafkaApis dataPlaneRequestProcessor(@This BrokerServer server) {
     Node node = nodeOf(server);
     return Fake.of(KafkaApis.class)
-        .on("brokerId", call -> node.id())
-        .on("clusterId", call -> node.cluster().id())
-        .on("metadataCache", call -> metadataCache(server))
-        .on("authorizerPlugin", call -> authorizerPlugin(server))
-        .on("isConsumerGroupProtocolEnabled", call -> hasConsumerProtocol(node))
+        .on("brokerId", _ -> node.id())
+        .on("clusterId", _ -> node.cluster().id())
+        .on("metadataCache", _ -> metadataCache(server))
+        .on("authorizerPlugin", _ -> authorizerPlugin(server))
+        .on("isConsumerGroupProtocolEnabled", _ -> hasConsumerProtocol(node))
         .build();
   }
 
@@ -134,7 +134,7 @@ public final class BrokerMethods {
         .on("localLog", call -> replica(server, call).log())
         .on("localLogOrException", call -> replica(server, call).log().get())
         .on("onlinePartition", call -> replica(server, call).partition())
-        .on("logManager", call -> logManager(server))
+        .on("logManager", _ -> logManager(server))
         .build();
   }
 

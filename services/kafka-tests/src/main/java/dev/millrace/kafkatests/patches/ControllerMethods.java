@@ -42,16 +42,16 @@ public final class ControllerMethods {
   }
 
   public static SocketServer socketServer(@This ControllerServer server) {
-    return Fake.of(SocketServer.class).on("boundPort", call -> nodeOf(server).adminPort()).build();
+    return Fake.of(SocketServer.class).on("boundPort", _ -> nodeOf(server).adminPort()).build();
   }
 
   public static Controller controller(@This ControllerServer server) {
     Node node = nodeOf(server);
     return Fake.of(Controller.class)
-        .on("isActive", call -> true)
-        .on("waitForReadyBrokers", call -> completedFuture(null))
-        .on("findAllTopicIds", call -> completedFuture(node.client().topicIds()))
-        .on("findTopicIds", call -> completedFuture(topicIdResults(node)))
+        .on("isActive", _ -> true)
+        .on("waitForReadyBrokers", _ -> completedFuture(null))
+        .on("findAllTopicIds", _ -> completedFuture(node.client().topicIds()))
+        .on("findTopicIds", _ -> completedFuture(topicIdResults(node)))
         .build();
   }
 

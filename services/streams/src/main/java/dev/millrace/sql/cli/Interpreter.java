@@ -64,7 +64,7 @@ public final class Interpreter {
         }
         List<ModifyOperation> own = session.inserts(operation);
         inserts.addAll(own);
-        own.forEach(insert -> origins.add(statement));
+        own.forEach(_ -> origins.add(statement));
         if (operation instanceof QueryOperation query) {
           select(statement, query);
         } else if (own.isEmpty()) {
@@ -87,7 +87,7 @@ public final class Interpreter {
           throw origins.get(index).locate(own);
         }
       }
-      throw origins.get(0).locate(error);
+      throw origins.getFirst().locate(error);
     }
   }
 
@@ -147,7 +147,7 @@ public final class Interpreter {
     result.collect().forEachRemaining(rows::add);
     // EXPLAIN and SHOW CREATE return a text.
     if (columns.equals(List.of("result")) && rows.size() == 1) {
-      System.out.println(rows.get(0).getField(0));
+      System.out.println(rows.getFirst().getField(0));
       return;
     }
     ResultTable table = table(columns, false, true);

@@ -71,14 +71,14 @@ public final class Main {
             System.exit(130);
           }
         };
-    Signal.handle(new Signal("INT"), signal -> interrupt.run());
+    Signal.handle(new Signal("INT"), _ -> interrupt.run());
     if (isShell) {
-      terminal.handle(Terminal.Signal.INT, signal -> interrupt.run());
+      terminal.handle(Terminal.Signal.INT, _ -> interrupt.run());
       Shell shell = new Shell(interpreter, terminal);
       for (String signal : List.of("TERM", "HUP")) {
         Signal.handle(
             new Signal(signal),
-            received -> {
+            _ -> {
               shell.stopJobs();
               System.exit(0);
             });
@@ -86,8 +86,8 @@ public final class Main {
       shell.run();
       return;
     }
-    Signal.handle(new Signal("TERM"), signal -> interrupt.run());
-    Signal.handle(new Signal("HUP"), signal -> interpreter.isInterrupted.set(true));
+    Signal.handle(new Signal("TERM"), _ -> interrupt.run());
+    Signal.handle(new Signal("HUP"), _ -> interpreter.isInterrupted.set(true));
     Session.Plan plan = interpreter.execute(script, name);
     if (options.has("validate")) {
       if (plan != null) {

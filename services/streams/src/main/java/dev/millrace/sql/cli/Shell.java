@@ -60,12 +60,11 @@ final class Shell {
     for (String input; (input = read()) != null; ) {
       interpreter.isInterrupted.set(false);
       List<Statement> statements = Statement.split("input", input);
-      report(
-          () -> {
-            for (Statement statement : statements) {
-              execute(statement);
-            }
-          });
+      report(() -> {
+        for (Statement statement : statements) {
+          execute(statement);
+        }
+      });
     }
     stopJobs();
   }

@@ -1,6 +1,5 @@
 package dev.millrace.sql.codec;
 
-import com.fasterxml.jackson.core.io.NumberOutput;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.math.MathContext;
@@ -147,15 +146,10 @@ public final class Numbers {
   }
 
   private static String text(Object value) {
-    if (value instanceof Double number) {
-      return NumberOutput.toString(number.doubleValue(), true);
-    } else if (value instanceof Float number) {
-      return NumberOutput.toString(number.floatValue(), true);
-    } else if (value instanceof Number) {
-      return value.toString();
-    } else if (value instanceof String text && text.length() <= MAX_LENGTH) {
-      return text.strip();
-    }
-    throw Values.mismatch(value, "a number");
+    return switch (value) {
+      case Number number -> number.toString();
+      case String text when text.length() <= MAX_LENGTH -> text.strip();
+      case null, default -> throw Values.mismatch(value, "a number");
+    };
   }
 }

@@ -71,32 +71,32 @@ public final class Values {
 
   /** Rejects a record if writing it would drop a value. */
   public static void checkFields(Map<?, ?> record, Predicate<String> isInSchema) {
-    record.forEach(
-        (name, value) -> {
-          if (value != null && !isInSchema.test(text(name))) {
-            throw new UserError("the schema has no field `%s`", name);
-          }
-        });
+    record.forEach((name, value) -> {
+      if (value != null && !isInSchema.test(text(name))) {
+        throw new UserError("the schema has no field `%s`", name);
+      }
+    });
   }
 
   public static Object parse(String json) {
     try {
       return JsonText.parse(json);
-    } catch (IOException error) {
+    } catch (IOException _) {
       throw mismatch(json, "JSON text");
     }
   }
 
   public static String text(Object value) {
-    if (value instanceof String text) {
-      return text;
-    } else if (value instanceof BigDecimal decimal) {
-      return decimal.toPlainString();
-    } else if (value instanceof Number) {
-      return value.toString();
-    } else if (!(value instanceof Map || value instanceof List)) {
-      return JSON.valueToTree(value).asText();
-    }
+    return switch (value) {
+      case String text -> text;
+      case BigDecimal decimal -> decimal.toPlainString();
+      case Number number -> number.toString();
+      case Map<?, ?> _, List<?> _ -> jsonText(value);
+      case null, default -> JSON.valueToTree(value).asText();
+    };
+  }
+
+  private static String jsonText(Object value) {
     try {
       return JSON.writeValueAsString(value);
     } catch (JsonProcessingException error) {
@@ -121,7 +121,7 @@ public final class Values {
     try {
       // The strict decoder is slower, so it runs only to tell invalid bytes from a real U+FFFD.
       return text.indexOf(REPLACEMENT) < 0 ? text : charset.newDecoder().decode(data).toString();
-    } catch (CharacterCodingException error) {
+    } catch (CharacterCodingException _) {
       throw new UserError("it is not valid %s", charset);
     }
   }

@@ -146,7 +146,7 @@ final class ChangelogReader extends RecordReader {
   private GenericRowData metadata(byte[] data) throws IOException {
     List<RowData> found = new ArrayList<>();
     metadataReader.deserialize(data, new ListCollector<>(found));
-    return (GenericRowData) found.get(0);
+    return (GenericRowData) found.getFirst();
   }
 
   private static GenericRowData append(GenericRowData row, GenericRowData metadata) {

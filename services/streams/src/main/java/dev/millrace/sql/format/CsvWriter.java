@@ -84,20 +84,17 @@ record CsvWriter(RowType type, CsvDialect dialect, boolean usesExponents)
   }
 
   private String text(Object value) {
-    if (value instanceof BigDecimal decimal) {
-      return usesExponents ? decimal.stripTrailingZeros().toString() : decimal.toPlainString();
-    } else if (value instanceof byte[] bytes) {
-      return Base64.getEncoder().encodeToString(bytes);
-    } else if (value instanceof LocalTime time) {
-      return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
-    } else if (value instanceof LocalDateTime time) {
-      return LocalDate.from(time) + " " + text(time.toLocalTime());
-    } else if (value instanceof Instant time) {
-      return text(LocalDateTime.ofInstant(time, ZoneOffset.UTC)) + "Z";
-    } else if (value instanceof Map<?, ?> row) {
-      return join(row.values());
-    }
-    return value instanceof Collection<?> array ? join(array) : value.toString();
+    return switch (value) {
+      case BigDecimal decimal when usesExponents -> decimal.stripTrailingZeros().toString();
+      case BigDecimal decimal -> decimal.toPlainString();
+      case byte[] bytes -> Base64.getEncoder().encodeToString(bytes);
+      case LocalTime time -> DateTimeFormatter.ISO_LOCAL_TIME.format(time);
+      case LocalDateTime time -> LocalDate.from(time) + " " + text(time.toLocalTime());
+      case Instant time -> text(LocalDateTime.ofInstant(time, ZoneOffset.UTC)) + "Z";
+      case Map<?, ?> row -> join(row.values());
+      case Collection<?> array -> join(array);
+      default -> value.toString();
+    };
   }
 
   private String join(Collection<?> elements) {

@@ -178,7 +178,7 @@ public final class InsertJob {
           ? "see the log"
           : UserError.describe(
               failure.getException().deserializeError(getClass().getClassLoader()));
-    } catch (ExecutionException error) {
+    } catch (ExecutionException _) {
       return "see the log";
     }
   }

@@ -49,12 +49,11 @@ public final class JobState {
       }
       return metadata.getOperatorStates().stream()
           .filter(state -> !ids.contains(state.getOperatorID()) && hasState(state))
-          .map(
-              state ->
-                  state
-                      .getOperatorUid()
-                      .orElse("unnamed")
-                      .replaceAll(" [-0-9a-f]{36}|^Sink Committer: ", ""))
+          .map(state ->
+              state
+                  .getOperatorUid()
+                  .orElse("unnamed")
+                  .replaceAll(" [-0-9a-f]{36}|^Sink Committer: ", ""))
           .filter(name -> !(isCommitted && name.contains(OperatorIds.SINK)))
           .distinct()
           .sorted()

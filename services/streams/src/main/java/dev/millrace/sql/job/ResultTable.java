@@ -83,8 +83,8 @@ public interface ResultTable {
       if (!isStale) {
         return;
       }
-      int height = terminal.getHeight() > 0 ? terminal.getHeight() : 24;
-      int width = terminal.getWidth() > 0 ? terminal.getWidth() : 80;
+      int height = terminal.getRows() > 0 ? terminal.getRows() : 24;
+      int width = terminal.getColumns() > 0 ? terminal.getColumns() : 80;
       int visible = isComplete ? rows.size() : Math.min(rows.size(), Math.max(height - 5, 1));
       List<String> lines = layOut(rows.subList(rows.size() - visible, rows.size()));
       lines.add("(%d row%s)".formatted(rowCount, rowCount == 1 ? "" : "s"));

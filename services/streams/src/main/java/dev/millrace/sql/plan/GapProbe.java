@@ -92,14 +92,13 @@ final class GapProbe {
   Map<String, String> topicIds(Set<String> topics) {
     Map<String, String> ids = new HashMap<>();
     describe(topics)
-        .forEach(
-            (topic, description) -> {
-              try {
-                ids.put(topic, await(description).topicId().toString());
-              } catch (CompletionException error) {
-                LoggerFactory.getLogger(GapProbe.class).info("cannot describe {}", topic, error);
-              }
-            });
+        .forEach((topic, description) -> {
+          try {
+            ids.put(topic, await(description).topicId().toString());
+          } catch (CompletionException error) {
+            LoggerFactory.getLogger(GapProbe.class).info("cannot describe {}", topic, error);
+          }
+        });
     return ids;
   }
 
@@ -131,20 +130,18 @@ final class GapProbe {
   private void probe(Map<TopicPartition, Gap> gaps, Map<TopicPartition, Gap> extended) {
     Map<TopicPartition, Long> ends = highWatermarks(gaps.keySet());
     Map<TopicPartition, Long> positions = new HashMap<>();
-    ends.forEach(
-        (partition, end) -> {
-          Gap gap = gaps.get(partition);
-          if (gap.to() >= end) {
-            extended.put(partition, new Gap(gap.from(), gap.to(), true));
-          } else {
-            positions.put(partition, gap.to());
-          }
-        });
+    ends.forEach((partition, end) -> {
+      Gap gap = gaps.get(partition);
+      if (gap.to() >= end) {
+        extended.put(partition, new Gap(gap.from(), gap.to(), true));
+      } else {
+        positions.put(partition, gap.to());
+      }
+    });
     nextRecords(positions)
-        .forEach(
-            (partition, to) ->
-                extended.put(
-                    partition, new Gap(gaps.get(partition).from(), to, to >= ends.get(partition))));
+        .forEach((partition, to) ->
+            extended.put(
+                partition, new Gap(gaps.get(partition).from(), to, to >= ends.get(partition))));
   }
 
   /**
@@ -223,7 +220,9 @@ final class GapProbe {
       try {
         next.put(
             partition,
-            found.isEmpty() ? consumer.position(partition, LIST_TIMEOUT) : found.get(0).offset());
+            found.isEmpty()
+                ? consumer.position(partition, LIST_TIMEOUT)
+                : found.getFirst().offset());
       } catch (KafkaException error) {
         lastError = error;
       }
@@ -240,14 +239,13 @@ final class GapProbe {
       consumer = new KafkaConsumer<>(settings);
     }
     consumer.assign(positions.keySet());
-    positions.forEach(
-        (partition, position) -> {
-          if (position >= 0) {
-            consumer.seek(partition, position);
-          } else if (position == KafkaPartitionSplit.EARLIEST_OFFSET) {
-            consumer.seekToBeginning(Set.of(partition));
-          }
-        });
+    positions.forEach((partition, position) -> {
+      if (position >= 0) {
+        consumer.seek(partition, position);
+      } else if (position == KafkaPartitionSplit.EARLIEST_OFFSET) {
+        consumer.seekToBeginning(Set.of(partition));
+      }
+    });
     try {
       return consumer.poll(FETCH_TIMEOUT);
     } catch (InvalidOffsetException error) {
@@ -261,18 +259,17 @@ final class GapProbe {
 
   /** Closes the clients in the background, once a running probe has ended. */
   void close() {
-    thread.execute(
-        () -> {
-          isClosed = true;
-          synchronized (this) {
-            if (admin != null) {
-              admin.close(Duration.ZERO);
-            }
-          }
-          if (consumer != null) {
-            consumer.close();
-          }
-        });
+    thread.execute(() -> {
+      isClosed = true;
+      synchronized (this) {
+        if (admin != null) {
+          admin.close(Duration.ZERO);
+        }
+      }
+      if (consumer != null) {
+        consumer.close();
+      }
+    });
     thread.shutdown();
   }
 }

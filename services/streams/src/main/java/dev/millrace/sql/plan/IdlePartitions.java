@@ -29,14 +29,13 @@ final class IdlePartitions {
     silences = new HashMap<>();
     probe
         .gaps()
-        .forEach(
-            (partition, gap) -> {
-              Silence silence = previous.get(partition);
-              if (gap.reachesEnd()) {
-                boolean continues = silence != null && silence.offset() == gap.from();
-                silences.put(partition, continues ? silence : new Silence(gap.from(), probedAtMs));
-              }
-            });
+        .forEach((partition, gap) -> {
+          Silence silence = previous.get(partition);
+          if (gap.reachesEnd()) {
+            boolean continues = silence != null && silence.offset() == gap.from();
+            silences.put(partition, continues ? silence : new Silence(gap.from(), probedAtMs));
+          }
+        });
   }
 
   boolean isStale(long nowMs) {

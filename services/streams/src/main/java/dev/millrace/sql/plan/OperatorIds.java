@@ -58,14 +58,13 @@ public final class OperatorIds {
     OperatorIds ids = new OperatorIds();
     sinks.forEach(ids::visit);
     Map<String, Integer> occurrences = new HashMap<>();
-    ids.stateful.forEach(
-        (essential, operators) -> {
-          for (Transformation<?> operator : operators) {
-            String suffix = operators.size() == 1 ? "" : " " + ids.origins.get(operator).exact();
-            int occurrence = occurrences.merge(essential + suffix, 1, Integer::sum);
-            operator.setUid(essential + suffix + (occurrence == 1 ? "" : " #" + occurrence));
-          }
-        });
+    ids.stateful.forEach((essential, operators) -> {
+      for (Transformation<?> operator : operators) {
+        String suffix = operators.size() == 1 ? "" : " " + ids.origins.get(operator).exact();
+        int occurrence = occurrences.merge(essential + suffix, 1, Integer::sum);
+        operator.setUid(essential + suffix + (occurrence == 1 ? "" : " #" + occurrence));
+      }
+    });
   }
 
   /** Returns what the operator computes, such as {@code GroupAggregate(groupBy=[id], ...)}. */
@@ -98,7 +97,7 @@ public final class OperatorIds {
       String projection = describe(operator).replaceFirst("(?s)(, where=\\[.*)?\\)$", "");
       if (!STATELESS.contains(kind(operator))) {
         essential = identify(operator, essential);
-        stateful.computeIfAbsent(essential, id -> new ArrayList<>()).add(operator);
+        stateful.computeIfAbsent(essential, _ -> new ArrayList<>()).add(operator);
       } else if (projection.contains(" AS ")) {
         essential = digest(projection + essential);
       }

@@ -133,39 +133,41 @@ public final class Session {
 
   /** Returns the name of the first table that an operation writes, or null. */
   public static String target(Operation operation) {
-    if (operation instanceof CreateTableASOperation createAs) {
-      return createAs.getCreateTableOperation().getTableIdentifier().getObjectName();
-    } else if (operation instanceof StatementSetOperation set) {
-      return target(set.getOperations().get(0));
-    } else if (operation instanceof SinkModifyOperation insert) {
-      return insert.getContextResolvedTable().getIdentifier().getObjectName();
-    }
-    return null;
+    return switch (operation) {
+      case CreateTableASOperation createAs ->
+          createAs.getCreateTableOperation().getTableIdentifier().getObjectName();
+      case StatementSetOperation set -> target(set.getOperations().getFirst());
+      case SinkModifyOperation insert ->
+          insert.getContextResolvedTable().getIdentifier().getObjectName();
+      default -> null;
+    };
   }
 
   public Operation parse(Statement statement) {
-    return tables.getParser().parse(statement.sql()).get(0);
+    return tables.getParser().parse(statement.sql()).getFirst();
   }
 
   /** Returns the INSERTs in an operation. CREATE TABLE AS also declares its table. */
   public List<ModifyOperation> inserts(Operation operation) {
-    if (operation instanceof CreateTableASOperation createAs) {
-      // The statement is entered again to resume its job, or to correct it.
-      var table = createAs.getCreateTableOperation().getTableIdentifier();
-      if (derivedTables.contains(table)) {
-        tables.getCatalogManager().dropTable(table, true);
+    return switch (operation) {
+      case CreateTableASOperation createAs -> {
+        // The statement is entered again to resume its job, or to correct it.
+        var table = createAs.getCreateTableOperation().getTableIdentifier();
+        if (derivedTables.contains(table)) {
+          tables.getCatalogManager().dropTable(table, true);
+        }
+        tables.executeInternal(createAs.getCreateTableOperation());
+        derivedTables.add(table);
+        yield List.of(createAs.toSinkModifyOperation(tables.getCatalogManager()));
       }
-      tables.executeInternal(createAs.getCreateTableOperation());
-      derivedTables.add(table);
-      return List.of(createAs.toSinkModifyOperation(tables.getCatalogManager()));
-    } else if (operation instanceof StatementSetOperation set) {
-      return set.getOperations().stream().flatMap(it -> inserts(it).stream()).toList();
-    } else if (operation instanceof SinkModifyOperation insert) {
-      return List.of(insert);
-    } else if (operation instanceof ModifyOperation) {
-      throw new UserError("this statement is not supported; use INSERT INTO or CREATE TABLE AS");
-    }
-    return List.of();
+      case StatementSetOperation set ->
+          set.getOperations().stream().flatMap(part -> inserts(part).stream()).toList();
+      case SinkModifyOperation insert -> List.of(insert);
+      case ModifyOperation _ ->
+          throw new UserError(
+              "this statement is not supported; use INSERT INTO or CREATE TABLE AS");
+      default -> List.of();
+    };
   }
 
   /** Executes a statement that runs no job. Returns null if it has no result. */

@@ -87,12 +87,11 @@ final class TableFormats {
   private Map<String, String> formatOptions(String part) {
     String prefix = prefix(part) + format(part) + ".";
     Map<String, String> found = new HashMap<>();
-    options.forEach(
-        (name, value) -> {
-          if (name.startsWith(prefix)) {
-            found.put(name.substring(prefix.length()), value);
-          }
-        });
+    options.forEach((name, value) -> {
+      if (name.startsWith(prefix)) {
+        found.put(name.substring(prefix.length()), value);
+      }
+    });
     return found;
   }
 
@@ -109,10 +108,9 @@ final class TableFormats {
     var schema = table.getResolvedSchema();
     return schema.getWatermarkSpecs().stream()
         .flatMap(watermark -> schema.getColumn(watermark.getRowtimeAttribute()).stream())
-        .filter(
-            column ->
-                LogicalTypeChecks.hasPrecision(
-                    column.getDataType().getLogicalType(), EVENT_TIME_DIGITS))
+        .filter(column ->
+            LogicalTypeChecks.hasPrecision(
+                column.getDataType().getLogicalType(), EVENT_TIME_DIGITS))
         .map(Column::getName)
         .findFirst()
         .orElse(null);

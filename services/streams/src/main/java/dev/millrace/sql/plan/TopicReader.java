@@ -175,12 +175,11 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   private void failIfTopicIsRecreated() {
     probe
         .topicIds(topicIds.keySet())
-        .forEach(
-            (topic, id) -> {
-              if (!id.equals(topicIds.get(topic))) {
-                throw new SuppressRestartsException(UserError.recreatedTopic(topic));
-              }
-            });
+        .forEach((topic, id) -> {
+          if (!id.equals(topicIds.get(topic))) {
+            throw new SuppressRestartsException(UserError.recreatedTopic(topic));
+          }
+        });
   }
 
   /**
@@ -201,7 +200,7 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
 
   @Override
   public CompletableFuture<Void> isAvailable() {
-    return CompletableFuture.anyOf(kafka.isAvailable(), nextResult).thenApply(first -> null);
+    return CompletableFuture.anyOf(kafka.isAvailable(), nextResult).thenApply(_ -> null);
   }
 
   @Override

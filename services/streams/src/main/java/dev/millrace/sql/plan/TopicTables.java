@@ -189,7 +189,7 @@ public final class TopicTables
     String format = all.containsKey("format") ? all.remove("format") : all.get("value.format");
     String valueFormat =
         all.computeIfAbsent(
-            "value.format", name -> format != null ? format : defaultFormat(topic + "-value"));
+            "value.format", _ -> format != null ? format : defaultFormat(topic + "-value"));
     for (String name : List.copyOf(all.keySet())) {
       if (name.startsWith(valueFormat + ".")) {
         all.put("value." + name, all.remove(name));
@@ -204,7 +204,7 @@ public final class TopicTables
       boolean isPlain = format != null && !usesRegistry(format);
       all.computeIfAbsent(
           "key.format",
-          name ->
+          _ ->
               isPlain
                   ? "json"
                   : valueFormat.equals(RegistryFormat.AVRO_NAME)
@@ -239,14 +239,13 @@ public final class TopicTables
     return schema.getWatermarkSpecs().stream()
         .findFirst()
         .flatMap(watermark -> schema.getColumn(watermark.getRowtimeAttribute()))
-        .map(
-            column -> {
-              if (column instanceof Column.ComputedColumn computed) {
-                Matcher call = CONVERTED_COLUMN.matcher(computed.getExpression().asSummaryString());
-                return call.matches() ? call.group(1) : null;
-              }
-              return column.getName();
-            });
+        .map(column -> {
+          if (column instanceof Column.ComputedColumn computed) {
+            Matcher call = CONVERTED_COLUMN.matcher(computed.getExpression().asSummaryString());
+            return call.matches() ? call.group(1) : null;
+          }
+          return column.getName();
+        });
   }
 
   @Override

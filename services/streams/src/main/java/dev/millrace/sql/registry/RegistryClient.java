@@ -167,7 +167,7 @@ public record RegistryClient(RegistrySettings settings) implements Serializable 
       }
       try {
         Thread.sleep(RETRY_INTERVAL.toMillis());
-      } catch (InterruptedException error) {
+      } catch (InterruptedException _) {
         Thread.currentThread().interrupt();
         throw new Failure("interrupted while waiting for the schema registry at %s", url);
       }

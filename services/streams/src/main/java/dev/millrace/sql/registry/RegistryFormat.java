@@ -114,11 +114,10 @@ public class RegistryFormat implements DeserializationFormatFactory, Serializati
     var version =
         schemas
             .latest(subject, options.get(MESSAGE))
-            .orElseThrow(
-                () ->
-                    new UserError(
-                        "subject %s does not exist; register a schema, or set 'format' = '%s'",
-                        subject, AVRO_NAME));
+            .orElseThrow(() ->
+                new UserError(
+                    "subject %s does not exist; register a schema, or set 'format' = '%s'",
+                    subject, AVRO_NAME));
     Codec codec = version.codec(registry);
     List<String> fields = DataType.getFieldNames(codec.type());
     List<String> unknown = new ArrayList<>(row.getFieldNames());
@@ -137,7 +136,7 @@ public class RegistryFormat implements DeserializationFormatFactory, Serializati
       return !Columns.isRow(codec.type())
           && row.getFieldCount() == 1
           && List.of(TopicSchemas.KEY_COLUMN, TopicSchemas.VALUE_COLUMN)
-              .contains(row.getFieldNames().get(0));
+              .contains(row.getFieldNames().getFirst());
     } else if (row.getFieldCount() != 1) {
       throw new UserError(
           "subject %s holds a single %s, but the table has the columns %s for it",

@@ -105,12 +105,12 @@ public final class RegistrySerde
       Object value = writer.decode(buffer, codec);
       Map<?, ?> record =
           isWhole
-              ? Collections.singletonMap(rowType.getFieldNames().get(0), value)
+              ? Collections.singletonMap(rowType.getFieldNames().getFirst(), value)
               : Values.map(value);
       return new RowReader(rowType, losses, false).row(record);
-    } catch (EOFException error) {
+    } catch (EOFException _) {
       throw new IOException("it ends before the end of schema " + id);
-    } catch (StackOverflowError error) {
+    } catch (StackOverflowError _) {
       throw new IOException("it is nested too deeply");
     }
   }

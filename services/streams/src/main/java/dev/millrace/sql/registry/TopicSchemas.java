@@ -58,11 +58,10 @@ public final class TopicSchemas {
 
   RegistryClient registry() {
     return findRegistry()
-        .orElseThrow(
-            () ->
-                new UserError(
-                    "this format needs a schema registry; %s",
-                    UserError.remedy("pass --schema-registry-url", "the cluster has none")));
+        .orElseThrow(() ->
+            new UserError(
+                "this format needs a schema registry; %s",
+                UserError.remedy("pass --schema-registry-url", "the cluster has none")));
   }
 
   public boolean exists(String subject) {
@@ -115,8 +114,7 @@ public final class TopicSchemas {
       return Map.of(wholeColumn, type);
     }
     Map<String, DataType> columns = new LinkedHashMap<>();
-    DataType.getFields(type)
-        .forEach(field -> columns.put(field.getName(), (DataType) field.getDataType()));
+    DataType.getFields(type).forEach(field -> columns.put(field.getName(), field.getDataType()));
     return columns;
   }
 

@@ -10,9 +10,12 @@ import dev.millrace.sql.UserError;
 import dev.millrace.sql.codec.avro.AvroCodec;
 import dev.millrace.sql.codec.avro.AvroDerivation;
 import dev.millrace.sql.codec.json.ColumnInference;
+import dev.millrace.sql.codec.json.JsonCodec;
+import dev.millrace.sql.codec.json.JsonDocuments;
 import dev.millrace.sql.codec.protobuf.ProtobufCodec;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
@@ -34,6 +37,28 @@ import org.junit.jupiter.params.provider.CsvSource;
 /** The registry's codecs convert a value exactly or fail, and inferred columns hold the samples. */
 class CodecsTest {
   private static final Losses ALL_LOSSES = new Losses(true, true, null);
+
+  @ParameterizedTest
+  @CsvSource({
+    "http://json-schema.org/draft-07/schema#",
+    "https://json-schema.org/draft/2020-12/schema"
+  })
+  void jsonIsValidatedAgainstReferencesWithAllDigits(String dialect) throws IOException {
+    String schema =
+        """
+        {"$schema": "%s", "properties": {"price": {"$ref": "https://example.com/price.json"}}}
+        """
+            .formatted(dialect);
+    var references = Map.of("https://example.com/price.json", "{\"maximum\": 0.1}");
+    var codec = new JsonCodec(new JsonDocuments(schema, references));
+
+    encode(codec, Map.of("price", new BigDecimal("0.1")), Losses.NONE);
+
+    // As a double, this number would equal the maximum.
+    var tooLarge = Map.of("price", new BigDecimal("0.10000000000000000001"));
+    var error = assertThrows(UserError.class, () -> encode(codec, tooLarge, Losses.NONE));
+    assertEquals("/price: must have a maximum value of 0.1", error.getMessage());
+  }
 
   @Test
   void randomRowsAreReadAsTheyWereWrittenInDerivedAvro() throws IOException {
@@ -130,7 +155,7 @@ class CodecsTest {
     var samples =
         Stream.of(first, second)
             .map(value -> ("{\"f\": " + value + "}").getBytes(StandardCharsets.UTF_8));
-    var column = ColumnInference.infer("topic", samples.toList()).getColumns().get(0);
+    var column = ColumnInference.infer("topic", samples.toList()).getColumns().getFirst();
     assertEquals(type, ((Schema.UnresolvedPhysicalColumn) column).getDataType().toString());
   }
 

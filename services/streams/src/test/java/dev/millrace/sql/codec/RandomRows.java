@@ -15,7 +15,8 @@ public final class RandomRows {
       """
       a BOOLEAN, b TINYINT, c SMALLINT, d INT, e BIGINT, f FLOAT, g DOUBLE, h DECIMAL(38, 18),
       i STRING, j BYTES, k DATE, l TIME, m TIMESTAMP(6), n TIMESTAMP_LTZ(9), o ARRAY<INT>,
-      p ROW<x INT, y DOUBLE>""";
+      p ROW<x INT, y DOUBLE>\
+      """;
 
   private static final int[] CHARACTERS =
       " \",;\\\n\r\t\0#a1é\u2028\uFFFD😀".codePoints().toArray();

@@ -38,7 +38,7 @@ class CheckedSinkTest {
       """;
 
   private TransactionDescription current = description(TransactionState.ONGOING, 600_000);
-  private final PreparedTransactions prepared = new PreparedTransactions(transaction -> current);
+  private final PreparedTransactions prepared = new PreparedTransactions(_ -> current);
 
   @Test
   void transactionOfAnAbortedCheckpointIsCheckedAtEachLaterOne() throws Exception {
@@ -82,7 +82,7 @@ class CheckedSinkTest {
     StateFiles.write(new Path(receipts, CheckedCommitter.receiptName(id)), "7 3 " + id);
     var transaction = new KafkaCommittable(7, (short) 3, id, null);
     CommitRequest<KafkaCommittable> request =
-        FakeBrokers.fake(CommitRequest.class, (proxy, method, arguments) -> transaction);
+        FakeBrokers.fake(CommitRequest.class, (_, _, _) -> transaction);
     var kafka = new KafkaCommitter(new Properties(), "restored", 0, 0, true, null);
     var sink = new CheckedSink<>(null, receipts, "");
     try (var committer = new CheckedCommitter(sink, kafka, OptionalLong.of(1));

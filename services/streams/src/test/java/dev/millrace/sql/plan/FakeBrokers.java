@@ -38,7 +38,7 @@ final class FakeBrokers {
   @SuppressWarnings("unchecked")
   static GapProbe probe() {
     InvocationHandler admin =
-        (proxy, method, arguments) ->
+        (_, method, arguments) ->
             switch (method.getName()) {
               case "describeTopics" -> describe((Collection<String>) arguments[0]);
               case "listOffsets" -> listOffsets(((Map<TopicPartition, ?>) arguments[0]).keySet());

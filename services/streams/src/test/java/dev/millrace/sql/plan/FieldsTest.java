@@ -93,7 +93,7 @@ class FieldsTest {
   private static Object checkedSink(String script) {
     Session.Plan plan = Plans.plan(script);
     CheckedSink.install(plan, new Path("unused"));
-    return ((SinkTransformation<?, ?>) plan.sinks().get(0)).getSink();
+    return ((SinkTransformation<?, ?>) plan.sinks().getFirst()).getSink();
   }
 
   @Test
@@ -124,7 +124,7 @@ class FieldsTest {
       throws Exception {
     List<Object> ended = new ArrayList<>();
     InvocationHandler fake =
-        (proxy, method, arguments) ->
+        (_, method, arguments) ->
             switch (method.getName()) {
               case "currentParallelism" -> 1;
               case "registeredReaders" -> Map.of(0, new ReaderInfo(0, "localhost"));

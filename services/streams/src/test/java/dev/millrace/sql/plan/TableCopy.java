@@ -30,7 +30,7 @@ final class TableCopy
           Proxy.newProxyInstance(
               TableCopy.class.getClassLoader(),
               new Class<?>[] {KafkaSinkContext.class},
-              (proxy, method, arguments) -> method.getReturnType().isArray() ? new int[] {0} : 1);
+              (_, method, _) -> method.getReturnType().isArray() ? new int[] {0} : 1);
 
   private KafkaRecordDeserializationSchema<RowData> reader;
   private KafkaRecordSerializationSchema<RowData> writer;
@@ -78,7 +78,7 @@ final class TableCopy
 
   /** Returns the value that the job writes for a value with one row. */
   String copy(String value) throws Exception {
-    return new String(write(read(value).get(0)).value(), StandardCharsets.UTF_8);
+    return new String(write(read(value).getFirst()).value(), StandardCharsets.UTF_8);
   }
 
   @Override

@@ -89,15 +89,14 @@ class TableFormatsTest {
     var table = new TableCopy("(%s) WITH ('format' = '%s')".formatted(columns, format));
     assertAll(
         MISFITS.stream()
-            .map(
-                misfit -> {
-                  int index = types.indexOf(misfit[0]);
-                  String value =
-                      event == null
-                          ? ",".repeat(index) + misfit[1] + ",".repeat(types.size() - index - 1)
-                          : event.formatted("{\"c%d\": %s}".formatted(index, misfit[1]));
-                  return () -> assertFails("field `c" + index + "`", () -> table.read(value));
-                }));
+            .map(misfit -> {
+              int index = types.indexOf(misfit[0]);
+              String value =
+                  event == null
+                      ? ",".repeat(index) + misfit[1] + ",".repeat(types.size() - index - 1)
+                      : event.formatted("{\"c%d\": %s}".formatted(index, misfit[1]));
+              return () -> assertFails("field `c" + index + "`", () -> table.read(value));
+            }));
   }
 
   @ParameterizedTest
@@ -182,12 +181,14 @@ class TableFormatsTest {
         """
         {"a": "12", "b": 12.0, "c": "TRUE", "d": 1e-9, "e": 0.10000000000000001, "x": 1, "x": 2,
          "f": 0.10000000149011612, "g": [1.10, -0.0, 1234.123456789012345678],
-         "h": "2026-01-01T12:00:00.250000+02:00", "i": "😀"}""";
+         "h": "2026-01-01T12:00:00.250000+02:00", "i": "😀"}\
+        """;
     String expected =
         """
         {"a":12,"b":12,"c":true,"d":0.0000000010,"e":0.1,"f":0.1,\
         "g":"[1.10,-0.0,1234.123456789012345678]","h":"2026-01-01T10:00:00.25Z",\
-        "i":"\\uD83D\\uDE00"}""";
+        "i":"\\uD83D\\uDE00"}\
+        """;
     assertEquals(expected, table.copy(value));
     assertEquals(2, table.read("[{}, {}]").size());
   }
@@ -213,7 +214,7 @@ class TableFormatsTest {
                 + "WITH ('value.fields-include' = 'EXCEPT_KEY')");
     byte[] value = bytes("{\"n\":100.00}");
     assertFails("field `id`", () -> table.read(bytes("{\"id\": 1.005}"), value));
-    var record = table.write(table.read(bytes("{\"id\": 100}"), value).get(0));
+    var record = table.write(table.read(bytes("{\"id\": 100}"), value).getFirst());
     assertArrayEquals(bytes("{\"id\":1E+2}"), record.key());
     assertArrayEquals(value, record.value());
   }
@@ -271,7 +272,8 @@ class TableFormatsTest {
     String event =
         """
         {"type": "UPDATE", "table": "%s", "data": [{"a": "1", "b": "2"}, {"a": "3", "b": "4"}],
-         "old": [{"b": null}, {"a": "5"}]}""";
+         "old": [{"b": null}, {"a": "5"}]}\
+        """;
     assertEquals(
         "[-U(1,null), +U(1,2), -U(5,4), +U(3,4)]", table.read(event.formatted("t1")).toString());
     assertEquals(List.of(), table.read(event.formatted("other")));
@@ -287,7 +289,8 @@ class TableFormatsTest {
             "(n INT, origin STRING, topic_name STRING) WITH ('format' = 'debezium-json')");
     String event =
         """
-        {"payload": {"op": "u", "before": %s, "after": {"n": 2}, "source": {"table": "t"}}}""";
+        {"payload": {"op": "u", "before": %s, "after": {"n": 2}, "source": {"table": "t"}}}\
+        """;
     assertEquals("[-U(1,t,a), +U(2,t,a)]", table.read(event.formatted("{\"n\": 1}")).toString());
     assertFails("REPLICA IDENTITY", () -> table.read(event.formatted("null")));
   }
@@ -391,7 +394,8 @@ class TableFormatsTest {
         CREATE TABLE events (id BIGINT PRIMARY KEY NOT ENFORCED, amount BIGINT)
           WITH ('format' = 'debezium-json');
         INSERT INTO events SELECT * FROM limits;
-        INSERT INTO totals SELECT * FROM limits""";
+        INSERT INTO totals SELECT * FROM limits\
+        """;
     assertEquals(Map.of("events", false, "totals", true), Plans.plan(script).writtenTopics());
   }
 

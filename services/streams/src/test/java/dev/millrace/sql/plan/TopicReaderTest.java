@@ -38,13 +38,12 @@ class TopicReaderTest {
     FakeReader() {
       super(
           new FutureCompletingBlockingQueue<>(),
-          new KafkaSourceFetcherManager(new FutureCompletingBlockingQueue<>(), null, ids -> {}),
+          new KafkaSourceFetcherManager(new FutureCompletingBlockingQueue<>(), null, _ -> {}),
           null,
           new Configuration(),
           fake(
               SourceReaderContext.class,
-              (proxy, method, arguments) ->
-                  UnregisteredMetricsGroup.createSourceReaderMetricGroup()),
+              (_, _, _) -> UnregisteredMetricsGroup.createSourceReaderMetricGroup()),
           null);
     }
 
@@ -130,6 +129,6 @@ class TopicReaderTest {
     Fields.set(reader, "nextResult", CompletableFuture.completedFuture(result));
     // Without an idle timeout, the reader calls only releaseOutputForSplit.
     reader.pollNext(
-        fake(ReaderOutput.class, (proxy, method, arguments) -> releasedSplits.add(arguments[0])));
+        fake(ReaderOutput.class, (_, _, arguments) -> releasedSplits.add(arguments[0])));
   }
 }

@@ -35,7 +35,7 @@ final class AvroReader {
           datum, writer.getTypes().get(GenericData.get().resolveUnion(writer, datum)), reader);
     } else if (reader.isUnion()) {
       List<Schema> branches = AvroTypes.branches(reader);
-      Schema branch = branches.size() == 1 ? branches.get(0) : match(writer, branches);
+      Schema branch = branches.size() == 1 ? branches.getFirst() : match(writer, branches);
       Object value = read(datum, writer, branch);
       return branches.size() == 1
           ? value

@@ -41,7 +41,7 @@ final class AvroTypes {
           new Logical(
               DataTypes.DATE(),
               datum -> LocalDate.ofEpochDay(count(datum)),
-              (value, rounds) -> Math.toIntExact(Times.date(value).toEpochDay())),
+              (value, _) -> Math.toIntExact(Times.date(value).toEpochDay())),
           "time-millis",
           new Logical(
               DataTypes.TIME(3),
@@ -145,7 +145,7 @@ final class AvroTypes {
     return new Logical(
         DataTypes.STRING(),
         datum -> Conversions.convertToLogicalType(datum, fixed, fixed.getLogicalType(), conversion),
-        (value, rounds) -> {
+        (value, _) -> {
           // Java also parses groups with too few or too many digits.
           UUID uuid = UUID.fromString(Values.text(value));
           if (!uuid.toString().equalsIgnoreCase(Values.text(value))) {

@@ -109,7 +109,7 @@ record AvroWriter(Losses losses) {
   private Object writeUnion(Object value, Schema union) {
     List<Schema> branches = AvroTypes.branches(union);
     if (branches.size() == 1) {
-      return write(value, branches.get(0));
+      return write(value, branches.getFirst());
     }
     Map<?, ?> values = Values.map(value);
     List<String> names = branches.stream().map(it -> AvroTypes.branchName(it, branches)).toList();
@@ -120,6 +120,6 @@ record AvroWriter(Losses losses) {
     }
     return set.isEmpty()
         ? write(null, union)
-        : write(values.get(set.get(0)), branches.get(names.indexOf(set.get(0))));
+        : write(values.get(set.getFirst()), branches.get(names.indexOf(set.getFirst())));
   }
 }

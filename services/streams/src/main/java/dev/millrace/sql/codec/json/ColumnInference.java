@@ -72,7 +72,7 @@ public final class ColumnInference {
     for (Object object : objects) {
       for (var field : Values.map(object).entrySet()) {
         String name = (String) field.getKey();
-        values.computeIfAbsent(name, absent -> new ArrayList<>()).add(field.getValue());
+        values.computeIfAbsent(name, _ -> new ArrayList<>()).add(field.getValue());
       }
     }
     values.keySet().removeIf(String::isBlank);

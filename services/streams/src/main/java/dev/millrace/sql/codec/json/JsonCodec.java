@@ -1,6 +1,7 @@
 package dev.millrace.sql.codec.json;
 
-import com.networknt.schema.JsonSchema;
+import com.networknt.schema.InputFormat;
+import com.networknt.schema.Schema;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.codec.Codec;
 import dev.millrace.sql.codec.Columns;
@@ -13,6 +14,7 @@ import dev.millrace.sql.codec.json.JsonDocuments.Shape;
 import java.io.IOException;
 import java.io.OutputStream;
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
 import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
@@ -23,7 +25,7 @@ import org.apache.flink.table.types.DataType;
 public final class JsonCodec implements Codec {
   private final JsonDocuments documents;
   private final Map<Object, Shape> shapes = new IdentityHashMap<>();
-  private JsonSchema validator;
+  private Schema validator;
 
   public JsonCodec(JsonDocuments documents) {
     this.documents = documents;
@@ -47,8 +49,9 @@ public final class JsonCodec implements Codec {
   @Override
   public void encode(Object value, Losses losses, OutputStream payload) throws IOException {
     byte[] json = Values.JSON.writeValueAsBytes(write(value, documents.root));
-    for (var violation : validator().validate(Values.JSON.readTree(json))) {
-      throw new UserError("%s", violation.getMessage());
+    String text = new String(json, StandardCharsets.UTF_8);
+    for (var violation : validator().validate(text, InputFormat.JSON)) {
+      throw new UserError("%s: %s", violation.getInstanceLocation(), violation.getMessage());
     }
     payload.write(json);
   }
@@ -124,10 +127,10 @@ public final class JsonCodec implements Codec {
   }
 
   private synchronized Shape shape(Node node) {
-    return shapes.computeIfAbsent(node.json(), json -> documents.shape(node));
+    return shapes.computeIfAbsent(node.json(), _ -> documents.shape(node));
   }
 
-  private synchronized JsonSchema validator() {
+  private synchronized Schema validator() {
     validator = validator == null ? documents.validator() : validator;
     return validator;
   }

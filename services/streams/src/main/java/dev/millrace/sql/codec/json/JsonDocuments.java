@@ -1,11 +1,12 @@
 package dev.millrace.sql.codec.json;
 
 import com.fasterxml.jackson.databind.JsonNode;
-import com.networknt.schema.JsonSchema;
-import com.networknt.schema.JsonSchemaFactory;
+import com.networknt.schema.InputFormat;
+import com.networknt.schema.Schema;
 import com.networknt.schema.SchemaLocation;
-import com.networknt.schema.SchemaValidatorsConfig;
-import com.networknt.schema.SpecVersion;
+import com.networknt.schema.SchemaRegistry;
+import com.networknt.schema.SchemaRegistryConfig;
+import com.networknt.schema.SpecificationVersion;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.codec.Values;
 import java.io.IOException;
@@ -18,6 +19,8 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.TreeSet;
+import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.json.JsonMapper;
 
 /** A JSON Schema and its references. A {@code $ref} is never fetched from the network. */
 public final class JsonDocuments {
@@ -25,6 +28,10 @@ public final class JsonDocuments {
 
   /** Bounds the {@code $ref} and {@code allOf} keywords that apply to one value. */
   private static final int MAX_PARTS = 100;
+
+  /** The validator uses Jackson 3, so it gets JSON as text. This parser keeps all digits. */
+  private static final JsonMapper VALIDATOR_JSON =
+      JsonMapper.builder().enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS).build();
 
   /** A schema within a document, against which its {@code $ref} resolves. */
   record Node(JsonNode document, JsonNode json) {
@@ -68,30 +75,26 @@ public final class JsonDocuments {
     }
     List<JsonNode> all = new ArrayList<>(documents.values());
     all.add(document);
-    all.forEach(
-        it ->
-            it.findParents("$id")
-                .forEach(
-                    part ->
-                        documents.putIfAbsent(
-                            part.get("$id").asText().replaceFirst("#$", ""), part)));
+    all.forEach(it ->
+        it.findParents("$id")
+            .forEach(part ->
+                documents.putIfAbsent(part.get("$id").asText().replaceFirst("#$", ""), part)));
   }
 
-  JsonSchema validator() {
-    var factory =
-        JsonSchemaFactory.getInstance(
-            SpecVersion.VersionFlag.V7,
-            builder ->
-                builder.schemaLoaders(
-                    loaders ->
-                        loaders.schemas(
-                            iri ->
-                                iri.startsWith("classpath:draft")
-                                    ? null
-                                    : document(iri).toString())));
+  Schema validator() {
     // As in Confluent's serializers for Python, `format` is only an annotation.
-    var config = SchemaValidatorsConfig.builder().formatAssertionsEnabled(false).build();
-    return factory.getSchema(SchemaLocation.of(BASE + "schema"), root.json(), config);
+    var config = SchemaRegistryConfig.builder().formatAssertionsEnabled(false).build();
+    var registry =
+        SchemaRegistry.withDefaultDialect(
+            SpecificationVersion.DRAFT_7,
+            builder ->
+                builder
+                    .schemaRegistryConfig(config)
+                    .nodeReader(reader -> reader.jsonMapper(VALIDATOR_JSON))
+                    .schemas(iri ->
+                        iri.startsWith("classpath:draft") ? null : document(iri).toString()));
+    return registry.getSchema(
+        SchemaLocation.of(BASE + "schema"), root.json().toString(), InputFormat.JSON);
   }
 
   Shape shape(Node start) {
@@ -103,8 +106,7 @@ public final class JsonDocuments {
       JsonNode json = node.json();
       if (json.path("$ref").isTextual()) {
         parts.add(resolve(node, json.get("$ref").asText()));
-        shape.identity =
-            shape.properties.isEmpty() ? parts.get(parts.size() - 1).json() : shape.identity;
+        shape.identity = shape.properties.isEmpty() ? parts.getLast().json() : shape.identity;
       }
       json.path("allOf").forEach(part -> parts.add(node.child(part)));
       List<JsonNode> options = new ArrayList<>();
@@ -112,7 +114,7 @@ public final class JsonDocuments {
       json.path("anyOf").forEach(options::add);
       options.removeIf(option -> option.path("type").asText().equals("null"));
       if (options.size() == 1) {
-        parts.add(node.child(options.get(0)));
+        parts.add(node.child(options.getFirst()));
       }
       merge(node, shape);
     }

@@ -40,7 +40,7 @@ record ProtobufWriter(Losses losses) {
       case OPAQUE -> {
         try {
           message.mergeFrom(Values.bytes(value));
-        } catch (InvalidProtocolBufferException error) {
+        } catch (InvalidProtocolBufferException _) {
           throw Values.mismatch(value, "a serialized " + type.getFullName());
         }
       }
