@@ -32,7 +32,7 @@ def test_consumer_resumes_from_the_most_recent_commit(client, group_id):
 
 def test_oversized_commit_metadata_is_rejected(client, topic, group_id):
     consumer = client.consumer(group_id=group_id)
-    # The limit is 4096, but confluent-kafka 2.16.1 sends one more byte than it is given.
+    # The limit is 4096, but confluent-kafka 2.17.0 sends one more byte than it is given.
     commit(consumer, topic, 1, "m" * 4095)
     with client.raises(KafkaError.OFFSET_METADATA_TOO_LARGE):
         commit(consumer, topic, 2, "m" * 4097)
