@@ -9,6 +9,7 @@ from .server import Server
 from .systems import FAST_FRAMEWORK_STARTUP, java
 from .tools import run
 
+# The newest release whose archive Maven could download.
 ARTEMIS = "org.apache.activemq:apache-artemis:2.40.0:tar.gz:bin"
 USER, PASSWORD = "connect", "artemis-password-83be"
 # The distribution includes Qpid JMS and the libraries that it needs.

@@ -7,7 +7,8 @@ from .installed import cached, maven_file
 
 # The version and the SHA-256 of each connector's archive.
 CONNECTORS = {
-    "postgres": ("3.7.1.Final", "0b2ec2bb5b84dacf4501773aca754bba05c299ca2ae278985f1af260460af955"),
+    "postgres": ("3.8.0.Final", "2c06bbc7e25dda9c7abcd260fff326896a8b6f54b7e7a77beb1867cd27649346"),
+    # Maven found no newer release of this connector.
     "jdbc": ("3.6.0.Final", "c23af8d416f0f801ffb0271b1a8fd9b5360ff8d66b0dd650e066bb56ecfddc05"),
 }
 

@@ -10,6 +10,7 @@ from .server import Server, http
 from .systems import FAST_FRAMEWORK_STARTUP, FAST_STARTUP
 from .tokens import AUDIENCE, oauth_settings, token_login
 
+# The newest release whose archive Maven could download.
 DISTRIBUTION = "org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz"
 KEY_PROVIDER = "org.keycloak.keys.KeyProvider"
 GROUPS_MAPPER = {

@@ -9,6 +9,7 @@ from .installed import conda_prefix, maven_archive
 from .server import Server, http
 from .systems import FAST_FRAMEWORK_STARTUP
 
+# Maven found no newer release of this archive.
 ELASTICSEARCH = "org.elasticsearch.distribution.integ-test-zip:elasticsearch:8.19.21:zip"
 JAVA_OPTIONS = f"-Xms512m -Xmx512m -XX:-AlwaysPreTouch {FAST_FRAMEWORK_STARTUP}"
 PAGE_SIZE = 10_000

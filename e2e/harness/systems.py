@@ -13,6 +13,12 @@ FAST_FRAMEWORK_STARTUP = (
     " -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote"
 )
 
+# Kafka's codecs use native code and sun.misc.Unsafe, and the JVM would warn on standard error.
+ALLOW_NATIVE_ACCESS = (
+    "--enable-native-access=ALL-UNNAMED",
+    "--sun-misc-unsafe-memory-access=allow",
+)
+
 
 class Millrace:
     """Runs the binaries in `programs` or $PROGRAMS, by default those of `make programs`."""
@@ -75,7 +81,8 @@ def java(main_class, *arguments, classes=None, options=FAST_STARTUP, log="tools"
     jars = jars or kafka_jars()
     class_path = f"{classes}:{jars}/*" if classes else f"{jars}/*"
     logging = f"-Dlog4j2.configurationFile={KAFKA_FILES / f'log4j2-{log}.yaml'}"
-    return ["java", *options, logging, "-cp", class_path, main_class, *map(str, arguments)]
+    options = [*options, *ALLOW_NATIVE_ACCESS, logging]
+    return ["java", *options, "-cp", class_path, main_class, *map(str, arguments)]
 
 
 SYSTEMS = {system.name: system for system in (Millrace, Kafka)}

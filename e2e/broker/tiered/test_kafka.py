@@ -31,8 +31,8 @@ _numbers = itertools.count()
 
 @pytest.fixture(scope="module")
 def clusters(start_module_cluster, tmp_path_factory):
-    jar = maven_file(f"org.apache.kafka:kafka-storage:{KAFKA_VERSION}:jar:test")
-    clients = maven_file(f"org.apache.kafka:kafka-clients:{KAFKA_VERSION}:jar:test")
+    jar = maven_file(f"org.apache.kafka:kafka-storage:{KAFKA_VERSION}:jar:test-fixtures")
+    clients = maven_file(f"org.apache.kafka:kafka-clients:{KAFKA_VERSION}:jar:test-fixtures")
     settings = {
         "remote.log.storage.system.enable": "true",
         "remote.log.storage.manager.class.name": f"{PACKAGE}.LocalTieredStorage",

@@ -39,8 +39,8 @@ spec:
     group.id: workers
   plugins:
     - name: debezium-postgres
-      maven: io.debezium:debezium-connector-postgres:3.7.1.Final:tar.gz:plugin
-      sha256: 0b2ec2bb5b84dacf4501773aca754bba05c299ca2ae278985f1af260460af955
+      maven: io.debezium:debezium-connector-postgres:3.8.0.Final:tar.gz:plugin
+      sha256: 2c06bbc7e25dda9c7abcd260fff326896a8b6f54b7e7a77beb1867cd27649346
 ---
 apiVersion: millrace.dev/v1
 kind: KafkaConnector

@@ -8,7 +8,7 @@ public final class Clients {
             System.exit(2);
         }
         System.out.println("# kafka-clients "
-                + org.apache.kafka.common.utils.AppInfoParser.getVersion());
+                + org.apache.kafka.common.utils.internals.AppInfoParser.getVersion());
         try (Broker broker = new Broker(args[0])) {
             Producing.run(broker);
             Consuming.run(broker);

@@ -114,8 +114,8 @@ public final class GroupMember implements ConsumerRebalanceListener {
         Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
         for (TopicPartition partition : records.partitions()) {
             var partitionRecords = records.records(partition);
-            ConsumerRecord<byte[], byte[]> first = partitionRecords.get(0);
-            ConsumerRecord<byte[], byte[]> last = partitionRecords.get(partitionRecords.size() - 1);
+            ConsumerRecord<byte[], byte[]> first = partitionRecords.getFirst();
+            ConsumerRecord<byte[], byte[]> last = partitionRecords.getLast();
             report(
                     "read",
                     generation,

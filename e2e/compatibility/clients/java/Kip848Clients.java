@@ -12,7 +12,8 @@ public final class Kip848Clients {
             System.exit(2);
         }
         System.out.println(
-                "# kafka-clients " + org.apache.kafka.common.utils.AppInfoParser.getVersion()
+                "# kafka-clients "
+                        + org.apache.kafka.common.utils.internals.AppInfoParser.getVersion()
                         + ", group.protocol=consumer");
         try (Broker broker = new Broker(args[0])) {
             Kip848Members.run(broker);

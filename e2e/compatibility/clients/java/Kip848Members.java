@@ -61,7 +61,7 @@ final class Kip848Members {
                                 "the member has read the remaining records",
                                 () -> member.records.size() == 3,
                                 member);
-                        Checks.expect("first", 7L, member.records.get(0).offset());
+                        Checks.expect("first", 7L, member.records.getFirst().offset());
                     }
                 });
         Checks.check("the first member has epoch 2 and a 22-character member ID", () -> {
@@ -226,7 +226,7 @@ final class Kip848Members {
                         Checks.expect(
                                 "first callback",
                                 "m revoked " + Kip848Member.partitions(topic, "2"),
-                                events.get(0));
+                                events.getFirst());
                     }
                 });
     }
@@ -401,7 +401,7 @@ final class Kip848Members {
                         Checks.expect(
                                 "last callback is a revocation",
                                 true,
-                                events.get(events.size() - 1).startsWith("leaver revoked "));
+                                events.getLast().startsWith("leaver revoked "));
                         Checks.expect(
                                 "members",
                                 1,
@@ -646,7 +646,7 @@ final class Kip848Members {
                                 other,
                                 slow);
                         Checks.expect(
-                                "first callback", "slow lost " + ownedBefore, events.get(0));
+                                "first callback", "slow lost " + ownedBefore, events.getFirst());
                         Checks.expect(
                                 "commit",
                                 1L,

@@ -5,7 +5,7 @@
   <artifactId>iceberg-catalog</artifactId>
   <version>0</version>
   <properties>
-    <iceberg>1.11.0</iceberg>
+    <iceberg>1.12.0</iceberg>
   </properties>
   <dependencies>
     <dependency>
@@ -32,17 +32,17 @@
     <dependency>
       <groupId>org.xerial</groupId>
       <artifactId>sqlite-jdbc</artifactId>
-      <version>3.50.3.0</version>
+      <version>3.55.0.0</version>
     </dependency>
     <dependency>
       <groupId>org.eclipse.jetty.ee10</groupId>
       <artifactId>jetty-ee10-servlet</artifactId>
-      <version>12.1.1</version>
+      <version>12.1.16</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.17</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>
