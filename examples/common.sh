@@ -12,8 +12,9 @@ die() {
     exit 1
 }
 
-command -v javac >/dev/null ||
-    die "a JDK (17 or newer) is required: apt-get install default-jdk-headless"
+if [[ ! $(java --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] || ((BASH_REMATCH[1] < 25)); then
+    die "install a JDK, version 25 or newer, such as Eclipse Temurin (https://adoptium.net)"
+fi
 
 # Prints a cache path that changes with the standard input.
 cache_path() { # name
@@ -35,7 +36,7 @@ create_once() { # directory command...
 }
 
 download_jars() { # pom directory
-    command -v mvn >/dev/null || die "Maven is required: apt-get install maven"
+    "$REPOSITORY/tools/deps.sh" maven || return
     echo "downloading the libraries in $1"
     mvn -q -B -f "$1" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$2"
 }

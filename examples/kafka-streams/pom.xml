@@ -5,16 +5,21 @@
   <artifactId>kafka-streams</artifactId>
   <version>0</version>
 
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
+
   <dependencies>
-    <dependency>
-      <groupId>org.apache.kafka</groupId>
-      <artifactId>kafka-streams</artifactId>
-      <version>4.3.1</version>
-    </dependency>
+    <!-- The logger comes first, so that Maven chooses its slf4j 2 over Kafka's slf4j 1.7. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>2.0.20</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-streams</artifactId>
+      <version>4.4.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -12,4 +12,6 @@ jars=$(maven_jars "$here")
 class_path=$(compile "$here/Revenue.java" "$jars/*")
 [[ $1 != --install ]] || exit 0
 
-exec java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp "$class_path" Revenue "$@"
+# RocksDB is a native library.
+exec java --enable-native-access=ALL-UNNAMED -Dorg.slf4j.simpleLogger.defaultLogLevel=warn \
+    -cp "$class_path" Revenue "$@"

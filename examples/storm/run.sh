@@ -12,5 +12,7 @@ jars=$(maven_jars "$here")
 class_path=$(compile "$here/LargeOrders.java" "$jars/*")
 [[ $1 != --install ]] || exit 0
 
-# By default, Storm writes worker files to the current directory.
-exec java -Dstorm.log.dir="$(mktemp -d)" -cp "$class_path" LargeOrders "$@"
+# Storm uses native code and sun.misc.Unsafe. By default, it writes worker files to the current
+# directory.
+exec java --enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow \
+    -Dstorm.log.dir="$(mktemp -d)" -cp "$class_path" LargeOrders "$@"

@@ -1,51 +1,47 @@
-import java.time.Duration;
-import java.util.List;
-import java.util.Map;
+// Writes a greeting, and reads the topic in a consumer group until that greeting arrives.
+
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Writes a greeting, and reads the topic in a consumer group until that greeting arrives. */
-public class Hello {
-  static final String BROKERS = "localhost:9092";
-  static final String TOPIC = "greetings";
-  static final String GREETING = "hello from Java";
+final String BROKERS = "localhost:9092";
+final String TOPIC = "greetings";
+final String GREETING = "hello from Java";
 
-  public static void main(String[] args) throws Exception {
-    System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
-    produce();
-    consume();
+void main() throws Exception {
+  System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
+  produce();
+  consume();
+}
+
+void produce() throws Exception {
+  Map<String, Object> settings = Map.of("bootstrap.servers", BROKERS);
+  var serializer = new StringSerializer();
+
+  try (var producer = new KafkaProducer<>(settings, serializer, serializer)) {
+    // get() waits for the broker's acknowledgment, and throws if the write has failed.
+    producer.send(new ProducerRecord<>(TOPIC, GREETING)).get();
   }
+}
 
-  static void produce() throws Exception {
-    Map<String, Object> settings = Map.of("bootstrap.servers", BROKERS);
-    var serializer = new StringSerializer();
+void consume() {
+  Map<String, Object> settings =
+      Map.of(
+          "bootstrap.servers", BROKERS,
+          "group.id", "hello-java",
+          "auto.offset.reset", "earliest");
+  var deserializer = new StringDeserializer();
 
-    try (var producer = new KafkaProducer<>(settings, serializer, serializer)) {
-      // get() waits for the broker's acknowledgment, and throws if the write has failed.
-      producer.send(new ProducerRecord<>(TOPIC, GREETING)).get();
-    }
-  }
-
-  static void consume() {
-    Map<String, Object> settings =
-        Map.of(
-            "bootstrap.servers", BROKERS,
-            "group.id", "hello-java",
-            "auto.offset.reset", "earliest");
-    var deserializer = new StringDeserializer();
-
-    // Closing the consumer commits its offsets and leaves the group.
-    try (var consumer = new KafkaConsumer<>(settings, deserializer, deserializer)) {
-      consumer.subscribe(List.of(TOPIC));
-      boolean hasArrived = false;
-      while (!hasArrived) {
-        for (var record : consumer.poll(Duration.ofSeconds(1))) {
-          System.out.println(record.value());
-          hasArrived |= GREETING.equals(record.value());
-        }
+  // Closing the consumer commits its offsets and leaves the group.
+  try (var consumer = new KafkaConsumer<>(settings, deserializer, deserializer)) {
+    consumer.subscribe(List.of(TOPIC));
+    boolean hasArrived = false;
+    while (!hasArrived) {
+      for (var record : consumer.poll(Duration.ofSeconds(1))) {
+        IO.println(record.value());
+        hasArrived |= GREETING.equals(record.value());
       }
     }
   }
