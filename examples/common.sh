@@ -12,7 +12,8 @@ die() {
     exit 1
 }
 
-if [[ ! $(java --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] || ((BASH_REMATCH[1] < 25)); then
+if [[ ! $(java --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] ||
+    ((BASH_REMATCH[1] < 25)); then
     die "install a JDK, version 25 or newer, such as Eclipse Temurin (https://adoptium.net)"
 fi
 

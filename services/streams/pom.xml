@@ -17,7 +17,7 @@
 
   <dependencyManagement>
     <dependencies>
-      <!-- The schema validator's Jackson 3 needs newer annotations than the Kafka connector has. -->
+      <!-- The validator's Jackson 3 needs newer annotations than the Kafka connector has. -->
       <dependency>
         <groupId>com.fasterxml.jackson</groupId>
         <artifactId>jackson-bom</artifactId>
