@@ -22,10 +22,6 @@ fi
 
 PREBUILT_ROCKSDB=$(tools/rocksdb.sh)
 export PREBUILT_ROCKSDB
-# libFuzzer loads the system's C++ library, which can be too old for the prebuilt RocksDB.
-if [[ -n $PREBUILT_ROCKSDB && -e $PREBUILT_ROCKSDB/lib/libstdc++.so.6 ]]; then
-    export LD_PRELOAD=$PREBUILT_ROCKSDB/lib/libstdc++.so.6
-fi
 
 # cargo-fuzz passes -Zsanitizer. RUSTC_BOOTSTRAP enables it on the pinned stable toolchain, so no
 # nightly is needed.

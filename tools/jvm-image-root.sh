@@ -25,11 +25,12 @@ mkdir -m 1777 "$root/tmp"
 "$jdk/bin/jlink" --add-modules "$MODULES" --no-header-files --no-man-pages --output "$root/opt/java"
 # Distributions keep the trusted CAs outside the JDK's modules.
 cp -L --remove-destination "$jdk/lib/security/cacerts" "$root/opt/java/lib/security/cacerts"
-# The JVM's own needs cover those of the native code in jars, except for these parts of libc.
+# The native code in jars, such as RocksDB's, needs libraries that the JVM itself may not. They are
+# taken from libc's directory, where the distribution keeps them and the image's loader finds them.
 libc=$(dirname "$(ldd "$jdk/bin/java" | grep -o '/[^ ]*/libc\.so[^ ]*')")
 {
     ldd "$jdk/bin/java" "$jdk"/lib/{server/libjvm,libjava,libnet,libnio,libzip}.so
-    ls "$libc"/lib{dl.so.2,pthread.so.0,rt.so.1}
+    ls "$libc"/lib{dl.so.2,gcc_s.so.1,m.so.6,pthread.so.0,rt.so.1,stdc++.so.6}
 } | grep -o '/[^ :]*' | grep -v '/jvm/' | grep -vF "$jdk/" | sort -u | while read -r library; do
     install -D -m 755 "$(readlink -f "$library")" "$root$library"
 done

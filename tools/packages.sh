@@ -33,7 +33,7 @@ build_tree() {
     mkdir -p "$tree/bin"
     for program in millrace millracectl millrace-{tools,gateway,connect,operator}; do
         [[ -x $programs/$program ]] || fail "$programs/$program is missing: run make build-dist"
-        strip --remove-section=.comment -o "$tree/bin/$program" "$programs/$program"
+        strip -o "$tree/bin/$program" "$programs/$program"
     done
     for script in bin/*.sh; do
         if [[ $(readlink "$script") == run-tool ]]; then

@@ -27,7 +27,7 @@ LICENSE_FILE = re.compile(r"licen[sc]e|copying|notice|copyright$", re.IGNORECASE
 # The C and C++ library that a crate bundles: its name, license and license files. These crates also
 # contain GPL texts, for programs that are not linked or as an alternative that we do not choose.
 BUNDLED = {
-    "libmimalloc-sys": ("mimalloc", "MIT", "c_src/mimalloc/*/LICENSE"),
+    "libmimalloc-sys": ("mimalloc", "MIT", "mimalloc/LICENSE"),
     "librocksdb-sys": (
         "rocksdb",
         "Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause",
@@ -144,17 +144,25 @@ def crate_components(crate, directory, standard_texts):
             # RocksDB's copy of xxHash has its license only in a comment.
             header = read(directory / "rocksdb/util/xxhash.h")
             texts.append(re.search(r"(?s)/\*\n \* xxHash - .*?\*/", header)[0])
-        yield Component("generic", name, bundled_version(crate, directory), expression, texts)
+        yield Component("generic", name, bundled_version(crate), expression, texts)
 
 
-def bundled_version(crate, directory):
-    if crate["name"] == "libmimalloc-sys":
-        header = read(directory / "c_src/mimalloc/v3/include/mimalloc.h")
-        numbers = re.search(r"MI_MALLOC_VERSION +(\d)(\d\d)(\d\d)", header).groups()
-        return ".".join(str(int(number)) for number in numbers)
+def bundled_version(crate):
+    # The crate's version is the library's, or ends with it, as in 1.11.1+lz4-1.10.0.
+    return re.search(r"\d+\.\d+\.\d+$", crate["version"])[0]
 
-    # The crate's version ends with the library's, as in 1.11.1+lz4-1.10.0.
-    return re.search(r"\+.*?(\d+\.\d+\.\d+)$", crate["version"])[1]
+
+def gcc_runtime(programs):
+    """Returns libgcc and libstdc++, which libs/process/build.rs links into the `programs`."""
+    # A program also names the older compilers that built the startup code of libc.
+    comments = run("readelf", "--string-dump=.comment", *programs)
+    versions = re.findall(r"GCC: \(.*\) (\d+\.\d+\.\d+)", comments)
+    version = max(versions, key=lambda version: [int(part) for part in version.split(".")])
+
+    expression = "GPL-3.0-or-later WITH GCC-exception-3.1"
+    notice = "The programs contain parts of libgcc and libstdc++, under the terms of\n"
+    notice += "https://www.gnu.org/licenses/gcc-exception-3.1.html."
+    return Component("generic", "gcc-runtime", version, expression, [notice])
 
 
 def console_components():
@@ -215,6 +223,11 @@ def system_components(paths):
         yield Component(f"deb/{distribution}", name, version, None, texts)
 
 
+def is_program(path):
+    """Returns whether a path is a compiled program, as opposed to a script or a directory."""
+    return path.is_file() and not path.suffix
+
+
 def find_components(roots):
     paths = {
         f"/{file.relative_to(root)}"
@@ -228,6 +241,8 @@ def find_components(roots):
         yield from java_components(roots[0] / "opt/java", file_names)
     else:
         yield from rust_components(file_names)
+        programs = [file for root in roots for file in root.rglob("millrace*") if is_program(file)]
+        yield gcc_runtime([program.absolute() for program in programs])
     if "millrace-gateway" in file_names:
         yield from console_components()
 

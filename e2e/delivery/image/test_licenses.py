@@ -12,7 +12,8 @@ def document(image, name):
 def test_every_kind_of_component_is_listed_with_its_license(dev_image):
     components = json.loads(document(dev_image, "sbom.cdx.json"))["components"]
     names = {component["name"] for component in components}
-    assert {"tokio", "rust-std", "rocksdb", "react", "libc6", "bash", "coreutils"} <= names
+    assert {"tokio", "rust-std", "gcc-runtime", "rocksdb", "mimalloc", "react"} <= names
+    assert {"libc6", "bash", "coreutils"} <= names
     # Only the tests, the build and the operator use these.
     assert not {"proptest", "bindgen", "vite", "kube"} & names
 

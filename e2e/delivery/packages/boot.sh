@@ -2,8 +2,9 @@
 # Usage: unshare --mount boot.sh DIRECTORY ARTIFACTS
 #
 # Boots systemd in a container without a network, until the container is killed. The container has
-# the host's installed packages through overlays, but none of its enabled services. All writes go
-# to DIRECTORY, and ARTIFACTS appears as /artifacts.
+# the host's installed packages through overlays, but none of its enabled services. It lacks the
+# host's /opt and its loader's configuration, so programs find only the distribution's libraries.
+# All writes go to DIRECTORY, and ARTIFACTS appears as /artifacts.
 set -euo pipefail
 umask 022
 cd "$1"

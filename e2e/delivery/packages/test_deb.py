@@ -53,7 +53,10 @@ def add_drop_in(machine, text):
 def test_installation_is_complete_and_starts_nothing(machine):
     machine.run(INSTALL)
     assert machine.run("dpkg --verify millrace") == ""
-    assert "libstdc++6 (>=" in machine.run("dpkg-deb --field millrace_*.deb Depends")
+    depends = machine.run("dpkg-deb --field millrace_*.deb Depends")
+    assert "libc6 (>=" in depends
+    # The programs contain GCC's libraries, because Debian's may be older than the compiler.
+    assert "libgcc" not in depends and "libstdc++" not in depends
     assert "Test <test@example.com>" in machine.run("dpkg-deb --field millrace_*.deb Maintainer")
     assert machine.run("systemd-analyze verify millrace.service 2>&1") == ""
     # The threshold is an exposure of 2 out of 10.
