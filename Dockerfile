@@ -13,10 +13,14 @@
 # Docker's legacy builder runs every stage that precedes the target. The prebuilt stages therefore
 # come before the build stage, and must succeed when target/image does not exist.
 
-# A Debian or Ubuntu image with rustup and make. The version must match rust-toolchain.toml.
-ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+# A Debian or Ubuntu image with rustup, make and g++. The version must match rust-toolchain.toml.
+# The programs need the glibc of this image or a newer one, so it is the oldest supported Debian.
+ARG BUILDER=docker.io/library/rust:1.100.1-bookworm
 # A Debian or Ubuntu image with Node.js, which builds the console.
-ARG NODE_BUILDER=docker.io/library/node:24-bookworm-slim
+ARG NODE_BUILDER=docker.io/library/node:26-bookworm-slim
+# Debian's Python and JDK are too old. These images have them in /usr/local and /opt/java/openjdk.
+ARG PYTHON_SOURCE=docker.io/library/python:3.14-slim-bookworm
+ARG JDK_SOURCE=docker.io/library/eclipse-temurin:25-jdk
 ARG VERSION=0.1.0
 
 # --- Image metadata ---
@@ -143,12 +147,19 @@ COPY tools tools
 COPY services/gateway/console services/gateway/console
 RUN tools/console.sh build
 
-FROM ${BUILDER} AS build
+FROM ${PYTHON_SOURCE} AS python
+
+FROM ${BUILDER} AS builder
+COPY --from=python /usr/local /usr/local
 WORKDIR /src
-# Install the compilers in a layer that survives changes to the source code.
+
+FROM builder AS build
+# Releases are compiled with Debian's GCC, which tools/deps.sh accepts only on request.
+ENV CXX=g++
+# Install the build dependencies in a layer that survives changes to the source code.
 COPY rust-toolchain.toml ./
 COPY tools/deps.sh tools/toolchain.sh tools/
-RUN tools/deps.sh && tools/deps.sh kerberos && tools/deps.sh python
+RUN tools/deps.sh && tools/deps.sh kerberos
 COPY . .
 COPY --from=console /src/services/gateway/console/dist services/gateway/console/dist
 # The cargo profile: dist, release or dev.
@@ -172,10 +183,13 @@ FROM dev-base AS dev
 COPY --from=build /src/LICENSE /src/target/image/broker /src/target/image/gateway \
     /src/target/image/dev /
 
-FROM ${BUILDER} AS build-jvm
-WORKDIR /src
+FROM ${JDK_SOURCE} AS jdk
+
+FROM builder AS build-jvm
+ENV JAVA_HOME=/opt/java/openjdk
+COPY --from=jdk /opt/java/openjdk /opt/java/openjdk
 COPY . .
-RUN tools/deps.sh python && tools/jvm-image-root.sh streams && tools/jvm-image-root.sh connect-jvm
+RUN tools/jvm-image-root.sh streams && tools/jvm-image-root.sh connect-jvm
 
 FROM streams-base AS streams
 COPY --from=build-jvm /src/LICENSE /src/target/image/streams /

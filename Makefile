@@ -174,7 +174,7 @@ check: dist-deps java-deps ## Check formatting, lints, links and dependency lice
 	cargo fmt --all -- --check
 	$(MAVEN) --quiet spotless:check
 	tools/lint-scripts.sh
-	tools/check-paths.py
+	"$$(tools/python.sh)" tools/check-paths.py
 	tools/docs.sh check
 	tools/console.sh check
 	tools/release.sh check

@@ -1,9 +1,15 @@
 #!/usr/bin/env bash
 # Installs missing build dependencies and prints what it installs. Prints nothing if all are
 # present. It asks before it uses sudo, unless the variable CI is set.
+#
+# Distributions package a GCC, a JDK and a Maven that are too old, so for those the script only says
+# what to install.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+GCC_VERSION=16
+JAVA_VERSION=25
+MAVEN_VERSION=3.10
 group=${1-build}
 
 fail() {
@@ -13,13 +19,20 @@ fail() {
 
 # --- Detection ---
 
-# RocksDB 11 requires C++20.
-has_cxx() {
-    echo '#include <cstdint>' | ${CXX:-c++} -std=c++20 -x c++ -fsyntax-only - 2>/dev/null
+is_at_least() { # version minimum
+    [[ -n $1 ]] && printf '%s\n' "$2" "$1" | sort --check=quiet --version-sort
 }
 
-has_linker() {
-    command -v "${CC:-cc}" >/dev/null
+# Clang also defines __GNUC__, but always as 4.
+gcc_version() {
+    echo __GNUC__ | c++ -E -P - 2>/dev/null
+}
+
+# RocksDB 11 requires C++20, and libs/process/build.rs the static C++ library.
+can_build_cxx() {
+    local options=(-std=c++20)
+    [[ $(uname) != Linux ]] || options+=(-static-libstdc++)
+    echo 'int main() {}' | ${CXX:-c++} "${options[@]}" -x c++ -o /dev/null - 2>/dev/null
 }
 
 # Prints the directories that the clang-sys crate searches, in its order. If LIBCLANG_PATH is set,
@@ -75,7 +88,11 @@ has_clang_headers() {
 # The same check as in services/java-class-path.sh.
 has_jdk() {
     [[ $("${JAVA_HOME:+$JAVA_HOME/bin/}java" --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] &&
-        ((BASH_REMATCH[1] >= 17))
+        ((BASH_REMATCH[1] >= JAVA_VERSION))
+}
+
+maven_version() {
+    mvn --quiet --version 2>/dev/null
 }
 
 # --- Installation ---
@@ -112,47 +129,36 @@ clang_version() {
     apt-cache depends libclang-dev 2>/dev/null | sed -n 's/.*Depends: libclang-\([0-9]\+\)-dev.*/\1/p' | head -n 1
 }
 
-install_system_packages() { # needs: cxx and/or clang
-    if ! command -v apt-get >/dev/null; then
-        fail "missing: $*. Automatic installation needs apt-get; use your package manager to install:
-  cxx    a C++20 compiler and linker (g++ 10 or clang++ 10, or newer), found as c++ and cc, or through CXX and CC
-  clang  libclang 10 or newer with its headers (Fedora: clang-devel; Arch: clang; macOS: xcode-select --install),
-         in a system library directory or in LIBCLANG_PATH"
-    fi
-    local packages=() version need missing=$*
-    missing=${missing/ / and }
-    missing=${missing/cxx/g++}
-    update_package_lists "${missing/clang/libclang-dev}"
-    for need in "$@"; do
-        case $need in
-        cxx) packages+=(g++) ;;
-        clang)
-            version=$(clang_version)
-            [[ -n $version ]] || fail "apt has no libclang-dev package: install libclang with its headers, and set LIBCLANG_PATH"
-            packages+=("libclang1-$version" "libclang-common-$version-dev")
-            ;;
-        esac
-    done
-    install_packages "${packages[@]}"
+# Setting CXX skips the check of the version. Releases do that, to build with Debian's GCC.
+check_compiler() {
+    [[ -n ${CXX-} ]] || is_at_least "$(gcc_version)" $GCC_VERSION ||
+        fail "install GCC $GCC_VERSION or newer as cc and c++; with micromamba or conda, run:" \
+            'export PATH=$(tools/gcc.sh):$PATH'
+    can_build_cxx ||
+        fail "${CXX:-c++} cannot link a C++20 program: install libc's headers and the static" \
+            "libstdc++ (Debian: g++; Fedora: gcc-c++ and libstdc++-static)"
 }
 
-ensure_system_packages() {
-    local needs=() library
-    if ! has_cxx && [[ -n ${CXX-} ]]; then
-        fail "CXX=$CXX does not support C++20: unset it, or set it to a C++20 compiler"
-    fi
-    has_cxx && has_linker || needs+=(cxx)
+has_libclang() {
+    local library
     library=$(libclang)
-    if [[ -z $library && -n ${LIBCLANG_PATH-} ]]; then
+    [[ -n $library ]] && has_clang_headers "$library"
+}
+
+ensure_libclang() {
+    local version
+    has_libclang && return
+    [[ -z ${LIBCLANG_PATH-} || -n $(libclang) ]] ||
         fail "LIBCLANG_PATH=$LIBCLANG_PATH contains no libclang: unset it, or set it to the library's directory"
-    fi
-    [[ -n $library ]] && has_clang_headers "$library" || needs+=(clang)
-    if ((${#needs[@]})); then
-        install_system_packages "${needs[@]}"
-        has_cxx && has_linker || fail "no C++20 compiler and linker found after installation: c++ is $(c++ --version 2>/dev/null | head -n 1)"
-        library=$(libclang)
-        [[ -n $library ]] && has_clang_headers "$library" || fail "libclang or its headers not found after installation"
-    fi
+    command -v apt-get >/dev/null ||
+        fail "install libclang 10 or newer with its headers (Fedora: clang-devel; Arch: clang)," \
+            "in a system library directory or in LIBCLANG_PATH"
+
+    update_package_lists libclang-dev
+    version=$(clang_version)
+    [[ -n $version ]] || fail "apt has no libclang-dev package: install libclang with its headers, and set LIBCLANG_PATH"
+    install_packages "libclang1-$version" "libclang-common-$version-dev"
+    has_libclang || fail "libclang or its headers not found after installation"
 }
 
 ensure_rust() {
@@ -184,18 +190,17 @@ fi
 
 case $group in
 build)
-    ensure_system_packages
+    ensure_libclang
+    check_compiler
     ensure_rust
     ;;
-python)
-    python3 -c 'import ensurepip' 2>/dev/null || ensure_packages "Python 3 with venv" python3-venv
-    ;;
 java)
-    has_jdk || ensure_packages "a JDK, version 17 or newer," default-jdk-headless
-    has_jdk || fail "no JDK 17 or newer found after installation: install one, and set JAVA_HOME"
+    has_jdk || fail "install a JDK, version $JAVA_VERSION or newer, such as Eclipse Temurin" \
+        "(https://adoptium.net), and put it on the PATH or in JAVA_HOME"
     ;;
 maven)
-    command -v mvn >/dev/null || ensure_packages Maven maven
+    is_at_least "$(maven_version)" $MAVEN_VERSION ||
+        fail "install Maven $MAVEN_VERSION or newer (https://maven.apache.org/install.html)"
     ;;
 postgresql)
     compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || ensure_packages PostgreSQL postgresql
@@ -231,9 +236,6 @@ librdkafka)
 wrk)
     command -v wrk >/dev/null || ensure_packages wrk wrk
     ;;
-zstd)
-    command -v zstd >/dev/null || ensure_packages zstd zstd
-    ;;
 mkfs)
     { command -v mkfs.ext4 && command -v mkfs.xfs; } >/dev/null ||
         ensure_packages "mkfs for ext4 and XFS" e2fsprogs xfsprogs
@@ -256,5 +258,5 @@ shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, zstd, mkfs, dpkg, arm64, nspawn, shells or shell-lints" ;;
+*) fail "unknown argument $1: use build, java, maven, postgresql, rsyslog, chromium, kcat, kerberos, kdc, librdkafka, wrk, mkfs, dpkg, arm64, nspawn, shells or shell-lints" ;;
 esac

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: local-builder.sh TAG...
 #
-# Makes an image that can replace both BUILDER and NODE_BUILDER of the Dockerfile, on a machine that
-# cannot pull them. It has Debian 12 and this machine's Rust, Node.js and local CA certificates.
+# Makes an image that can replace each of the four images that the Dockerfile pulls, on a machine
+# that cannot. It has Debian 12 and this machine's Rust, Node.js, Python, JDK and local CAs.
 # Images built with it also trust those CAs, so do not publish them. Needs root and debootstrap.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -12,8 +12,7 @@ root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
-# The Dockerfile installs the compilers itself.
-debootstrap --variant=minbase --include=ca-certificates,libatomic1,make bookworm "$root"
+debootstrap --variant=minbase --include=ca-certificates,g++,libatomic1,make bookworm "$root"
 cp -rL /usr/local/share/ca-certificates "$root/usr/local/share"
 chroot "$root" update-ca-certificates
 
@@ -28,6 +27,13 @@ for proxy in cargo rustc; do ln -s rustup "$root/usr/local/bin/$proxy"; done
 
 cp -r "$(npm root --global)/npm" "$root/usr/local/lib"
 ln -s ../lib/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
+
+# Python goes into /usr/local, and the JDK to the path that it has in Temurin's image.
+python_home=$("$(tools/python.sh)" -c 'import sys; print(sys.base_prefix)')
+cp -a "$python_home" "$root/usr/local/python"
+ln -s ../python/bin/python3 "$root/usr/local/bin/python3"
+mkdir -p "$root/opt/java"
+cp -rL "${JAVA_HOME:-$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")}" "$root/opt/java/openjdk"
 
 tar -C "$root" -c . | docker import \
     --change 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin RUSTUP_HOME=/usr/local/rustup' \

@@ -84,7 +84,8 @@ build() {
     export BUILDX_NO_DEFAULT_ATTESTATIONS=1
     for name in "${IMAGES[@]}"; do
         docker build --target "$name${PROGRAMS:+-prebuilt}" ${BUILDER:+--build-arg BUILDER} \
-            ${NODE_BUILDER:+--build-arg NODE_BUILDER} --tag "$(image_for "$name")" .
+            ${NODE_BUILDER:+--build-arg NODE_BUILDER} ${PYTHON_SOURCE:+--build-arg PYTHON_SOURCE} \
+            ${JDK_SOURCE:+--build-arg JDK_SOURCE} --tag "$(image_for "$name")" .
     done
 
     mkdir -p "$out"

@@ -64,9 +64,13 @@ jobs:
       # The licenses for the tarballs and the .deb are collected on the runner.
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
-      - run: make deps console
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      # The programs are compiled in Docker, so the version of the runner's GCC does not matter.
+      - run: make deps console CXX=g++
       - run: tools/release.sh build
         env:
           MAINTAINER: >-

@@ -35,9 +35,14 @@ jobs:
       - uses: ./.github/actions/prepare
       - uses: actions/setup-go@v6
         with:
-          go-version: stable
+          go-version: "1.27"
+          check-latest: true
           cache: false
-      - uses: mamba-org/setup-micromamba@v2
+      - name: Use the pinned Maven instead of the runner's
+        run: |
+          home=$(services/mvnw --batch-mode --version | sed -n 's/^Maven home: //p')
+          chmod +x "$home/bin/mvn"
+          echo "$home/bin" >>"$GITHUB_PATH"
       - uses: actions/cache@v5
         with:
           path: ~/.cache/millrace/kubernetes/programs-*

@@ -9,18 +9,18 @@ runs:
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
     - uses: actions/setup-node@v6
       with:
-        node-version: 24
+        node-version: 26
         cache: npm
         cache-dependency-path: services/gateway/console/package-lock.json
-    - name: Install the build dependencies
-      shell: bash
-      run: make deps
+    - uses: actions/setup-python@v6
+      with:
+        python-version-file: .python-version
+    - uses: actions/setup-java@v5
+      with:
+        distribution: temurin
+        java-version: 25
+    - uses: mamba-org/setup-micromamba@v2
     # Cargo's target directory is not cached: it alone would fill the repository's 10 GB quota.
-    # The image version is in the key because RocksDB is rebuilt when the C++ compiler changes.
-    - name: Read the runner's image version
-      id: runner
-      shell: bash
-      run: echo "image=${ImageVersion-}" >>"$GITHUB_OUTPUT"
     - uses: actions/cache@v5
       with:
         path: |
@@ -30,6 +30,12 @@ runs:
           ~/.cache/millrace/rocksdb-*
           ~/.cache/millrace/tools
         key: >-
-          ${{ github.job }}-${{ steps.runner.outputs.image }}-${{
-          hashFiles('Cargo.lock', 'broker/rocksdb/build/**', 'tools/tool.sh') }}
-        restore-keys: ${{ github.job }}-${{ steps.runner.outputs.image }}-
+          ${{ github.job }}-${{
+          hashFiles('Cargo.lock', 'broker/rocksdb/build/**', 'tools/gcc.sh', 'tools/tool.sh') }}
+        restore-keys: ${{ github.job }}-
+    - name: Install GCC, because the runner's is too old
+      shell: bash
+      run: tools/gcc.sh >>"$GITHUB_PATH"
+    - name: Install the other build dependencies
+      shell: bash
+      run: make deps

@@ -22,14 +22,14 @@ def install(tmp_path):
     """
     calls = tmp_path / "calls"
     calls.touch()
-    for program in ("bash", "dirname", "setsid", "tr", "readlink", "uname"):
+    for program in ("bash", "dirname", "setsid"):
         (tmp_path / program).symlink_to(shutil.which(program))
     fakes = {name: f'echo {name} "$@" >>{calls}' for name in ("sudo", "apt-get")}
     for name, body in (fakes | {"id": 'echo "$FAKE_UID"'}).items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
         (tmp_path / name).chmod(0o755)
 
-    def run(group="kcat", answer=None, uid=1000, **variables):
+    def run(answer=None, uid=1000, **variables):
         keyboard, terminal = os.openpty()
         with open(keyboard, "w") as keyboard, open(terminal) as terminal:
             session = ["setsid", "--wait"]
@@ -37,7 +37,7 @@ def install(tmp_path):
                 session.append("--ctty")
                 print(answer, file=keyboard, flush=True)
             result = subprocess.run(
-                [*session, REPOSITORY / "tools" / "deps.sh", group],
+                [*session, REPOSITORY / "tools" / "deps.sh", "kcat"],
                 env={"PATH": str(tmp_path), "FAKE_UID": str(uid), **variables},
                 stdin=subprocess.DEVNULL if answer is None else terminal,
                 capture_output=True,
@@ -55,11 +55,10 @@ def test_one_consent_covers_the_installation(install):
 
 
 @pytest.mark.parametrize("answer", ["", "n"])
-@pytest.mark.parametrize(("group", "package"), [("kcat", "kcat"), ("build", "g++")])
-def test_sudo_does_not_run_without_consent(install, answer, group, package):
-    result, calls = install(group, answer)
+def test_sudo_does_not_run_without_consent(install, answer):
+    result, calls = install(answer)
     assert (result.returncode, calls) == (1, [])
-    assert f"Install {package}" in result.stderr
+    assert "Install kcat" in result.stderr
 
 
 @pytest.mark.parametrize("variables", [{}, {"CI": "false"}])
