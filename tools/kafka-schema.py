@@ -24,7 +24,7 @@ HEAD = """\
 #
 #   api KEY NAME STABLE_VERSIONS
 #   request|response VALID_VERSIONS flexible=VERSIONS
-#     FIELD TYPE VERSIONS [null=VERSIONS] [tag=NUMBER:VERSIONS] [default=VALUE] [ignorable] [entity=ENTITY]
+#     FIELD TYPE VERSIONS [null=VERSIONS] [tag=NUMBER:VERSIONS] [default=VALUE] [ignorable]
 #       the fields of an inline struct, indented under the field that uses it
 #     struct NAME
 #       the fields of a struct that several fields share
@@ -75,8 +75,6 @@ def field_line(field, depth):
             words.append(f"default={default}")
     if field.get("ignorable") in (True, "true"):
         words.append("ignorable")
-    if "entityType" in field:
-        words.append(f"entity={field['entityType']}")
     known = {
         "name",
         "type",

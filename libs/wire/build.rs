@@ -1,9 +1,9 @@
 //! Generates Rust code from the schema tables.
 //!
-//! `schema/kafka-4.4.txt` yields the API keys, the checker's tables, and the messages that the
-//! `kafka-protocol` crate lacks or has only in an older version. `schema/group-records-4.4.txt`
-//! and `schema/transaction-records-4.3.txt` yield the coordinators' records, none of which that
-//! crate has. `schema/extensions.txt` adds Millrace's own APIs.
+//! `schema/kafka-4.4.txt` yields the API keys and the checker's tables. The message types of those
+//! APIs come from the `kafka-protocol` crate. `schema/extensions.txt` adds Millrace's own APIs with
+//! their message types. `schema/group-records-4.4.txt` and `schema/transaction-records-4.3.txt`
+//! yield the coordinators' records, none of which that crate has.
 
 /// Appends a line to the generated code.
 macro_rules! add {

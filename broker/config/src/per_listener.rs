@@ -135,7 +135,7 @@ fn is_per_mechanism(setting: &str) -> bool {
 
 /// Returns the first word of a setting's name, after the prefix of Millrace's own settings.
 fn area(setting: &str) -> &str {
-    let name = setting.strip_prefix("millrace.").unwrap_or(setting);
+    let name = setting.trim_prefix("millrace.");
     name.split('.').next().unwrap_or_default()
 }
 

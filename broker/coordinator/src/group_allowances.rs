@@ -66,9 +66,7 @@ impl GroupCoordinators {
             .budgets
             .offsets
             .admit(holder, bytes, Instant::now(), || self.offset_usage());
-        is_admitted
-            .then_some(())
-            .ok_or(ErrorCode::InvalidCommitOffsetSize)
+        is_admitted.ok_or(ErrorCode::InvalidCommitOffsetSize)
     }
 
     /// Checks that there is memory for offsets until their transaction ends. The error is retriable.
@@ -82,9 +80,7 @@ impl GroupCoordinators {
                 let committed = committed.min(self.budgets.offsets.limit_bytes());
                 with_unavailable(self.pending_usage(), committed)
             });
-        is_admitted
-            .then_some(())
-            .ok_or(ErrorCode::CoordinatorLoadInProgress)
+        is_admitted.ok_or(ErrorCode::CoordinatorLoadInProgress)
     }
 
     /// Checks that the holder's group members may grow by this much.
@@ -93,9 +89,7 @@ impl GroupCoordinators {
             .budgets
             .members
             .admit(holder, bytes, Instant::now(), || self.member_usage());
-        is_admitted
-            .then_some(())
-            .ok_or(ErrorCode::GroupMaxSizeReached)
+        is_admitted.ok_or(ErrorCode::GroupMaxSizeReached)
     }
 
     fn offset_usage(&self) -> Holdings {

@@ -141,9 +141,7 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), String> {
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&temporary, path)?;
-        let parent = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
+        let parent = path.parent().filter(|parent| !parent.is_empty());
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
     };
     save().map_err(|error: std::io::Error| format!("{}: {error}", path.display()))

@@ -5,6 +5,7 @@ use crate::features::MILLRACE_VERSION;
 use crate::*;
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use proptest::prelude::*;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -248,10 +249,10 @@ fn group_ids_are_never_reused() {
 fn names_that_differ_in_dot_and_underscore_collide() {
     let mut controller = TestController::new();
     controller.submit(create("a.b_c", 1)).unwrap();
-    assert!(matches!(
+    assert_matches!(
         controller.submit(create("a_b.c", 1)),
         Err(MetadataRejection::TopicCollides { .. })
-    ));
+    );
     controller.submit(create("a-b.c", 1)).unwrap();
 }
 
@@ -266,10 +267,7 @@ fn partition_count_must_increase() {
             total,
             placement,
         });
-        assert!(matches!(
-            rejected,
-            Err(MetadataRejection::InvalidPartitions(_))
-        ));
+        assert_matches!(rejected, Err(MetadataRejection::InvalidPartitions(_)));
     }
 }
 
@@ -371,10 +369,7 @@ fn feature_levels_are_initialized_once_and_persist() {
         }],
     };
     let rejected = controller.submit(update(0, features::Direction::Up));
-    assert!(
-        matches!(rejected, Err(MetadataRejection::Feature(_))),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(MetadataRejection::Feature(_)));
     let before = controller.image().version;
     controller
         .submit(update(0, features::Direction::Down))

@@ -127,6 +127,7 @@ impl<K: Ord, V: Eq> Eq for SmallMap<K, V> {}
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::assert_matches;
 
     proptest! {
         #[test]
@@ -152,6 +153,6 @@ mod tests {
     fn first_entry_allocates_room_only_for_itself() {
         let mut map = SmallMap::default();
         map.insert(1, 1);
-        assert!(matches!(map, SmallMap::Vector(entries) if entries.capacity() == 1));
+        assert_matches!(map, SmallMap::Vector(entries) if entries.capacity() == 1);
     }
 }

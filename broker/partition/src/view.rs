@@ -714,6 +714,7 @@ impl PartitionView {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use std::assert_matches;
     use std::future::Future;
     use std::pin::pin;
     use std::task::{Context, Poll, Wake, Waker};
@@ -788,10 +789,7 @@ mod tests {
         commit(&view, 3);
         let mut context = Context::from_waker(Waker::noop());
         let mut wait = pin!(view.wait_past(FetchIsolation::LogEnd, Offset(2)));
-        assert!(matches!(
-            wait.as_mut().poll(&mut context),
-            Poll::Ready(Ok(_))
-        ));
+        assert_matches!(wait.as_mut().poll(&mut context), Poll::Ready(Ok(_)));
     }
 
     #[test]
@@ -831,10 +829,7 @@ mod tests {
         }
         commit(&view, 1);
         for wait in &mut waits {
-            assert!(matches!(
-                wait.as_mut().poll(&mut context),
-                Poll::Ready(Ok(_))
-            ));
+            assert_matches!(wait.as_mut().poll(&mut context), Poll::Ready(Ok(_)));
         }
     }
 }

@@ -329,6 +329,7 @@ impl QuotaLimiter {
 mod tests {
     use super::*;
     use millrace_metadata::{QuotaEntity, QuotaName};
+    use std::assert_matches;
     use std::collections::BTreeMap;
 
     fn limiter() -> QuotaLimiter {
@@ -427,7 +428,7 @@ mod tests {
         limiter.charge(QuotaKind::Request, mallory, 100.0, 0);
         assert_eq!(limiter.pace(mallory, 0), Pacing::Admitted);
         limiter.spend_allowance(mallory, 5.0, 0);
-        assert!(matches!(limiter.pace(mallory, 400), Pacing::Wait(_)));
+        assert_matches!(limiter.pace(mallory, 400), Pacing::Wait(_));
         assert_eq!(limiter.pace(alice, 400), Pacing::Admitted);
         assert_eq!(limiter.pace(mallory, 11_000), Pacing::WithinQuota);
     }

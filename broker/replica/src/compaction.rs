@@ -100,7 +100,7 @@ pub fn compact(
     aborted: &dyn Fn(Offset, Offset) -> Result<Vec<AbortedTransaction>, storage::Error>,
     pace: &mut dyn FnMut(u64) -> bool,
 ) -> Result<Option<CompactionReport>, Error> {
-    let mut throttle = |bytes| pace(bytes).then_some(()).ok_or(Error::Stopped);
+    let mut throttle = |bytes| pace(bytes).ok_or(Error::Stopped);
     let Some(end) = cleanup_plan::round_end(log_dir, group, config, params)? else {
         return Ok(None);
     };

@@ -10,6 +10,7 @@ use millrace_storage::run_file::{RunFile, RunFileBuilder, RunFileReader};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use proptest::prelude::*;
 use rocksdb::IteratorMode;
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::PathBuf;
@@ -156,7 +157,7 @@ fn await_empty_trash(dir: &TempDir, families: &RocksColumnFamilies) {
 #[track_caller]
 fn assert_corrupt<T>(result: Result<T, Error>, expected_text: &str) {
     let error = result.err().expect("the corruption is detected");
-    assert!(matches!(error, Error::Corrupt { .. }), "{error}");
+    assert_matches!(error, Error::Corrupt { .. });
     assert!(error.to_string().contains(expected_text), "{error}");
 }
 
@@ -454,7 +455,7 @@ fn corrupt_file_does_not_keep_others_from_being_ingested() {
 fn second_open_is_rejected() {
     let (dir, first, _) = two_runs(0);
     let error = RocksColumnFamilies::open(dir.path()).err().unwrap();
-    assert!(matches!(error, Error::Io { .. }), "{error}");
+    assert_matches!(error, Error::Io { .. });
     TestRun::ingested(&first, 3, &[1]);
 }
 

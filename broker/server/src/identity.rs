@@ -276,6 +276,7 @@ mod tests {
     use super::*;
 
     use millrace_config::ConfigSources;
+    use std::assert_matches;
     use std::path::PathBuf;
 
     fn new_id() -> String {
@@ -357,10 +358,7 @@ mod tests {
         assert!(first.metadata_replica > 1);
         assert_eq!(first, node.start(&[]).unwrap());
         let other = node.start(&["node.id=4"]).unwrap_err();
-        assert!(
-            matches!(other, IdentityError::NodeIdMismatch { found: 3, .. }),
-            "{other}"
-        );
+        assert_matches!(other, IdentityError::NodeIdMismatch { found: 3, .. });
     }
 
     #[test]
@@ -454,10 +452,7 @@ mod tests {
         let node = Node::new();
         node.start_on(&["a"], &[]).unwrap();
         let error = node.start(&[]).unwrap_err();
-        assert!(
-            matches!(error, IdentityError::Unformatted { .. }),
-            "{error}"
-        );
+        assert_matches!(error, IdentityError::Unformatted { .. });
     }
 
     #[test]
@@ -468,10 +463,7 @@ mod tests {
         let text = text + "cluster.id=other\n";
         std::fs::write(node.directory("b").join(FILE), text).unwrap();
         let error = node.start(&[]).unwrap_err();
-        assert!(
-            matches!(error, IdentityError::ClusterIdMismatch { .. }),
-            "{error}"
-        );
+        assert_matches!(error, IdentityError::ClusterIdMismatch { .. });
     }
 
     #[test]
@@ -480,6 +472,6 @@ mod tests {
         std::fs::create_dir(node.directory("a")).unwrap();
         std::fs::write(node.directory("a").join("precious"), "x").unwrap();
         let error = node.start(&[]).unwrap_err();
-        assert!(matches!(error, IdentityError::NotEmpty { .. }), "{error}");
+        assert_matches!(error, IdentityError::NotEmpty { .. });
     }
 }

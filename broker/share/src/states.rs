@@ -110,7 +110,7 @@ impl ShareStates {
                     && *revision == state.revision.wrapping_add(1)
             }
         };
-        is_current.then_some(()).ok_or(ShareRejection::Fenced)
+        is_current.ok_or(ShareRejection::Fenced)
     }
 
     /// Lets a tenant take half of the places that other principals have left, so that it cannot
@@ -122,9 +122,7 @@ impl ShareStates {
             .values()
             .filter(|state| tenant.is_some() && state.tenant.as_deref() == tenant)
             .count();
-        (held < free)
-            .then_some(())
-            .ok_or(ShareRejection::TooManyGroups)
+        (held < free).ok_or(ShareRejection::TooManyGroups)
     }
 
     pub fn apply(&mut self, command: &ShareCommand) {

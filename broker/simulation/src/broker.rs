@@ -24,7 +24,7 @@ use millrace_storage::log_dir::LogDir;
 use millrace_storage::read::{self, ReadRange};
 use millrace_storage::seal::Checkpoint;
 use raft::eraftpb::Message;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

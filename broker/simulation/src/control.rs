@@ -6,7 +6,7 @@ use millrace_common::ports::{Index, Members, PeerId, RaftGroupId};
 use millrace_raft::{RaftRole, RaftStatus, Reply};
 use millrace_storage::seal;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 
 impl World {

@@ -1,7 +1,7 @@
 //! Injects corruption into stored data.
 
 use crate::world::World;
-use rand::Rng;
+use rand::RngExt;
 
 /// The header of a block in the shared log. On disk it holds the magic, two checksums, a salt, the
 /// segment number, the block's offset and the offset up to which the segment was synced.

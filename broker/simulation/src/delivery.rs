@@ -6,7 +6,7 @@ use crate::world::World;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 
 impl World {

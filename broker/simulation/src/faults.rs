@@ -10,7 +10,7 @@ use millrace_metadata::GROUP;
 use millrace_storage::Error;
 use millrace_storage::column_families;
 use millrace_storage::disk::Disk as _;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 
 impl World {

@@ -6,7 +6,7 @@ use crate::world::World;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_raft::RaftRole;
-use rand::Rng;
+use rand::RngExt;
 
 /// Maximum number of rounds for the cluster to converge. Each round ticks every broker once, so
 /// this allows a few dozen elections.

@@ -4,7 +4,7 @@
 use crate::oracle::{CheckResult, violation};
 use crate::world::World;
 use millrace_common::ports::RaftGroupId;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 /// The number of rounds in which most groups quiesce.

@@ -12,7 +12,7 @@ use millrace_storage::log_dir::relocate;
 use millrace_storage::runs::close;
 use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
 use millrace_storage::{indexed, retention};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::HashMap;
 
 impl World {

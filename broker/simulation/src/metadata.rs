@@ -11,7 +11,7 @@ use millrace_metadata::{
 };
 use millrace_raft::{RaftError, RaftRole, Reply};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;

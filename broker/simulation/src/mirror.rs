@@ -16,7 +16,7 @@ use millrace_raft::Reply;
 use millrace_wire::Batch;
 use millrace_wire::batch::{BatchMut, MAX_DECOMPRESSED_BATCH_BYTES};
 use millrace_wire::uuid::Uuid;
-use rand::Rng;
+use rand::RngExt;
 
 const GROUP: RaftGroupId = RaftGroupId(1);
 const SOURCE_ID: Uuid = Uuid::from_u128(7);

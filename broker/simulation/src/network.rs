@@ -2,7 +2,7 @@
 
 use millrace_common::ports::RaftGroupId;
 use raft::eraftpb::Message;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 
 use millrace_storage::log::LogOptions;
 use millrace_storage::log_dir::LogDirOptions;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 /// A bug that the harness injects around the real code, to verify that the simulation detects it.

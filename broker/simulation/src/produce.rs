@@ -12,7 +12,7 @@ use millrace_partition::{
     TopicConfig,
 };
 use millrace_raft::RaftError;
-use rand::Rng;
+use rand::RngExt;
 
 impl World {
     /// Picks a broker that believes it leads the group or, occasionally or if there is none, any

@@ -6,7 +6,7 @@ use crate::world::World;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_storage::{Error, read};
-use rand::Rng;
+use rand::RngExt;
 
 impl World {
     pub fn read(&mut self, broker: usize) -> CheckResult {

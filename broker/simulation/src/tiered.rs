@@ -16,7 +16,7 @@ use millrace_partition::{Command, Positions, TieredCommand};
 use millrace_raft::Reply;
 use millrace_tiered::{Footer, FooterSource, Manifest, ManifestEntry, ObjectName, ObjectWriter};
 use millrace_tiered::{search, sweep};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

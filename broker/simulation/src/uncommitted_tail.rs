@@ -8,7 +8,7 @@ use millrace_common::ports::RaftGroupId;
 use millrace_storage::log_dir::relocate;
 use millrace_storage::seal::{self, Checkpoint, SealScope};
 use millrace_storage::{Error, indexed};
-use rand::Rng;
+use rand::RngExt;
 
 /// The number of batches produced between two rounds of maintenance.
 const BATCHES_PER_ROUND: usize = 20;

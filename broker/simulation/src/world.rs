@@ -19,7 +19,7 @@ use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy;
 use millrace_storage::seal::Checkpoint;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 

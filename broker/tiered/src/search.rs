@@ -17,13 +17,19 @@ pub trait FooterSource {
     ) -> impl Future<Output = Result<Arc<Footer>, Self::Error>> + Send;
 }
 
+/// The failure to read the footer of a folded entry.
+struct UnreadableFooter<E> {
+    folded: Box<ManifestEntry>,
+    error: E,
+}
+
 /// Returns the oldest object that `matches`. It must also hold for every folded entry that contains
-/// such an object. An error comes with the folded entry whose footer could not be read.
+/// such an object.
 async fn first_object<S: FooterSource>(
     source: &S,
     manifest: &Manifest,
     matches: impl Fn(&ManifestEntry) -> bool,
-) -> Result<Option<ManifestEntry>, (ManifestEntry, S::Error)> {
+) -> Result<Option<ManifestEntry>, UnreadableFooter<S::Error>> {
     let mut remaining: Vec<ManifestEntry> = manifest.entries.iter().rev().copied().collect();
     while let Some(entry) = remaining.pop() {
         if entry.object.sequence < manifest.first_sequence || !matches(&entry) {
@@ -34,9 +40,14 @@ async fn first_object<S: FooterSource>(
         }
         let parts = match source.footer(&entry).await {
             Ok(footer) => footer.unfold(&entry),
-            Err(error) => unfold_from_fallback(source, &entry)
-                .await
-                .ok_or((entry, error))?,
+            Err(error) => {
+                unfold_from_fallback(source, &entry)
+                    .await
+                    .ok_or_else(|| UnreadableFooter {
+                        folded: Box::new(entry),
+                        error,
+                    })?
+            }
         };
         remaining.extend(parts.into_iter().rev());
     }
@@ -81,7 +92,7 @@ pub async fn first_live<S: FooterSource>(
 ) -> Option<ManifestEntry> {
     first_object(source, manifest, |entry| entry.next_offset > log_start.0)
         .await
-        .unwrap_or_else(|(folded, _)| Some(folded))
+        .unwrap_or_else(|unreadable| Some(*unreadable.folded))
 }
 
 /// Returns the object that was committed with `sequence`, unless it has expired.
@@ -94,7 +105,7 @@ pub async fn by_sequence<S: FooterSource>(
         |entry: &ManifestEntry| (entry.first_sequence..=entry.object.sequence).contains(&sequence);
     first_object(source, manifest, contains)
         .await
-        .map_err(|(_, error)| error)
+        .map_err(|unreadable| unreadable.error)
 }
 
 /// Returns true if the object is part of the manifest's log, or an orphan of it. The objects that a
@@ -134,7 +145,7 @@ pub async fn first_block<S: FooterSource>(
             let range = Offset(entry.base_offset)..Offset(entry.next_offset);
             matches(range, entry.max_timestamp_ms)
         });
-        let Some(entry) = found.await.map_err(|(_, error)| error)? else {
+        let Some(entry) = found.await.map_err(|unreadable| unreadable.error)? else {
             return Ok(None);
         };
         let footer = source.footer(&entry).await?;
@@ -209,8 +220,10 @@ pub async fn retention_start<S: FooterSource>(
     let start = match first_kept {
         Ok(found) => found.map_or(manifest.end_offset(), |entry| Offset(entry.base_offset)),
         // The objects before an unreadable footer can expire without it.
-        Err((folded, _)) if folded.base_offset > log_start.0 => Offset(folded.base_offset),
-        Err((_, error)) => return Err(error),
+        Err(UnreadableFooter { folded, .. }) if folded.base_offset > log_start.0 => {
+            Offset(folded.base_offset)
+        }
+        Err(unreadable) => return Err(unreadable.error),
     };
     Ok((start > log_start).then_some(start))
 }

@@ -164,7 +164,7 @@ fn date(time_ms: i64) -> String {
     let Ok(time) = Timestamp::from_millisecond(time_ms) else {
         return time_ms.to_string();
     };
-    let local = time.to_zoned(TimeZone::system());
+    let local = time.to_zoned_datetime(TimeZone::system());
     local.strftime("%Y-%m-%dT%H:%M").to_string()
 }
 

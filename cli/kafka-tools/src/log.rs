@@ -38,7 +38,7 @@ pub fn init() -> Result<(), InvalidLogVariable> {
 }
 
 fn now() -> String {
-    jiff::Zoned::now()
+    jiff::ZonedDateTime::now()
         .strftime("%Y-%m-%d %H:%M:%S,%3f")
         .to_string()
 }

@@ -122,7 +122,7 @@ fn tool_name(name: &str) -> &str {
         .file_name()
         .and_then(|file| file.to_str())
         .unwrap_or_default();
-    file.strip_suffix(".sh").unwrap_or(file)
+    file.trim_suffix(".sh")
 }
 
 fn main() -> ExitCode {

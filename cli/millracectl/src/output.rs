@@ -52,11 +52,7 @@ impl Format {
             Format::Json => serde_json::to_string_pretty(result)?,
             Format::Yaml => serde_yaml::to_string(result)?,
         };
-        Ok(writeln!(
-            io::stdout(),
-            "{}",
-            text.strip_suffix('\n').unwrap_or(&text)
-        )?)
+        Ok(writeln!(io::stdout(), "{}", text.trim_suffix('\n'))?)
     }
 }
 

@@ -76,7 +76,7 @@ impl<'a> Choices<'a> {
     }
 
     pub fn arbitrary_text(&mut self) -> String {
-        let mut text = String::from_utf8_lossy(&self.bytes()).into_owned();
+        let mut text = String::from_utf8_lossy_owned(self.bytes());
         text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
         text
     }

@@ -221,6 +221,7 @@ fn expose_converter(settings: &mut Vec<PluginSetting>, converter: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn edit(stored: &Value, name: &str, value: &str) -> Result<Value, EditError> {
         let previous = masked_config(stored);
@@ -253,10 +254,7 @@ mod tests {
             "transforms.a.url",
         ] {
             let result = edit(&stored, name, "other");
-            assert!(
-                matches!(result, Err(EditError::SecretNeeded { .. })),
-                "{name}"
-            );
+            assert_matches!(result, Err(EditError::SecretNeeded { .. }), "{name}");
         }
         assert_eq!(
             edit(&stored, "topics", MASK),

@@ -10,6 +10,7 @@ use millrace_client::wire::messages::{
 };
 use millrace_client::wire::{ApiKey, ErrorCode, encode_response, frame};
 use millrace_client::{Client, ClientConfig, Error};
+use std::assert_matches;
 use std::future::Future;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -157,10 +158,7 @@ async fn oversized_frame_closes_the_connection() {
         })
         .await;
         let error = send_expecting_error(&connection).await;
-        assert!(
-            matches!(error, Error::FrameTooLarge { bytes, .. } if bytes == i64::from(length)),
-            "{error}"
-        );
+        assert_matches!(error, Error::FrameTooLarge { bytes, .. } if bytes == i64::from(length));
         assert!(connection.is_closed());
     }
 }
@@ -174,10 +172,10 @@ async fn wrong_correlation_id_closes_the_connection() {
         tokio::time::sleep(LONG_TIMEOUT).await;
     })
     .await;
-    assert!(matches!(
+    assert_matches!(
         send_expecting_error(&connection).await,
         Error::Disconnected { .. }
-    ));
+    );
 }
 
 #[tokio::test]
@@ -205,10 +203,10 @@ async fn disconnect_fails_in_flight_requests_immediately() {
         read_request(&mut stream).await;
     })
     .await;
-    assert!(matches!(
+    assert_matches!(
         send_expecting_error(&connection).await,
         Error::Disconnected { .. }
-    ));
+    );
 }
 
 #[tokio::test]
@@ -221,7 +219,7 @@ async fn request_without_a_response_fails_unless_it_is_written() {
     let mut request = SaslAuthenticateRequest::default();
     request.auth_bytes = vec![0; 32 << 20].into();
     let result = connection.send_without_response(1, &request).await;
-    assert!(matches!(result, Err(Error::Disconnected { .. })));
+    assert_matches!(result, Err(Error::Disconnected { .. }));
 }
 
 #[tokio::test]
@@ -261,7 +259,7 @@ async fn malformed_response_fails_its_request() {
     })
     .await;
     let error = send_expecting_error(&connection).await;
-    assert!(matches!(error, Error::Wire(_)), "{error}");
+    assert_matches!(error, Error::Wire(_));
 }
 
 #[tokio::test]
@@ -276,7 +274,7 @@ async fn unreachable_broker_fails_after_the_api_timeout() {
         .list_topics()
         .await
         .expect_err("no broker is listening");
-    assert!(matches!(error, Error::Connect { .. }), "{error}");
+    assert_matches!(error, Error::Connect { .. });
 }
 
 /// Returns the address of a fake broker that negotiates versions and keeps the connection open.

@@ -47,7 +47,7 @@ impl AllowedHosts {
             || self.names.iter().any(|other| is_named(other))
             || (self.allows_private_names && is_private(name));
         let denial = || format!("Host: {name} is not in {}", self.setting);
-        is_allowed.then_some(()).ok_or_else(denial)
+        is_allowed.ok_or_else(denial)
     }
 
     /// Checks the host and the origin of requests to the routes that `router` has so far. `reject`
@@ -93,7 +93,7 @@ pub fn check_origin(headers: &HeaderMap) -> Result<(), String> {
         (None, None) => true,
     };
     let denial = || "cross-site requests are not allowed".to_owned();
-    is_same_origin.then_some(()).ok_or_else(denial)
+    is_same_origin.ok_or_else(denial)
 }
 
 /// Returns the first item of a header that may hold a list.

@@ -10,7 +10,6 @@ use crate::{Error, Monitor, cluster, records, verify};
 use millrace_client::admin::{DescribedMirror, MirrorChange};
 use millrace_client::{Client, TopicPartition};
 use millrace_wire::mirror::MirrorMode;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -26,7 +25,7 @@ pub(crate) async fn run(
     target: Client,
     monitor: &Monitor,
     mut plan: watch::Receiver<Arc<Plan>>,
-) -> Infallible {
+) -> ! {
     loop {
         let _ = plan.changed().await;
         let current = Arc::clone(&plan.borrow_and_update());

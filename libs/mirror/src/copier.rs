@@ -8,7 +8,6 @@ use crate::topics::{Plan, TopicCopier};
 use crate::{CopierConfig, Error, Monitor, acls, audit, cluster, records};
 use millrace_client::{Client, ClientConfig};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -46,7 +45,7 @@ impl Copier {
 
     /// Copies until the future is dropped. Fails only at the start, if a cluster rejects the login
     /// or cannot be the target. All later failures are logged and retried.
-    pub async fn run(self) -> Result<Infallible, Error> {
+    pub async fn run(self) -> Result<!, Error> {
         while let Err(error) = self.check_clusters().await {
             if !error.is_retriable() {
                 return Err(error);
@@ -73,10 +72,10 @@ impl Copier {
             plan,
         ));
         tokio::select! {
-            never = topics => match never {},
-            never = groups => match never {},
-            never = audits => match never {},
-            never = records => match never {},
+            never = topics => never,
+            never = groups => never,
+            never = audits => never,
+            never = records => never,
         }
     }
 
@@ -96,7 +95,7 @@ impl Copier {
         Ok(())
     }
 
-    async fn copy_topics(&self, publisher: &watch::Sender<Arc<Plan>>) -> Infallible {
+    async fn copy_topics(&self, publisher: &watch::Sender<Arc<Plan>>) -> ! {
         let copier = TopicCopier {
             source: Client::new(self.source.clone()),
             target: Client::new(self.target.clone()),
@@ -115,7 +114,7 @@ impl Copier {
         }
     }
 
-    async fn copy_groups_and_acls(&self, mut plan: watch::Receiver<Arc<Plan>>) -> Infallible {
+    async fn copy_groups_and_acls(&self, mut plan: watch::Receiver<Arc<Plan>>) -> ! {
         let source = Client::new(self.source.clone());
         let target = Client::new(self.target.clone());
         // A retried commit could overwrite the newer offsets that a promotion has copied meanwhile.

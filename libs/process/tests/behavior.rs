@@ -85,7 +85,9 @@ fn variable_replaces_the_default_filter_and_only_the_library_levels_that_it_name
 #[test]
 fn misspelled_log_level_is_an_error() {
     let (_, log) = run("inof", async || {
-        millrace_process::exit_code("program", Logging::new("info").install().map(drop));
+        let installed = Logging::new("info").install().map(drop);
+        let code = millrace_process::exit_code("program", installed);
+        assert_eq!(code, std::process::ExitCode::FAILURE);
     });
     let expected = "program: MILLRACE_LOG: \"inof\" is not a log level";
     assert!(log.starts_with(expected), "{log}");

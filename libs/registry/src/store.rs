@@ -20,7 +20,6 @@ use millrace_client::consumer::{Consumer, ConsumerConfig, Isolation, OffsetReset
 use millrace_client::uuid::Uuid;
 use millrace_client::{Client, ClientConfig, TopicPartition};
 use millrace_mirror::{State as MirrorState, topic_status};
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -224,7 +223,7 @@ impl Store {
     }
 
     /// Reads the topic from its start. The consumer itself retries through broker failures.
-    async fn follow(&self, last_state: Option<&State>) -> anyhow::Result<Infallible> {
+    async fn follow(&self, last_state: Option<&State>) -> anyhow::Result<!> {
         self.check_topic().await?;
         let loaded_id = self.topic_id.get();
         let found_id = topic::prepare(&self.admin, &self.config, loaded_id.is_none()).await?;

@@ -123,7 +123,7 @@ impl Setting {
     /// Returns the setting's environment variable, such as `MILLRACE_NUM_PARTITIONS` for
     /// `num.partitions`. The prefix is not repeated for `millrace.*` settings.
     pub fn variable(&self) -> String {
-        let name = self.name.strip_prefix("millrace.").unwrap_or(self.name);
+        let name = self.name.trim_prefix("millrace.");
         format!("MILLRACE_{}", name.replace('.', "_").to_uppercase())
     }
 }

@@ -1,16 +1,10 @@
-//! Generates the `messages` module: re-exports from the `kafka-protocol` crate where possible, and
-//! our own message types otherwise.
+//! Generates the `messages` module: re-exports from the `kafka-protocol` crate for Kafka's APIs,
+//! and message types of the same shape for Millrace's own APIs.
 
 use crate::checker::first_flexible;
 use crate::names::snake;
 use crate::table::{Api, Field, Message, Versions};
 use std::fmt::Write;
-
-/// The API keys whose request or response kafka-protocol 0.18 lacks or has only in an older
-/// version. The golden test against Kafka's bytes fails if a key is missing here.
-const GENERATED_API_KEYS: [i16; 19] = [
-    2, 8, 9, 18, 27, 28, 35, 42, 63, 78, 79, 80, 85, 87, 88, 89, 90, 93, 94,
-];
 
 pub fn generate(apis: &[Api]) -> String {
     let mut code = String::new();
@@ -23,7 +17,7 @@ pub fn generate(apis: &[Api]) -> String {
         for message in [&api.request, &api.response] {
             let module = snake(&message.name);
             let name = &message.name;
-            if GENERATED_API_KEYS.contains(&api.key) || api.is_extension() {
+            if api.is_extension() {
                 add!(code, "pub mod {module} {{");
                 add!(code, "use crate::own::prelude::*;");
                 message_code(&mut code, message);
@@ -61,11 +55,10 @@ fn api_code(code: &mut String, api: &Api, message: &Message) {
     let is_request = std::ptr::eq(message, &api.request);
     let request = &api.request.name;
     let key = api.key;
-    let header = match (is_request, key) {
-        (true, _) => "1 + i16::from(form(version).is_flexible())",
-        // The ApiVersions response always uses header version 0.
-        (false, 18) => "{ let _ = version; 0 }",
-        (false, _) => "i16::from(form(version).is_flexible())",
+    let header = if is_request {
+        "1 + i16::from(form(version).is_flexible())"
+    } else {
+        "i16::from(form(version).is_flexible())"
     };
     add!(code, "impl HeaderVersion for {name} {{");
     add!(
@@ -273,25 +266,18 @@ fn is_nullable(field: &Field) -> bool {
 }
 
 fn rust_type(field: &Field) -> String {
-    let entity = field.entity.as_deref();
-    let item = match (&field.item[..], entity) {
-        ("int32", Some("brokerId")) => "super::BrokerId",
-        ("int64", Some("producerId")) => "super::ProducerId",
-        ("string", Some("groupId")) => "super::GroupId",
-        ("string", Some("topicName")) => "super::TopicName",
-        ("string", Some("transactionalId")) => "super::TransactionalId",
-        (item, Some(entity)) => panic!("{}: {item} as {entity}", field.name),
-        ("bool", None) => "bool",
-        ("int8", None) => "i8",
-        ("int16", None) => "i16",
-        ("uint16", None) => "u16",
-        ("int32", None) => "i32",
-        ("int64", None) => "i64",
-        ("float64", None) => "f64",
-        ("uuid", None) => "Uuid",
-        ("string", None) => "StrBytes",
-        ("bytes" | "records", None) => "Bytes",
-        (structure, None) => structure,
+    let item = match field.item.as_str() {
+        "bool" => "bool",
+        "int8" => "i8",
+        "int16" => "i16",
+        "uint16" => "u16",
+        "int32" => "i32",
+        "int64" => "i64",
+        "float64" => "f64",
+        "uuid" => "Uuid",
+        "string" => "StrBytes",
+        "bytes" | "records" => "Bytes",
+        structure => structure,
     };
     let full_type = if field.is_array {
         format!("Vec<{item}>")
@@ -314,7 +300,6 @@ fn default(field: &Field) -> String {
             format!("Some(<{inner}>::default())")
         }
         None => format!("<{rust_type}>::default()"),
-        Some(value) if rust_type.starts_with("super::") => format!("{rust_type}({value})"),
         Some(value) => {
             assert!(
                 field.item != "string" && field.item != "uuid",

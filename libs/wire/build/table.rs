@@ -91,7 +91,6 @@ pub struct Field {
     pub tag: Option<u32>,
     pub default: Option<String>,
     pub is_ignorable: bool,
-    pub entity: Option<String>,
 }
 
 /// The keywords that a table uses. `pair` introduces a pair of messages; `request` and `response`
@@ -240,7 +239,6 @@ fn field(words: &[&str]) -> Result<Field, String> {
         tag: None,
         default: None,
         is_ignorable: false,
-        entity: None,
     };
     for word in rest {
         match word.split_once('=') {
@@ -259,7 +257,6 @@ fn field(words: &[&str]) -> Result<Field, String> {
                 field.tag = Some(number.parse().map_err(|_| "the tag must be an integer")?);
             }
             Some(("default", value)) => field.default = Some(value.to_string()),
-            Some(("entity", entity)) => field.entity = Some(entity.to_string()),
             None if *word == "ignorable" => field.is_ignorable = true,
             _ => return Err(format!("unknown field attribute {word:?}")),
         }

@@ -9,7 +9,7 @@
 //! - [`buffer`]: reusable buffers for batches and frames.
 //! - [`frame`]: framing and headers. See also [`ApiKey`] and [`ErrorCode`].
 //! - [`messages`]: every request and response, used with [`decode_request`] and
-//!   [`encode_response`]. `build.rs` generates the code from `schema/kafka-4.4.txt`, which
+//!   [`encode_response`]. `build.rs` lists them from `schema/kafka-4.4.txt`, which
 //!   `tools/kafka-schema.py` extracts from Kafka's schemas.
 //! - [`group_records`]: the records of `__consumer_offsets`, generated from
 //!   `schema/group-records-4.4.txt`.

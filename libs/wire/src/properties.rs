@@ -5,7 +5,6 @@
 //! Tools that read files written for other programs use [`Properties::parse_lossy`].
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::io::{self, Read};
 
@@ -46,7 +45,7 @@ impl Properties {
 
     /// Like [`Properties::parse`], but replaces each invalid escape with U+FFFD.
     pub fn parse_lossy(text: &str) -> Properties {
-        let replaced = |_| Ok::<_, Infallible>(char::REPLACEMENT_CHARACTER);
+        let replaced = |_| Ok::<_, !>(char::REPLACEMENT_CHARACTER);
         let Ok(properties) = Properties::collect(text, replaced);
         properties
     }
@@ -270,7 +269,7 @@ fn parse_entry<E>(
     });
     let (name, rest) = logical.split_at(end.unwrap_or(logical.len()));
     let rest = rest.trim_start_matches(is_blank);
-    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest);
+    let value = rest.trim_prefix(['=', ':']);
     Ok(Entry {
         name: unescape(name, line, on_bad_escape)?,
         value: unescape(value.trim_start_matches(is_blank), line, on_bad_escape)?,

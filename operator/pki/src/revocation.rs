@@ -221,6 +221,7 @@ fn sign(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn oversized_published_list_is_unusable() {
@@ -232,9 +233,9 @@ mod tests {
         };
 
         assert!(published(MAX_PUBLISHED_BYTES).is_ok());
-        assert!(matches!(
+        assert_matches!(
             published(MAX_PUBLISHED_BYTES + 1),
             Err(Error::RevocationListTooLarge { .. })
-        ));
+        );
     }
 }

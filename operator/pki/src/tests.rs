@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use millrace_tls::{Certificates, ClientAuth, TlsProtocols, TlsSettings};
 use rustls::{ClientConnection, Connection, ServerConnection};
 use serde_json::{Value, json};
+use std::assert_matches;
 
 const HOST: &str = "events-broker-0.events-brokers.kafka.svc";
 
@@ -184,20 +185,14 @@ fn unusable_secret_is_rejected_with_the_reason() {
         data.insert(key.to_owned(), value.to_vec());
         Authority::from_secret(&data).err().expect("an error")
     };
-    assert!(matches!(
+    assert_matches!(
         error(PRIVATE_KEY_KEY, leaf.key_pem.as_bytes()),
         Error::KeyMismatch
-    ));
-    assert!(matches!(
-        error(PRIVATE_KEY_KEY, b"text"),
-        Error::UnsupportedKey
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(error(PRIVATE_KEY_KEY, b"text"), Error::UnsupportedKey);
+    assert_matches!(
         error(CERTIFICATE_KEY, leaf.to_pem().as_bytes()),
         Error::NotAuthority
-    ));
-    assert!(matches!(
-        error(CERTIFICATE_KEY, b""),
-        Error::MalformedCertificates(_)
-    ));
+    );
+    assert_matches!(error(CERTIFICATE_KEY, b""), Error::MalformedCertificates(_));
 }

@@ -217,6 +217,7 @@ fn no_response_blocker(broker: i32, error: &Error) -> RollBlocker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use std::time::Duration;
 
     fn pod(id: i32, revision: &str, is_running: bool, is_ready: bool) -> ObservedPod {
@@ -323,6 +324,6 @@ mod tests {
         let states = classify_pods(&desired, pods.iter());
         let fetch_impact = async |_: Vec<i32>| Err(Error::TimedOut(Duration::ZERO));
         let action = next_action(&states, fetch_impact).await;
-        assert!(matches!(action, RollAction::Blocked(blocker) if blocker.len() == 1));
+        assert_matches!(action, RollAction::Blocked(blocker) if blocker.len() == 1);
     }
 }

@@ -92,9 +92,7 @@ impl Instance {
     /// Returns why the instance has failed or is retrying.
     pub fn cause(&self) -> Option<String> {
         let trace = self.trace.as_deref()?;
-        Some(root_cause(
-            trace.strip_prefix("Retrying: ").unwrap_or(trace),
-        ))
+        Some(root_cause(trace.trim_prefix("Retrying: ")))
     }
 }
 

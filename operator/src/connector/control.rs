@@ -163,6 +163,7 @@ fn is_restart_due(last: Option<&AutoRestartStatus>, now: Timestamp) -> bool {
 mod tests {
     use super::*;
     use serde_json::json;
+    use std::assert_matches;
 
     #[test]
     fn restarts_back_off_up_to_ten_minutes() {
@@ -194,7 +195,7 @@ mod tests {
             assess([status].iter(), ConnectorState::Running)
         };
         assert_eq!(outcome(json!([{ "state": "RUNNING" }])), Outcome::Ready);
-        assert!(matches!(outcome(json!([])), Outcome::Waiting { .. }));
+        assert_matches!(outcome(json!([])), Outcome::Waiting { .. });
         let retrying = json!({ "id": 1, "state": "RUNNING", "trace": "Retrying: no route" });
         assert_eq!(
             outcome(json!([{ "state": "UNASSIGNED" }, retrying])),

@@ -126,6 +126,7 @@ pub fn record(status: &mut KafkaMirrorStatus, current: MirrorProgress, now: Time
 mod tests {
     use super::*;
     use millrace_mirror::PartitionStatus;
+    use std::assert_matches;
 
     fn topic(state: State, lag: i64, age_secs: u64) -> TopicStatus {
         let partition = PartitionStatus {
@@ -162,7 +163,7 @@ mod tests {
     fn stopped_topic_is_listed_among_many() {
         let mut topics = vec![topic(State::Mirroring, 0, 1); MAX_LIST_ENTRIES];
         topics.push(topic(State::Stopped, 0, 1));
-        assert!(matches!(outcome(&topics), Outcome::Rejected { .. }));
+        assert_matches!(outcome(&topics), Outcome::Rejected { .. });
 
         let listed = summarize(topics).topics;
         assert_eq!(listed.len(), MAX_LIST_ENTRIES);

@@ -10,6 +10,7 @@ use crate::workload::{KafkaAccess, Workload, root_cause};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
+use std::assert_matches;
 
 const START: Timestamp = Timestamp::UNIX_EPOCH;
 const RUNNING: JobState = JobState::Running {
@@ -150,13 +151,13 @@ fn only_a_completed_checkpoint_or_savepoint_is_recorded() {
 fn checkpoint_older_than_the_transaction_timeout_is_reported() {
     let later = START + SignedDuration::from_mins(16);
     let (_, outcome) = describe(Some(&run(Stage::Active)), &deployed(), &RUNNING, later);
-    assert!(matches!(
+    assert_matches!(
         outcome,
         Outcome::Rejected {
             reason: "CheckpointsOverdue",
             ..
         }
-    ));
+    );
 }
 
 #[test]

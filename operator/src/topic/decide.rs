@@ -312,6 +312,7 @@ fn desired_settings(topic: &KafkaTopic) -> Properties {
 mod tests {
     use super::*;
     use serde_json::{Value, json};
+    use std::assert_matches;
 
     fn topic(spec: Value) -> KafkaTopic {
         let mut spec = spec;
@@ -409,19 +410,13 @@ mod tests {
             )
         };
         let skipped = decide(json!({ "config": { "cleanup.policy": "compact" } }));
-        assert!(
-            matches!(skipped.action, TopicAction::SkipAdoption),
-            "{skipped:?}"
-        );
+        assert_matches!(skipped.action, TopicAction::SkipAdoption, "{skipped:?}");
         assert!(
             skipped.rejections[0].contains(": retention.ms: 10;"),
             "{skipped:?}"
         );
         let adopted = decide(json!({ "config": { "retention.ms": 20 } }));
-        assert!(
-            matches!(adopted.action, TopicAction::Configure(_)),
-            "{adopted:?}"
-        );
+        assert_matches!(adopted.action, TopicAction::Configure(_), "{adopted:?}");
     }
 
     #[test]
@@ -492,10 +487,7 @@ mod tests {
         let mut state = state();
         state.out_of_sync.insert(1);
         let reassignment = decide(&topic(spec.clone()), Some(&state), true, available).action;
-        assert!(
-            matches!(&reassignment, TopicAction::Reassign(to) if *to == [[0], [2]]),
-            "{reassignment:?}"
-        );
+        assert_matches!(&reassignment, TopicAction::Reassign(to) if *to == [[0], [2]]);
         state.out_of_sync.insert(2);
         waits(
             decide(&topic(spec), Some(&state), true, available),

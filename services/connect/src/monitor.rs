@@ -266,6 +266,7 @@ fn partition_lag(start: i64, end: i64, committed: Option<i64>, reset: OffsetRese
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn lag_counts_the_records_that_the_sink_will_read() {
@@ -296,7 +297,7 @@ mod tests {
             known_offsets([(TopicPartition::new("a", 1), Err(error))].into())
         };
         let outage = lookup(ErrorCode::LeaderNotAvailable);
-        assert!(matches!(outage, Err(Error::KafkaOutage(cause)) if cause.contains("a-1")));
+        assert_matches!(outage, Err(Error::KafkaOutage(cause)) if cause.contains("a-1"));
         let denied = lookup(ErrorCode::TopicAuthorizationFailed);
         assert!(denied.expect("no outage").is_empty());
     }

@@ -270,12 +270,13 @@ pub fn unless_denied<T>(result: Result<T, impl Into<ApiError>>) -> Result<Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn forwarded_error_keeps_its_number_status_and_message() {
         let forward = |error: ApiError| ApiError::from_registry(error.body());
         let known = forward(ApiError::InvalidSchema("a".into()));
-        assert!(matches!(known, ApiError::InvalidSchema(message) if message == "a"));
+        assert_matches!(known, ApiError::InvalidSchema(message) if message == "a");
         let unknown = forward(ApiError::Unrecognized(40999, "b".into()));
         assert_eq!(
             (unknown.code(), unknown.status()),

@@ -169,6 +169,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use millrace_limits::AllowanceRule;
+    use std::assert_matches;
     use std::sync::LazyLock;
     use tokio::io::AsyncWriteExt as _;
     use tokio::time::Instant;
@@ -214,15 +215,12 @@ mod tests {
 
     #[tokio::test]
     async fn clean_close_is_distinguished_from_truncated_frame() {
-        assert!(matches!(read(&[]).await, Err(ReadFrameError::Closed)));
-        assert!(matches!(
-            read(&[0, 0]).await,
-            Err(ReadFrameError::Truncated)
-        ));
-        assert!(matches!(
+        assert_matches!(read(&[]).await, Err(ReadFrameError::Closed));
+        assert_matches!(read(&[0, 0]).await, Err(ReadFrameError::Truncated));
+        assert_matches!(
             read(&frame(b"abc")[..6]).await,
             Err(ReadFrameError::Truncated)
-        ));
+        );
     }
 
     #[tokio::test]
@@ -255,10 +253,10 @@ mod tests {
         let result = read_body(&mut server, length, 0, &budget, &HOLDER)
             .await
             .map(|_| ());
-        assert!(matches!(result, Err(ReadFrameError::Stalled)));
+        assert_matches!(result, Err(ReadFrameError::Stalled));
         assert_eq!(budget.reserved_bytes(), 0);
         let result = read_length(&mut server, IDLE, LIMIT).await;
-        assert!(matches!(result, Err(ReadFrameError::Idle(_))));
+        assert_matches!(result, Err(ReadFrameError::Idle(_)));
     }
 
     #[tokio::test(start_paused = true)]
@@ -279,7 +277,7 @@ mod tests {
         };
         let started = tokio::time::Instant::now();
         let (result, ()) = tokio::join!(half, others);
-        assert!(matches!(result.map(|_| ()), Err(ReadFrameError::TooSlow)));
+        assert_matches!(result.map(|_| ()), Err(ReadFrameError::TooSlow));
         assert!(started.elapsed() <= 2 * RequiredPace::DEFAULT.max_lag);
     }
 
@@ -313,7 +311,7 @@ mod tests {
         };
         let started = Instant::now();
         let (result, (), ()) = tokio::join!(read, others, drip);
-        assert!(matches!(result, Err(ReadFrameError::TooSlow)));
+        assert_matches!(result, Err(ReadFrameError::TooSlow));
         assert!(started.elapsed() <= 2 * RequiredPace::DEFAULT.max_lag);
     }
 

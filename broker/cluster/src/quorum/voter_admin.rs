@@ -290,6 +290,7 @@ fn from_membership_error(error: RaftError<MembershipChangeError>) -> VoterChange
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn key(broker: BrokerId, directory: u128) -> VoterKey {
         let directory = Uuid::from_u128(directory);
@@ -302,13 +303,13 @@ mod tests {
         assert_eq!(voter_to_remove(&voters, key(2, 8), 2), Ok(PeerId(80)));
         for unknown in [key(2, 7), key(3, 8)] {
             let result = voter_to_remove(&voters, unknown, 2);
-            assert!(matches!(result, Err(VoterChangeError::NotFound { .. })));
+            assert_matches!(result, Err(VoterChangeError::NotFound { .. }));
         }
     }
 
     #[test]
     fn last_voter_cannot_be_removed() {
         let result = voter_to_remove(&[(PeerId(70), key(1, 7))], key(1, 7), 1);
-        assert!(matches!(result, Err(VoterChangeError::Invalid(_))));
+        assert_matches!(result, Err(VoterChangeError::Invalid(_)));
     }
 }

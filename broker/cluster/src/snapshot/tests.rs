@@ -13,6 +13,7 @@ use harness::{ChunkFault, GROUP, Harness, SnapshotMode, peer_of, readable};
 use millrace_common::ports::PeerId;
 use millrace_partition::Role;
 use millrace_replica::test_util::{add_learner, wait_until};
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The number of a chunk that is sent only after the first batch has been imported.
@@ -392,7 +393,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
     // A chunk must belong to the current transfer.
     let restart = || {
         let response = request(follower, leader, &begin_request(&begin, 100));
-        assert!(matches!(response, TransferResponse::Admitted { .. }));
+        assert_matches!(response, TransferResponse::Admitted { .. });
     };
     let send_chunk = |from, transfer| {
         request(

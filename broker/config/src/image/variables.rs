@@ -151,7 +151,7 @@ fn warning(variable: &str, reason: &'static str) -> ConfigWarning {
 
 /// Converts a name by Apache's rule: `_` is a dot, `__` an underscore and `___` a hyphen.
 fn setting_name(variable: &str) -> String {
-    let words = variable.strip_prefix(PREFIX).unwrap_or(variable);
+    let words = variable.trim_prefix(PREFIX);
     // A listener such as SASL_SSL is often written with one underscore, which the rule would split.
     if !words.contains("__")
         && !words.contains('-')

@@ -4,6 +4,7 @@ use super::broker;
 use crate::broker::FIELDS;
 use crate::setting::{Scope, Setting, Support};
 use crate::table;
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 /// Supported settings that feed derived fields instead of having a field of their own.
@@ -93,12 +94,12 @@ fn names_and_variables_are_unique() {
     let mut names = BTreeSet::new();
     for row in table::TOPIC {
         assert!(names.insert(row.name), "{} twice", row.name);
-        assert!(matches!(row.scope, Scope::Topic(_)), "{}", row.name);
+        assert_matches!(row.scope, Scope::Topic(_), "{}", row.name);
     }
     let mut names = BTreeSet::new();
     for row in table::GROUP {
         assert!(names.insert(row.name), "{} twice", row.name);
-        assert!(matches!(row.scope, Scope::Group(_)), "{}", row.name);
+        assert_matches!(row.scope, Scope::Group(_), "{}", row.name);
     }
 }
 

@@ -126,7 +126,7 @@ impl TransactionCoordinators {
             let reserved = partitions.limit_bytes() - ids.limit_bytes();
             with_unavailable(usage.ids, usage.partitions.total().saturating_sub(reserved))
         });
-        is_admitted.then_some(()).ok_or(ErrorCode::PolicyViolation)
+        is_admitted.ok_or(ErrorCode::PolicyViolation)
     }
 
     pub(super) async fn admit_partitions(
@@ -151,7 +151,7 @@ impl TransactionCoordinators {
             .partitions
             .admit(holder, bytes, Instant::now(), || self.partition_usage());
         // Markers release this memory again, so the client may retry.
-        is_admitted.then_some(()).ok_or(Rejection::Completing)
+        is_admitted.ok_or(Rejection::Completing)
     }
 
     fn partition_usage(&self) -> Holdings {

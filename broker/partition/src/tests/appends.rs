@@ -7,6 +7,7 @@ use bytes::BytesMut;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_wire::Compression;
 use millrace_wire::batch::split;
+use std::assert_matches;
 
 #[test]
 fn batches_get_dense_offsets_and_the_leader_epoch_in_place() {
@@ -84,10 +85,10 @@ fn rejected_batch_rejects_the_whole_append() {
     let mut replica = Replica::leader();
     let mut two = BytesMut::from(&idempotent(1, 0, 0, 2)[..]);
     two.extend_from_slice(&idempotent(1, 0, 3, 2));
-    assert!(matches!(
+    assert_matches!(
         replica.submit(append(two.freeze())),
         Err(PartitionRejection::Producer(_))
-    ));
+    );
     assert_eq!(replica.positions(), (0, 0, 0, 0));
     assert_eq!(
         offsets(&replica.submit(append(idempotent(1, 0, 0, 2))).unwrap()),
@@ -105,12 +106,12 @@ fn an_append_of_several_batches_is_a_duplicate_only_as_a_whole() {
     let mut replica = Replica::leader();
     replica.submit(both((0, 2), (2, 3))).unwrap();
     let again = replica.submit(both((0, 2), (2, 3))).unwrap();
-    assert!(matches!(again, Outcome::After(Index(2), _)));
+    assert_matches!(again, Outcome::After(Index(2), _));
     assert_eq!(offsets(&again), (0, 4));
-    assert!(matches!(
+    assert_matches!(
         replica.submit(both((2, 3), (5, 1))),
         Err(PartitionRejection::Producer(_))
-    ));
+    );
 }
 
 #[test]
@@ -173,10 +174,7 @@ fn queued_small_appends_share_an_entry() {
         [(0, 1), (2, 4), (5, 5), (6, 6)]
     );
     let rejected = replica.submit(append(idempotent(5, 0, 9, 1)));
-    assert!(
-        matches!(rejected, Err(PartitionRejection::Producer(_))),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(PartitionRejection::Producer(_)));
     replica.propose();
     assert_eq!(replica.log.len(), 2);
     let entry = replica.log.last().unwrap();
@@ -194,7 +192,7 @@ fn duplicate_of_a_pending_batch_waits_for_its_entry() {
     let first = replica.submit(append(idempotent(5, 0, 0, 3))).unwrap();
     replica.submit(append(plain(1))).unwrap();
     let again = replica.submit(append(idempotent(5, 0, 0, 3))).unwrap();
-    assert!(matches!(again, Outcome::After(Index(2), _)), "{again:?}");
+    assert_matches!(again, Outcome::After(Index(2), _));
     assert_eq!(offsets(&again), offsets(&first));
 }
 

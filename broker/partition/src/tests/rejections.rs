@@ -4,6 +4,7 @@
 use super::*;
 use crate::config::CleanupPolicy;
 use bytes::BytesMut;
+use std::assert_matches;
 
 /// Returns the validation error for `batches` under `config`.
 fn rejection_with(config: &TopicConfig, batches: Bytes) -> String {
@@ -106,10 +107,7 @@ fn later_batches_do_not_overtake_a_rejected_batch() {
     let view = replica.partition.view();
     view.record_retriable_rejection_at(long_ago.expect("system uptime exceeds the retry window"));
     let rejected = replica.submit(append(idempotent(9, 0, 6, 1)));
-    assert!(
-        matches!(rejected, Err(PartitionRejection::Producer(_))),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(PartitionRejection::Producer(_)));
     replica
         .submit(append(idempotent(8, 0, 5, 1)))
         .expect("an unknown producer may start at any sequence");

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 use millrace_common::entry::{EntryHeader, EntryKind};
+use std::assert_matches;
 
 #[test]
 fn aborted_transactions_are_found_by_fetches_that_overlap_them() {
@@ -84,31 +85,31 @@ fn inconsistent_entry_is_a_fault() {
     };
     let mut entry = replica.log[1].clone();
     entry.context = header.encode();
-    assert!(matches!(
+    assert_matches!(
         replica.partition.apply(&entry),
         Err(PartitionFault::LengthMismatch { .. })
-    ));
+    );
     let mut entry = replica.log[1].clone();
     entry.context = Bytes::from_static(b"later");
-    assert!(matches!(
+    assert_matches!(
         replica.partition.apply(&entry),
         Err(PartitionFault::UnknownEntry {
             index: Index(2),
             ..
         })
-    ));
+    );
     let mut entry = replica.log[1].clone();
     entry.data = entry.data.slice(..20);
-    assert!(matches!(
+    assert_matches!(
         replica.partition.apply(&entry),
         Err(PartitionFault::Batch { .. })
-    ));
+    );
     let entry = replica.log[1].clone();
     replica.partition.apply(&entry).unwrap();
-    assert!(matches!(
+    assert_matches!(
         replica.partition.apply(&entry),
         Err(PartitionFault::OffsetGap { .. })
-    ));
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of several replicas on a network that is reliable unless a test partitions it.
 
 use raft::eraftpb::{ConfChangeType, Entry, Message, MessageType};
+use std::assert_matches;
 
 use super::network::{Cluster, GROUP, append, sync_all};
 use crate::{Delivery, MembershipChangeError, RaftError, RaftRole};
@@ -375,11 +376,8 @@ fn a_leader_that_is_removed_hands_over_and_does_not_panic() {
     // Another entry is in flight after the change. Plain raft would panic when it is persisted.
     let behind = cluster.append(PeerId(1), "behind", 1);
     cluster.settle();
-    assert!(matches!(removed.get(), Some(Ok(_))));
-    assert!(matches!(
-        behind.get(),
-        Some(Ok(_) | Err(RaftError::NotLeader { .. }))
-    ));
+    assert_matches!(removed.get(), Some(Ok(_)));
+    assert_matches!(behind.get(), Some(Ok(_) | Err(RaftError::NotLeader { .. })));
     cluster.tick(30);
     let leaders = cluster.leaders();
     assert_eq!(leaders.len(), 1);
@@ -414,11 +412,9 @@ fn invalid_membership_changes_are_rejected_before_proposal() {
     ];
     for changes in invalid {
         let response = cluster.change(PeerId(1), &changes);
-        assert!(
-            matches!(
-                response.get(),
-                Some(Err(RaftError::Rejected(MembershipChangeError::Invalid(_))))
-            ),
+        assert_matches!(
+            response.get(),
+            Some(Err(RaftError::Rejected(MembershipChangeError::Invalid(_)))),
             "{changes:?}"
         );
     }
@@ -441,7 +437,7 @@ fn a_restart_does_not_apply_membership_changes_twice() {
     ] {
         let response = cluster.change(PeerId(1), &change);
         cluster.tick(10);
-        assert!(matches!(response.get(), Some(Ok(_))), "{change:?}");
+        assert_matches!(response.get(), Some(Ok(_)), "{change:?}");
     }
     cluster.append(PeerId(1), "a", 3);
     cluster.settle();

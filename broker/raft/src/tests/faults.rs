@@ -1,5 +1,6 @@
 //! Fault isolation tests: a failure stops the affected replica or worker and nothing else.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -83,7 +84,7 @@ fn out_of_order_completion_takes_worker_offline() {
     while worker.run_ready() {}
     let token = disk.sync_one().unwrap();
     worker.persisted(token + 1, Ok::<(), String>(()));
-    assert!(matches!(response.get(), Some(Err(RaftError::Faulty(_)))));
+    assert_matches!(response.get(), Some(Err(RaftError::Faulty(_))));
     assert!(worker.fault().is_some());
 }
 
@@ -119,11 +120,8 @@ fn a_state_machine_that_fails_takes_its_replica_offline_and_no_other() {
     let poison = cluster.append(PeerId(1), "poison", 2);
     cluster.settle();
     let text = "apply entry";
-    assert!(matches!(poison.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains(text)));
-    assert!(matches!(
-        cluster.status(PeerId(1)).role,
-        RaftRole::Offline(_)
-    ));
+    assert_matches!(poison.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains(text));
+    assert_matches!(cluster.status(PeerId(1)).role, RaftRole::Offline(_));
     let unaffected = append(cluster.worker(PeerId(1)), other, "a", ALL);
     cluster.tick(60);
     assert_eq!(unaffected.get(), Some(Ok("a".to_owned())));
@@ -146,9 +144,7 @@ fn a_log_that_cannot_be_read_takes_its_replica_offline_instead_of_panicking() {
     while worker.run_ready() {}
     disk.break_reads(RaftGroupId(1));
     sync_all(&mut worker, &disk);
-    assert!(
-        matches!(response.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains("checksum mismatch"))
-    );
+    assert_matches!(response.get(), Some(Err(RaftError::Faulty(fault))) if fault.contains("checksum mismatch"));
     let unaffected = append(&mut worker, RaftGroupId(2), "b", ALL);
     sync_all(&mut worker, &disk);
     assert_eq!(unaffected.get(), Some(Ok("b".to_owned())));
@@ -167,10 +163,7 @@ fn a_candidate_that_cannot_read_its_log_sends_nothing() {
     sync_all(&mut node.worker, &node.disk);
     cluster.node(PeerId(2)).disk.break_reads(GROUP);
     cluster.settle();
-    assert!(matches!(
-        cluster.status(PeerId(2)).role,
-        RaftRole::Offline(_)
-    ));
+    assert_matches!(cluster.status(PeerId(2)).role, RaftRole::Offline(_));
     cluster.worker(PeerId(2)).campaign(GROUP);
     assert!(cluster.wire.sent.borrow().is_empty());
     assert_eq!(cluster.leaders(), [1]);
@@ -192,10 +185,7 @@ fn a_replica_that_lost_what_it_acknowledged_goes_offline_instead_of_panicking() 
         heartbeat.commit,
     ) = (1, 2, term.0, 40);
     cluster.worker(PeerId(2)).message(GROUP, heartbeat);
-    assert!(matches!(
-        cluster.status(PeerId(2)).role,
-        RaftRole::Offline(_)
-    ));
+    assert_matches!(cluster.status(PeerId(2)).role, RaftRole::Offline(_));
 }
 
 fn snapshot_message(index: Index, term: Term, to: PeerId) -> Message {
@@ -319,15 +309,15 @@ fn inconsistent_log_and_state_are_not_opened() {
     for (peer, applied) in [(1, 0), (1, 2), (0, 1)] {
         (config.peer, config.applied) = (PeerId(peer), Index(applied));
         let opened = worker.add(&config, disk.open(GROUP), Default::default());
-        assert!(matches!(
+        assert_matches!(
             opened,
             Err(OpenError::Gap { .. } | OpenError::InvalidPeerId)
-        ));
+        );
     }
     (config.peer, config.applied) = (PeerId(1), Index(1));
     worker
         .add(&config, disk.open(GROUP), Default::default())
         .unwrap();
     let again = worker.add(&config, disk.open(GROUP), Default::default());
-    assert!(matches!(again, Err(OpenError::Exists(GROUP))));
+    assert_matches!(again, Err(OpenError::Exists(GROUP)));
 }

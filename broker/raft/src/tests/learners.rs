@@ -1,5 +1,6 @@
 //! Tests of heartbeats in a group with many learners.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use millrace_common::ports::PeerId;
@@ -17,7 +18,7 @@ fn cluster(learners: usize) -> Cluster {
     let add = |id: &u64| (ConfChangeType::AddLearnerNode, PeerId(*id));
     let changed = cluster.change(PeerId(1), &Vec::from_iter(learners.iter().map(add)));
     cluster.tick(20);
-    assert!(matches!(changed.get(), Some(Ok(_))));
+    assert_matches!(changed.get(), Some(Ok(_)));
     cluster
 }
 

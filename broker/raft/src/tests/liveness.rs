@@ -4,6 +4,7 @@ use super::network::{Cluster, GROUP, open};
 use crate::RaftRole;
 use crate::liveness::MAX_SILENT_TICKS;
 use millrace_common::ports::{PeerId, RaftGroupId};
+use std::assert_matches;
 
 const PEERS: [PeerId; 3] = [PeerId(1), PeerId(2), PeerId(3)];
 
@@ -117,10 +118,7 @@ fn offline_leader_is_replaced_at_once() {
     let mut cluster = quiesced_cluster();
     cluster.worker(PeerId(1)).take_offline(GROUP, "damaged");
     cluster.settle();
-    assert!(matches!(
-        cluster.status(PeerId(1)).role,
-        RaftRole::Offline(_)
-    ));
+    assert_matches!(cluster.status(PeerId(1)).role, RaftRole::Offline(_));
     assert!(has_other_leader(&cluster));
     assert_eq!(cluster.worker(PeerId(1)).stats().awake_groups, 0);
 }
@@ -204,7 +202,7 @@ fn write_makes_a_leader_step_down_if_its_followers_have_vanished() {
     cluster.worker(PeerId(3)).remove(GROUP);
     let response = cluster.append(PeerId(1), "a", 2);
     cluster.tick(MAX_SILENT_TICKS + TIMEOUT_TICKS);
-    assert!(matches!(response.get(), Some(Err(_))));
+    assert_matches!(response.get(), Some(Err(_)));
     assert_eq!(cluster.worker(PeerId(1)).stats().step_downs, 1);
 }
 

@@ -1,5 +1,6 @@
 //! Tests of the worker thread and its handle.
 
+use std::assert_matches;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -143,10 +144,10 @@ fn full_queue_rejects_commands_but_accepts_completions() {
     // The unexpected completion was delivered, and it took the worker offline.
     let (late, response) = reply();
     handle.command(GROUP, Command::Done, Ack::Proposed, late);
-    assert!(matches!(
+    assert_matches!(
         response.recv_timeout(DEADLINE).unwrap(),
         Err(RaftError::Faulty(_))
-    ));
+    );
     runtime.stop().unwrap();
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use raft::eraftpb::{ConfChangeType, MessageType};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::ledger::{Ledger, Rejected};
 use super::network::{Cluster, GROUP, ResponseSlot, append};

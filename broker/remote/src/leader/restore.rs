@@ -152,6 +152,6 @@ impl Pass {
             }
         }
         let is_committed = self.positions()?.high_watermark.0 >= footer.entry().next_offset;
-        is_committed.then_some(()).ok_or(TaskError::Interrupted)
+        is_committed.ok_or(TaskError::Interrupted)
     }
 }

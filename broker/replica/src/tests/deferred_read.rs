@@ -6,6 +6,7 @@ use crate::{DeferredRead, DeferredReadError, Engine, PartitionHandle, ReadError}
 use millrace_common::ids::Offset;
 use millrace_partition::config::CleanupPolicy;
 use millrace_partition::{FetchIsolation, TopicConfig};
+use std::assert_matches;
 use std::path::Path;
 
 const MAX_BYTES: u64 = 35_000;
@@ -53,7 +54,7 @@ fn later_batch_of_the_same_size_does_not_replace_a_compacted_one() {
     engine.seal_all();
     engine.run_compaction();
     let read = deferred.read_rest();
-    assert!(matches!(read, Err(DeferredReadError::Changed(_))));
+    assert_matches!(read, Err(DeferredReadError::Changed(_)));
 }
 
 #[test]
@@ -63,10 +64,10 @@ fn read_of_deleted_records_fails() {
     engine.set_config(handle.group(), TopicConfig::default());
     let deletion = handle.delete_records(Some(Offset(2)));
     assert_eq!(runtime().block_on(deletion), Ok(Offset(2)));
-    assert!(matches!(
+    assert_matches!(
         deferred.read_rest(),
         Err(DeferredReadError::Read(ReadError::OffsetOutOfRange { .. }))
-    ));
+    );
 }
 
 #[test]

@@ -20,6 +20,7 @@ use millrace_common::ports::RaftGroupId;
 use millrace_partition::config::CleanupPolicy;
 use millrace_partition::{FetchIsolation, TopicConfig};
 use millrace_wire::{BatchBuilder, BatchSettings};
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -504,10 +505,7 @@ fn full_disk_rejects_appends() {
         .remove(0);
     wait_until("a leader", || is_leader(&handle));
     let rejected = append(&handle, batch("k", &["a"])).expect_err("the disk is full");
-    assert!(
-        matches!(rejected, AppendError::DiskFull { .. }),
-        "{rejected}"
-    );
+    assert_matches!(rejected, AppendError::DiskFull { .. });
     assert_eq!(handle.positions().high_watermark, Offset(0));
 }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use std::assert_matches;
 
 use crate::frame::{FrameBody, FrameKind, OutgoingFrame, read_notification, read_request};
 use crate::mac::FrameMac;
@@ -133,10 +134,7 @@ fn missing_duplicated_or_reordered_frame_is_detected() {
         let bytes: Vec<u8> = order.iter().flat_map(|at| frames[*at].clone()).collect();
         let (bodies, end) = read_now(&bytes);
         assert_eq!(bodies.len(), good, "{order:?}");
-        assert!(
-            matches!(end, Err(ReadError::InvalidMac)),
-            "{order:?}: {end:?}"
-        );
+        assert_matches!(end, Err(ReadError::InvalidMac), "{order:?}: {end:?}");
     };
     assert_eq!(read_now(&frames.concat()).0.len(), 3);
     check(&[0, 2], 1);
@@ -153,25 +151,19 @@ fn truncated_frame_is_detected() {
     for end in 1..bytes.len() {
         let (bodies, error) = read_now(&bytes[..end]);
         assert!(bodies.is_empty());
-        assert!(matches!(error, Err(ReadError::Truncated)), "cut at {end}");
+        assert_matches!(error, Err(ReadError::Truncated), "cut at {end}");
     }
 }
 
 #[test]
 fn invalid_length_is_rejected_before_the_body_arrives() {
     let too_long = (LIMIT as u32 - 3).to_be_bytes();
-    assert!(matches!(
-        read_now(&too_long).1,
-        Err(ReadError::TooLong { .. })
-    ));
-    assert!(matches!(
-        read_now(&[0xff; 4]).1,
-        Err(ReadError::TooLong { .. })
-    ));
-    assert!(matches!(
+    assert_matches!(read_now(&too_long).1, Err(ReadError::TooLong { .. }));
+    assert_matches!(read_now(&[0xff; 4]).1, Err(ReadError::TooLong { .. }));
+    assert_matches!(
         read_now(&16_u32.to_be_bytes()).1,
         Err(ReadError::TooShort(16))
-    ));
+    );
 }
 
 #[test]
@@ -179,7 +171,7 @@ fn unknown_frame_kind_is_rejected() {
     let head = [0, 0, 0, 17, 99];
     let mac = FrameMac::new(KEY).sign([&head[..]]);
     let (_, error) = read_now(&[&head[..], &mac].concat());
-    assert!(matches!(error, Err(ReadError::UnknownKind(99))));
+    assert_matches!(error, Err(ReadError::UnknownKind(99)));
 }
 
 #[test]

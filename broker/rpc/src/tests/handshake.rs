@@ -1,6 +1,7 @@
 //! Tests of the handshake and of admission.
 
 use bytes::Bytes;
+use std::assert_matches;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::net::TcpStream;
 
@@ -61,10 +62,7 @@ async fn dialer_with_the_secret_is_accepted() {
 async fn dialer_with_another_secret_is_rejected() {
     let one = Broker::start(settings(1)).await;
     let error = dial_broker(&one, &secrets(&[2]), &hello(2, 1)).await.err();
-    assert!(
-        matches!(error, Some(HandshakeError::UnknownSecret)),
-        "{error:?}"
-    );
+    assert_matches!(error, Some(HandshakeError::UnknownSecret));
 }
 
 #[tokio::test]
@@ -266,7 +264,7 @@ async fn reflected_proof_is_rejected() {
             .expect("the write succeeds");
     };
     let (result, ()) = tokio::join!(dials, reflects);
-    assert!(matches!(result.err(), Some(HandshakeError::InvalidProof)));
+    assert_matches!(result.err(), Some(HandshakeError::InvalidProof));
 }
 
 #[tokio::test]
@@ -274,7 +272,7 @@ async fn broker_that_dials_itself_is_rejected() {
     let one = Broker::start(settings(1)).await;
     one.set_peers(&[(2, one.addr)]);
     let error = dial_broker(&one, &secrets(&[1]), &hello(1, 2)).await.err();
-    assert!(matches!(error, Some(HandshakeError::Rejected(_))));
+    assert_matches!(error, Some(HandshakeError::Rejected(_)));
     assert!(!one.peers.is_up(2));
 }
 

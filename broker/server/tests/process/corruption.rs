@@ -16,6 +16,7 @@ use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle, Read
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use parking_lot::Mutex;
+use std::assert_matches;
 use std::io::Write;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -249,7 +250,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
             .file_name()
             .and_then(|name| name.to_str())
             .expect("a name");
-        assert!(matches!(error, ReadError::Storage(_)), "{error}");
+        assert_matches!(error, ReadError::Storage(_));
         assert!(
             error.to_string().contains(name),
             "expected {name} in: {error}"
@@ -262,10 +263,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
             handle.positions().role == Role::Leaderless
         });
         let rejected = append(&handle, 0).expect_err("the replica is offline");
-        assert!(
-            matches!(&rejected, AppendError::Failed(RaftError::Faulty(reason)) if reason.contains(name)),
-            "{rejected}"
-        );
+        assert_matches!(&rejected, AppendError::Failed(RaftError::Faulty(reason)) if reason.contains(name));
         contents(&handle).expect_err("the range is still corrupt");
         let reported = log().lines_with(&format!("group={id} "));
         assert_eq!(reported.len(), 1, "{reported:?}");

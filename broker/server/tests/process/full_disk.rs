@@ -15,6 +15,7 @@ use millrace_raft::RaftError;
 use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle};
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
+use std::assert_matches;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use wait::wait_until;
@@ -143,10 +144,7 @@ fn on_a_small_disk(mounted: &Path) {
         "only {accepted} appends of 100 kB were accepted"
     );
     assert!(free > MIN_FREE_BYTES / 4, "{free} bytes are left");
-    assert!(matches!(
-        append(&handles[1], 1),
-        Err(AppendError::DiskFull { .. })
-    ));
+    assert_matches!(append(&handles[1], 1), Err(AppendError::DiskFull { .. }));
 
     // Reads still work.
     check_contents(&handles[0], accepted);
@@ -249,6 +247,7 @@ mod fake {
     use millrace_storage::log_dir::{LogDir, LogDirOptions};
     use millrace_storage::{Error, log};
     use raft::eraftpb::Entry;
+    use std::assert_matches;
     use std::sync::Arc;
 
     fn append(log_dir: &LogDir) -> Result<(), Error> {
@@ -310,10 +309,7 @@ mod fake {
                 break error;
             }
         };
-        assert!(
-            matches!(rejected, Error::Log(log::Error::Full { .. })),
-            "{rejected}"
-        );
+        assert_matches!(rejected, Error::Log(log::Error::Full { .. }));
         disk.set_capacity(None);
         log_dir.space.refresh();
         assert!(log_dir.space.has_free_space());

@@ -21,6 +21,7 @@ use millrace_replica::{
 use millrace_storage::disk::{Disk as _, FakeDisk};
 use millrace_storage::reserve::SpaceReserve;
 use raft::eraftpb::Message;
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -92,7 +93,7 @@ fn deleting_unsealed_records_frees_a_full_disk() {
         wait_until_ready(&handles[0], 80);
         wait_until_ready(&handles[1], 720);
         let rejected = append(&handles[0], 0);
-        assert!(matches!(rejected, Err(AppendError::DiskFull { .. })));
+        assert_matches!(rejected, Err(AppendError::DiskFull { .. }));
         let deleted = runtime().block_on(handles[1].delete_records(None));
         assert_eq!(deleted.expect("records can be deleted"), Offset(720));
         wait_until_appends_succeed(&handles[1]);

@@ -107,7 +107,7 @@ impl SharePartition {
             .window
             .within(offsets)
             .all(|(_, record)| record.holder() == Some(member));
-        is_held.then_some(()).ok_or(AcknowledgeError::NotHeld)
+        is_held.ok_or(AcknowledgeError::NotHeld)
     }
 
     fn acknowledge_range(&mut self, offsets: Range<Offset>, kind: AcknowledgeType, now_ms: i64) {

@@ -14,7 +14,7 @@ use millrace_metadata::{
     BrokerId, BrokerState, GROUP, MetadataCommand, MetadataLimits, Partition, preview,
 };
 use millrace_raft::RaftRole;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ACTIONS: usize = 40;

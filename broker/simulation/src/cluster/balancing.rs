@@ -13,7 +13,7 @@ use millrace_balancer::{
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand, MetadataImage};
 use millrace_raft::RaftRole;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 
 const RACKS: usize = 3;

@@ -8,7 +8,7 @@ use millrace_common::ports::{Ack, Index};
 use millrace_metadata::{GROUP, MetadataCommand, MetadataOutput, MetadataRejection, features};
 use millrace_raft::{RaftError, RaftRole, Reply};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 use uuid::Uuid;
 

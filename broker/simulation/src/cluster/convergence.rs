@@ -6,7 +6,7 @@ use millrace_cluster::isr::members;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataImage};
 use millrace_raft::RaftStatus;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

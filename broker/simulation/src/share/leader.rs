@@ -15,7 +15,7 @@ use millrace_share::{
     KeyedRecord, RecordKey, SharePartition,
 };
 use millrace_wire::Batch;
-use rand::Rng;
+use rand::RngExt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::sync::mpsc::Receiver;

@@ -18,7 +18,7 @@ use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{Command, PartitionView, Positions};
 use millrace_raft::Reply;
 use millrace_share::{DeliveryConfig, ShareChange, ShareCommand, SharePartition, ShareState};
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 
 const SHARE_GROUP: &str = "workers";

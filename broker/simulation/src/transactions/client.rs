@@ -6,7 +6,7 @@ use crate::oracle::{CheckResult, violation};
 use millrace_common::ports::RaftGroupId;
 use millrace_transaction::{ProducerEpoch, Protocol};
 use millrace_wire::{BatchBuilder, BatchSettings};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom as _;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

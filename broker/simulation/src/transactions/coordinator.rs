@@ -13,7 +13,7 @@ use millrace_wire::transaction_records::{
     TransactionLogKey, TransactionLogValue, TransactionRecord,
 };
 use millrace_wire::{BatchBuilder, BatchSettings};
-use rand::Rng;
+use rand::RngExt;
 
 const TIMEOUT_MS: i32 = 1500;
 const TOPIC: &str = "output";

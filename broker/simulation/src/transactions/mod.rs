@@ -24,7 +24,7 @@ use millrace_partition::{Append, AppendOrigin, TopicConfig, TransactionGuard};
 use millrace_raft::Reply;
 use millrace_transaction::{Marker, Name, Partitions, ProducerEpoch, Protocol};
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -26,7 +26,7 @@ impl OsDisk {
         let path = path.into();
         match fs::create_dir(&path) {
             Ok(()) => {
-                let parent = path.parent().filter(|p| !p.as_os_str().is_empty());
+                let parent = path.parent().filter(|p| !p.is_empty());
                 File::open(parent.unwrap_or(Path::new(".")))?.sync_all()?;
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}

@@ -299,7 +299,6 @@ mod tests {
     use super::*;
     use crate::disk::FakeDisk;
     use crate::log::{LogOptions, SharedLog};
-    use std::convert::Infallible;
 
     fn entry(index: u64) -> Record {
         let entry = Entry {
@@ -320,7 +319,7 @@ mod tests {
         };
         let disk = Arc::new(FakeDisk::new());
         let opened = SharedLog::open(disk, options, 1, Default::default(), &mut |_, _| {
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
         let mut log = opened.unwrap();
         let location = log.append(&[entry(1)]).unwrap()[0];

@@ -7,6 +7,7 @@ use crate::log_dir::LogDir;
 use crate::read::{self, ReadRange};
 use crate::{aborted, export};
 use millrace_common::ids::Offset;
+use std::assert_matches;
 use std::time::Duration;
 
 /// The threads' order is not controlled, so a single round can miss a bug.
@@ -30,7 +31,7 @@ fn assert_complete_until_deleted(read: impl Fn(&LogDir) -> Result<usize, Error>)
             while !deletion.is_finished() {
                 match read(log_dir) {
                     Ok(size) => assert_eq!(size, complete),
-                    Err(error) => assert!(matches!(error, Error::UnknownGroup(_)), "{error}"),
+                    Err(error) => assert_matches!(error, Error::UnknownGroup(_)),
                 }
             }
         });
@@ -65,7 +66,7 @@ fn aborted_transactions_are_not_omitted_while_a_group_is_discarded() {
     let answer = answer.recv_timeout(Duration::from_secs(60));
     match answer.expect("the read finishes") {
         Ok(found) => assert_eq!(found.len(), complete.len()),
-        Err(error) => assert!(matches!(error, Error::UnknownGroup(_)), "{error}"),
+        Err(error) => assert_matches!(error, Error::UnknownGroup(_)),
     }
 }
 

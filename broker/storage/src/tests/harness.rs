@@ -21,7 +21,7 @@ use millrace_wire::batch::BatchHeader;
 use millrace_wire::builder::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -13,6 +13,7 @@ use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use raft::Storage as _;
+use std::assert_matches;
 
 #[test]
 fn records_are_readable_before_and_after_sealing() {
@@ -494,7 +495,7 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     check(&harness);
     let (new, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     let empty = |runs| rewrite::retain_entries(&harness.log_dir, group(1), runs, |_| false);
-    assert!(matches!(empty(&runs), Err(Error::RunsChanged(_))));
+    assert_matches!(empty(&runs), Err(Error::RunsChanged(_)));
     empty(&new).expect("replace");
     assert_eq!(
         harness
@@ -573,7 +574,7 @@ fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
     // Once the disk reads correctly again, the partly written run does not block sealing.
     flip();
     harness.seal(&[1]).expect("seal");
-    assert!(matches!(&runs()[..], [run] if run.next_offset == Offset(800)));
+    assert_matches!(&runs()[..], [run] if run.next_offset == Offset(800));
     harness.check_contiguous(1, Offset(0), 1 << 20);
 }
 

@@ -13,6 +13,7 @@ use crate::rows::MoveId;
 use crate::runs::rewrite;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, PeerId, RaftGroupId};
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -459,7 +460,7 @@ fn outdated_copy_is_rejected_and_the_source_resumes() {
         let checkpoint = pair.a.checkpoint(MOVED);
         moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &checkpoint).map(drop)
     };
-    assert!(matches!(take_over(&pair), Err(TakeOverError::CopyOutdated)));
+    assert_matches!(take_over(&pair), Err(TakeOverError::CopyOutdated));
     append(&pair.a, MOVED, 1000, &mut acked).expect("the group resumes");
     pair.a.seal(&[MOVED]).expect("sealing still works");
     copy_all(&pair.a, &pair.b).expect("copy");

@@ -11,6 +11,7 @@ use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite};
 use raft::eraftpb::{Entry, HardState, Snapshot};
+use std::assert_matches;
 
 pub(super) fn snapshot(index: u64, next_offset: Offset, log_start: Offset) -> Snapshot {
     let header = SnapshotHeader {
@@ -472,7 +473,7 @@ fn compaction_of_a_deleted_group_keeps_the_records_of_its_successor() {
 
     recreate_with_records(&harness);
     let committed = rewriter.commit(emptied.expect("rewrite"), Default::default());
-    assert!(matches!(committed, Err(Error::RunsChanged(_))));
+    assert_matches!(committed, Err(Error::RunsChanged(_)));
     harness.check_contiguous(1, Offset(0), 300);
 }
 
@@ -487,10 +488,7 @@ fn records_before_skipped_ones_are_not_served() {
     }
     let check = |from| read::check_no_hole(&harness.log_dir, group(1), Offset(from));
     for from in [0, 3] {
-        assert!(matches!(
-            check(from),
-            Err(Error::Hole { end: Offset(5), .. })
-        ));
+        assert_matches!(check(from), Err(Error::Hole { end: Offset(5), .. }));
     }
     check(5).expect("the records from here on are complete");
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_wire::batch::headers;
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -285,7 +286,7 @@ fn rewrite_of_a_run_that_has_grown_is_discarded() {
 
     seal_rounds(&harness, 1, 100);
     let committed = rewriter.commit(copy.expect("rewrite"), Default::default());
-    assert!(matches!(committed, Err(Error::RunsChanged(_))));
+    assert_matches!(committed, Err(Error::RunsChanged(_)));
     harness.check_files(1);
     harness.check_contiguous(1, Offset(0), 1);
 }
@@ -298,7 +299,7 @@ fn large_rewrite_waits_for_room() {
     let rewrite = || rewrite::retain_entries(&harness.log_dir, group(1), &runs, |_| true);
 
     harness.set_free_bytes(1 << 20);
-    assert!(matches!(rewrite(), Err(Error::NoRoomForRewrite { .. })));
+    assert_matches!(rewrite(), Err(Error::NoRoomForRewrite { .. }));
     harness.set_free_bytes(2 << 20);
     rewrite().expect("there is room");
     harness.check_contiguous(1, Offset(0), 1 << 20);

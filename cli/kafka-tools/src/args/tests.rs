@@ -1,6 +1,7 @@
 //! Tests of the syntax that all tools share, and helpers for the tests of each tool's options.
 
 use super::*;
+use std::assert_matches;
 
 pub fn parse_line<T: Parser>(line: &str) -> Result<T, Failure> {
     let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
@@ -97,14 +98,11 @@ fn command_may_appear_anywhere() {
         Stop(TestArgs),
     }
     let check = |line| parse_line::<TestCommand>(line).map_err(summary);
-    assert!(matches!(
+    assert_matches!(
         check("--topic stop start --list"),
         Ok(TestCommand::Start(_))
-    ));
-    assert!(matches!(
-        check("stop --topic start"),
-        Ok(TestCommand::Stop(_))
-    ));
+    );
+    assert_matches!(check("stop --topic start"), Ok(TestCommand::Stop(_)));
     let error = |line| check(line).expect_err(line);
     assert_eq!(error("go"), "unrecognized subcommand 'go'");
     assert_eq!(error("start stop"), "unexpected argument 'stop' found");

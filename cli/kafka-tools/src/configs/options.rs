@@ -142,10 +142,7 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
             ));
         };
         let value = value.trim();
-        let value = value
-            .strip_prefix('[')
-            .and_then(|inner| inner.strip_suffix(']'))
-            .map_or(value, str::trim);
+        let value = value.strip_circumfix('[', ']').map_or(value, str::trim);
         pairs.push((name.trim().to_owned(), value.to_owned()));
     }
 

@@ -74,9 +74,7 @@ enum Deserializer {
 
 impl Deserializer {
     fn parse(class: &str) -> Result<Deserializer, Failure> {
-        let name = class
-            .strip_prefix("org.apache.kafka.common.serialization.")
-            .unwrap_or(class);
+        let name = class.trim_prefix("org.apache.kafka.common.serialization.");
         Ok(match name {
             "StringDeserializer"
             | "ByteArrayDeserializer"

@@ -297,5 +297,5 @@ async fn next_line(input: &mut BufReader<tokio::io::Stdin>) -> Result<Option<Str
     if line.ends_with(b"\r") {
         line.pop();
     }
-    Ok(Some(String::from_utf8_lossy(&line).into_owned()))
+    Ok(Some(String::from_utf8_lossy_owned(line)))
 }

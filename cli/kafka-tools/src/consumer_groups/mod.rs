@@ -137,7 +137,7 @@ fn validate_regex(pattern: &str, out: &mut Output) -> std::io::Result<()> {
             failure::mark_failed();
             let text = error.to_string();
             let reason = text.lines().last().unwrap_or_default();
-            let reason = match reason.strip_prefix("error: ").unwrap_or(reason) {
+            let reason = match reason.trim_prefix("error: ") {
                 "unclosed group" => "missing closing )",
                 "unclosed character class" => "missing closing ]",
                 other => other,

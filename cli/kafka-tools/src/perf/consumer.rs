@@ -7,7 +7,7 @@ use crate::connect::{self, Connection};
 use crate::failure::{Failure, mark_failed};
 use crate::pattern::TopicPattern;
 use clap::{ArgGroup, Parser};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use millrace_admin::source::RecordSource;
 use millrace_client::consumer::{ConsumerConfig, GroupConfig, OffsetReset, TopicSubscription};
 use millrace_process::{Shutdown, StopSignal};
@@ -173,7 +173,7 @@ impl ReportFormat {
         )
     }
 
-    fn time(&self, at: &Zoned) -> String {
+    fn time(&self, at: &ZonedDateTime) -> String {
         at.strftime(&self.date_format).to_string()
     }
 }
@@ -210,7 +210,7 @@ async fn consume(
     report: &ReportFormat,
     out: &mut Output,
 ) -> Result<ReadTotals, Failure> {
-    let started_at = Zoned::now();
+    let started_at = ZonedDateTime::now();
     let start = Instant::now();
     let mut read = ReadTotals::default();
     let mut window = ReadTotals::default();
@@ -255,7 +255,7 @@ async fn consume(
             writeln!(
                 out,
                 "{}, 0, {}",
-                report.time(&Zoned::now()),
+                report.time(&ZonedDateTime::now()),
                 format_columns(&read, &window, elapsed, join_time)
             )?;
             out.flush()?;
@@ -276,7 +276,7 @@ async fn consume(
     }
 
     if !report.is_detailed {
-        let ended_at = Zoned::now();
+        let ended_at = ZonedDateTime::now();
         let elapsed = start.elapsed();
         let line = format_columns(&read, &read, elapsed, joined_after.unwrap_or_default());
         writeln!(

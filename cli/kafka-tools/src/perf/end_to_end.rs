@@ -10,7 +10,7 @@ use millrace_client::admin::NewTopic;
 use millrace_client::consumer::{Consumer, ConsumerConfig, StartPosition};
 use millrace_client::producer::{Acks, Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, TopicPartition, TopicSelection};
-use rand::Rng;
+use rand::RngExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng, RngCore};
+use rand::{Rng, RngExt};
 use std::path::Path;
 
 /// Upper bound on the payload file, which is loaded into memory.

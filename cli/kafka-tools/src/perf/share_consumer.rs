@@ -8,7 +8,7 @@ use crate::connect::{self, Connection};
 use crate::failure::{self, Failure};
 use clap::Parser;
 use futures_util::future::{join_all, try_join_all};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use millrace_client::Client;
 use millrace_client::consumer::{AcknowledgeType, ShareConfig, ShareConsumer};
 use millrace_process::Shutdown;
@@ -256,7 +256,7 @@ impl PerfTest<'_> {
     /// Formats the totals, and the rates since `start`, when the totals were `before`.
     fn row(&self, start: Instant, before: Totals, totals: Totals) -> String {
         let elapsed = start.elapsed();
-        let now = Zoned::now();
+        let now = ZonedDateTime::now();
         format!(
             "{}, {}, {:.4}, {:.4}, {:.4}, {}, {}",
             now.saturating_sub(elapsed).strftime(&self.date_format),

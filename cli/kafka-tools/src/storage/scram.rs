@@ -102,9 +102,7 @@ fn parse_values(list: &str) -> Result<BTreeMap<&str, &str>, String> {
                 KEYS.join(", ")
             )
         })?;
-        let unquoted = value
-            .strip_prefix('"')
-            .and_then(|rest| rest.strip_suffix('"'));
+        let unquoted = value.strip_circumfix('"', '"');
         match unquoted.unwrap_or(value) {
             "" => return Err(format!("{key} is empty")),
             value => values.insert(key, value),

@@ -88,12 +88,13 @@ fn cannot(action: impl std::fmt::Display) -> impl FnOnce(Error) -> Failure {
 mod tests {
     use super::*;
     use crate::args::tests::{parse_line, summary};
+    use std::assert_matches;
 
     #[test]
     fn each_command_takes_only_its_own_options() {
         let check = |line| parse_line::<TransactionsArgs>(line).map_err(summary);
         let args = check("--bootstrap-server h:1 list --duration-filter -1").expect("options");
-        assert!(matches!(args.command, TransactionsCommand::List(_)));
+        assert_matches!(args.command, TransactionsCommand::List(_));
         let error = |line| check(line).expect_err(line);
         assert_eq!(
             error("abort --transactional-id t"),

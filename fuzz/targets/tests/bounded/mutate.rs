@@ -2,7 +2,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// Longer inputs are unlikely to find bugs that shorter ones miss.
 const MAX_INPUT_BYTES: usize = 4096;

@@ -301,11 +301,7 @@ impl<'a> Parser<'a> {
     /// Returns `None`, and reads nothing, unless a literal follows.
     fn literal(&mut self) -> Result<Option<Scalar<'static>>> {
         let start = self.rest;
-        if start
-            .strip_prefix('r')
-            .unwrap_or(start)
-            .starts_with(['"', '\''])
-        {
+        if start.trim_prefix('r').starts_with(['"', '\'']) {
             return Ok(Some(Scalar::Text(self.string()?.into())));
         }
         if self.skip_call("timestamp") {

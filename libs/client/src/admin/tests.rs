@@ -17,6 +17,7 @@ use crate::wire::messages::{
 use crate::wire::{ApiKey, ErrorCode};
 use crate::{Client, Error, TopicPartition};
 use parking_lot::Mutex;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -188,8 +189,5 @@ async fn api_timeout_ends_an_attempt_in_progress() {
     let api_timeout = Duration::from_millis(100);
     let client = client_with_api_timeout(&broker, api_timeout);
     let error = client.list_topics().await.expect_err("no response");
-    assert!(
-        matches!(error, Error::TimedOut { after, .. } if after == api_timeout),
-        "{error}"
-    );
+    assert_matches!(error, Error::TimedOut { after, .. } if after == api_timeout);
 }

@@ -22,7 +22,7 @@ impl WorkBudget {
     /// Deducts `steps`. If fewer are left, this fails and leaves none.
     pub fn spend(&self, steps: usize) -> Result<(), BudgetExhausted> {
         let deduct = |left: usize| Some(left.saturating_sub(steps));
-        match self.0.fetch_update(Relaxed, Relaxed, deduct) {
+        match self.0.try_update(Relaxed, Relaxed, deduct) {
             Ok(left) if left >= steps => Ok(()),
             _ => Err(BudgetExhausted),
         }

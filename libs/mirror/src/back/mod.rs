@@ -28,7 +28,6 @@ use crate::{Error, Monitor, Selection, cluster};
 use millrace_client::{Client, ClientConfig, TopicPartition};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -111,9 +110,9 @@ impl BackCopier {
 
     /// Copies until the future is dropped. Fails only at the start, if a cluster rejects the login
     /// or the clusters are the wrong ones. All later failures are logged and retried.
-    pub async fn run(&self) -> Result<Infallible, Error> {
+    pub async fn run(&self) -> Result<!, Error> {
         let kafka_id = self.connect().await?;
-        Ok(self.copy(&kafka_id).await)
+        self.copy(&kafka_id).await
     }
 
     /// Copies until Kafka has every record and group offset, and Millrace gets no new ones. Fails
@@ -123,7 +122,7 @@ impl BackCopier {
         let copying = async {
             let kafka_id = self.connect().await?;
             tokio::select! {
-                never = self.copy(&kafka_id) => match never {},
+                never = self.copy(&kafka_id) => never,
                 result = Box::pin(caught_up::wait(self, &mut obstacle)) => result,
             }
         };
@@ -160,7 +159,7 @@ impl BackCopier {
         Ok(kafka.cluster_id.clone().unwrap_or_default())
     }
 
-    async fn copy(&self, kafka_id: &str) -> Infallible {
+    async fn copy(&self, kafka_id: &str) -> ! {
         // The loops are boxed, because their futures are large.
         let (publisher, surveys) = watch::channel(Arc::default());
         let records = records::RecordCopier::new(self, kafka_id);

@@ -11,7 +11,6 @@ use millrace_client::admin::NewPartitions;
 use millrace_client::{Client, TopicPartition};
 use millrace_wire::ErrorCode;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -35,7 +34,7 @@ struct Observation {
     kafka_ends: FoundOffsets,
 }
 
-pub(super) async fn run(copier: &BackCopier, publisher: &watch::Sender<Arc<Survey>>) -> Infallible {
+pub(super) async fn run(copier: &BackCopier, publisher: &watch::Sender<Arc<Survey>>) -> ! {
     let (kafka, millrace) = copier.clients();
     let synchronizer = Synchronizer {
         copier,

@@ -21,7 +21,6 @@ use millrace_client::admin::MirrorChange;
 use millrace_client::{Client, ClientConfig, TopicPartition, TopicSelection};
 use millrace_wire::messages::Uuid;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +61,7 @@ pub(crate) async fn copy(
     max_bytes_per_second: Option<NonZeroU64>,
     monitor: &Monitor,
     mut plan: watch::Receiver<Arc<Plan>>,
-) -> Infallible {
+) -> ! {
     let context = Arc::new(FetcherContext {
         source: Client::new(source.clone()),
         throttle: Throttle::new(max_bytes_per_second),

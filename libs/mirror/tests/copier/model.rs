@@ -14,7 +14,7 @@ use millrace_mirror::compare::{Impact, Kind};
 use millrace_mirror::{Error, Selection, State, SwitchOptions, force_promote, promote, reverse};
 use millrace_wire::mirror::{LOCAL_SETTINGS, MOVED_SETTING};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use std::ops::Range;
 
 const STEPS: usize = 40;

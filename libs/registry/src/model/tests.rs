@@ -2,6 +2,7 @@
 
 use super::*;
 use millrace_limits::{AllowanceRule, Holder};
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -300,7 +301,7 @@ fn no_id_is_assigned_during_an_import_into_the_context() {
     let draft = Draft::new(registration("a", INT), &registry.state(), &parser());
     registry.set_mode(None, Mode::Import);
     let confirmed = draft.confirm(&registry.state(), &parser());
-    assert!(matches!(confirmed, Ok(None)));
+    assert_matches!(confirmed, Ok(None));
     assert_eq!(
         registry.register("a", INT),
         Err(ErrorKind::OperationNotPermitted)

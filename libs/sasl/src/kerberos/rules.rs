@@ -138,7 +138,7 @@ fn parse_rule(text: &str) -> Result<Option<Rule>, String> {
         }
     }
 
-    let convert_case = match rest.strip_prefix('/').unwrap_or(rest) {
+    let convert_case = match rest.trim_prefix('/') {
         "" => str::to_owned,
         "L" => str::to_lowercase,
         "U" => str::to_uppercase,

@@ -4,6 +4,7 @@ use super::server::KerberosExchange;
 use super::*;
 use crate::client::SaslClient;
 use crate::server::{SaslFailure, SaslStep};
+use std::assert_matches;
 
 /// A ticket is the client's principal, after `mutual:` if the server must prove its identity. A
 /// signature is the prefix `signed:`.
@@ -97,7 +98,7 @@ async fn client_and_server_authenticate_each_other() {
         step = server.step(&message.expect("a message")).expect("accepted");
     }
 
-    assert!(matches!(step, SaslStep::Complete { user, .. } if user == "alice"));
+    assert_matches!(step, SaslStep::Complete { user, .. } if user == "alice");
     assert_eq!(client.step(&[]), Ok(None));
 }
 

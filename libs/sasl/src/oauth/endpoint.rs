@@ -146,7 +146,7 @@ impl fmt::Display for Endpoint {
 /// Accepts `file:/path`, `file:///path` and `file://localhost/path`, without the scheme.
 fn file_path(rest: &str) -> Option<PathBuf> {
     let path = match rest.strip_prefix("//") {
-        Some(rest) => rest.strip_prefix("localhost").unwrap_or(rest),
+        Some(rest) => rest.trim_prefix("localhost"),
         None => rest,
     };
     let path = percent_encoding::percent_decode_str(path)

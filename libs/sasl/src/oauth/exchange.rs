@@ -68,7 +68,7 @@ pub(crate) fn client_message(token: &str, extensions: &Extensions) -> Vec<u8> {
 /// Returns the authorization id and the token.
 fn parse_client_message(message: &[u8]) -> Option<(Option<String>, &str)> {
     let (header, rest) = gs2::split_header(str::from_utf8(message).ok()?)?;
-    let pairs = rest.strip_prefix(SEPARATOR)?.strip_suffix("\x01\x01")?;
+    let pairs = rest.strip_circumfix(SEPARATOR, "\x01\x01")?;
     let mut auth = None;
     for pair in pairs.split(SEPARATOR) {
         let (name, value) = pair.split_once('=')?;

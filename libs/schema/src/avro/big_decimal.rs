@@ -44,7 +44,7 @@ pub fn parse(text: &str) -> Option<Vec<u8>> {
         Some((whole, fraction)) => is_digits(fraction).then_some((whole, fraction))?,
         None => (mantissa, ""),
     };
-    if !is_digits(whole.strip_prefix('-').unwrap_or(whole)) {
+    if !is_digits(whole.trim_prefix('-')) {
         return None;
     }
     let scale = (fraction.len() as i64).checked_sub(exponent.parse().ok()?)?;

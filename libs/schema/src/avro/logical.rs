@@ -49,7 +49,7 @@ impl Logical {
             ("time-micros", Kind::Long) => Logical::Time { digits: 6 },
             (name, Kind::Long) => Logical::Timestamp {
                 is_local: name.starts_with("local-"),
-                digits: match name.strip_prefix("local-").unwrap_or(name) {
+                digits: match name.trim_prefix("local-") {
                     "timestamp-millis" => 3,
                     "timestamp-micros" => 6,
                     "timestamp-nanos" => 9,

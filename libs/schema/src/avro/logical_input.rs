@@ -78,7 +78,7 @@ fn hexadecimal(text: &str) -> Option<Vec<u8>> {
 
 /// Returns a number times 10 to the power of `scale`, in the fewest bytes of two's complement.
 pub fn decimal(text: &str, precision: u64, scale: usize) -> Option<Vec<u8>> {
-    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let unsigned = text.trim_prefix('-');
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
     let exponent = i64::from(exponent.parse::<i32>().ok()?);

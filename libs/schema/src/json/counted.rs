@@ -17,7 +17,7 @@ struct Term<'a> {
 
 /// Returns the pattern without its range or its largest count, and the lengths that it allows.
 pub fn remove_count(pattern: &str) -> Option<(String, RangeInclusive<usize>)> {
-    let mut rest = pattern.strip_prefix('^')?.strip_suffix('$')?;
+    let mut rest = pattern.strip_circumfix('^', '$')?;
     let mut terms = Vec::new();
     while !rest.is_empty() {
         let term = first_term(rest)?;

@@ -48,6 +48,7 @@ impl Batch {
 mod tests {
     use super::*;
     use crate::batch::{Error, MAX_DECOMPRESSED_BATCH_BYTES as LIMIT_BYTES};
+    use std::assert_matches;
 
     fn two_records() -> Batch {
         let mut builder = BatchBuilder::new(BatchSettings::default());
@@ -73,11 +74,11 @@ mod tests {
         let mut bytes = two_records().bytes().to_vec();
         *bytes.last_mut().expect("not empty") ^= 1;
         let batch = Batch::decode(bytes.into()).expect("decode");
-        assert!(matches!(
+        assert_matches!(
             batch.retain_records(LIMIT_BYTES, |_| false),
             Err(RetainError::Records(RecordsError::Batch(
                 Error::BadCrc { .. }
             )))
-        ));
+        );
     }
 }

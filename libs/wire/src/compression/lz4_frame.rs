@@ -221,6 +221,7 @@ mod tests {
     use lz4_flex::block::DecompressError;
     use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
     use proptest::prelude::*;
+    use std::assert_matches;
     use std::io::{Read as _, Write as _};
 
     /// Encodes each of `parts` as its own blocks.
@@ -325,7 +326,7 @@ mod tests {
     #[test]
     fn short_block_that_ends_with_a_match_is_malformed() {
         let read = decompress(Compression::Lz4, &frame_of(b"\x10a\x01\x00\x00"), 1 << 20);
-        assert!(matches!(read, Err(Error::Malformed { .. })));
+        assert_matches!(read, Err(Error::Malformed { .. }));
     }
 
     #[test]

@@ -120,6 +120,7 @@ mod tests {
     use flate2::write::GzEncoder;
     use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
     use proptest::prelude::*;
+    use std::assert_matches;
     use zstd::zstd_safe;
 
     const CODECS: [Compression; 5] = [
@@ -207,11 +208,7 @@ mod tests {
         ] {
             assert!(bomb.len() < 64 << 20, "{}: {}", codec.name(), bomb.len());
             let streamed = decompress_in_steps(codec, &bomb, LIMIT, 1 << 10);
-            assert!(
-                matches!(streamed, Err(Error::TooLarge { .. })),
-                "{}",
-                codec.name()
-            );
+            assert_matches!(streamed, Err(Error::TooLarge { .. }), "{}", codec.name());
             assert!(
                 is_too_large(decompress(codec, &Bytes::from(bomb), LIMIT)),
                 "{}",
@@ -224,10 +221,10 @@ mod tests {
     fn a_snappy_block_that_claims_a_gibibyte_allocates_nothing() {
         // The length 2^30 as a snappy varint, followed by one literal byte.
         let block = Bytes::from_static(&[0x80, 0x80, 0x80, 0x80, 0x04, 0x00, 0x61]);
-        assert!(matches!(
+        assert_matches!(
             decompress(Compression::Snappy, &block, usize::MAX),
             Err(Error::Malformed { .. })
-        ));
+        );
     }
 
     #[test]
@@ -370,10 +367,10 @@ mod tests {
             200_000
         );
         let larger = [frame(3), frame(22)].concat();
-        assert!(matches!(
+        assert_matches!(
             decompress_in_steps(Compression::Zstd, &larger, 200_000, 1000),
             Err(Error::Malformed { .. })
-        ));
+        );
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Wire encodings of numbers, strings, bytes and arrays, in compact and non-compact form.
 
 use super::{Form, Nullable, Sink, Value};
-use crate::messages::{BrokerId, GroupId, ProducerId, StrBytes, TopicName, TransactionalId, Uuid};
+use crate::messages::{StrBytes, Uuid};
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use kafka_protocol::protocol::buf::ByteBuf;
@@ -159,7 +159,7 @@ macro_rules! nullable_value {
     };
 }
 
-nullable_value!(StrBytes Bytes GroupId TopicName TransactionalId);
+nullable_value!(StrBytes Bytes);
 
 impl Nullable for StrBytes {
     fn write_option(value: Option<&Self>, out: &mut impl Sink, form: Form) -> Result<()> {
@@ -189,42 +189,6 @@ impl Nullable for Bytes {
         Ok(bytes.transpose()?)
     }
 }
-
-macro_rules! named_strings {
-    ($($name:ident)*) => {
-        $(
-            impl Nullable for $name {
-                fn write_option(value: Option<&Self>, out: &mut impl Sink, form: Form) -> Result<()> {
-                    StrBytes::write_option(value.map(|name| &name.0), out, form)
-                }
-
-                fn read_option<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Option<Self>> {
-                    Ok(StrBytes::read_option(buf, form)?.map($name))
-                }
-            }
-        )*
-    };
-}
-
-named_strings!(GroupId TopicName TransactionalId);
-
-macro_rules! named_numbers {
-    ($($name:ident)*) => {
-        $(
-            impl Value for $name {
-                fn write(&self, out: &mut impl Sink, form: Form) -> Result<()> {
-                    self.0.write(out, form)
-                }
-
-                fn read<B: ByteBuf>(buf: &mut B, form: Form) -> Result<Self> {
-                    Value::read(buf, form).map($name)
-                }
-            }
-        )*
-    };
-}
-
-named_numbers!(BrokerId ProducerId);
 
 impl<T: Value> Value for Vec<T> {
     fn write(&self, out: &mut impl Sink, form: Form) -> Result<()> {

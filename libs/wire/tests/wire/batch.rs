@@ -10,6 +10,7 @@ use millrace_wire::{
     Batch, BatchBuilder, BatchHeader, BatchSettings, Compression, Headers, Record,
 };
 use proptest::prelude::*;
+use std::assert_matches;
 
 const LIMIT_BYTES: usize = 1 << 20;
 fn batch_of(settings: BatchSettings, records: u32) -> Bytes {
@@ -79,19 +80,13 @@ fn invalid_lengths_are_rejected() {
 fn invalid_offsets_and_counts_are_rejected() {
     for last_offset_delta in [-1, i32::MIN] {
         let bad = decode(patched(23, last_offset_delta.to_be_bytes()));
-        assert!(
-            matches!(bad, Err(batch::Error::BadOffsets { .. })),
-            "{bad:?}"
-        );
+        assert_matches!(bad, Err(batch::Error::BadOffsets { .. }));
     }
     let beyond = decode(patched(0, (i64::MAX - 2).to_be_bytes()));
-    assert!(
-        matches!(beyond, Err(batch::Error::BadOffsets { .. })),
-        "{beyond:?}"
-    );
+    assert_matches!(beyond, Err(batch::Error::BadOffsets { .. }));
     for count in [-1, i32::MIN, i32::MAX, 1000] {
         let bad = decode(patched(57, count.to_be_bytes()));
-        assert!(matches!(bad, Err(batch::Error::BadCount { .. })), "{bad:?}");
+        assert_matches!(bad, Err(batch::Error::BadCount { .. }));
     }
 }
 
@@ -122,10 +117,10 @@ fn wrong_record_count_is_an_error() {
     };
     assert_eq!(errors(4).index, 3);
     assert_eq!(errors(4).position, section.len());
-    assert!(matches!(
+    assert_matches!(
         errors(2).fault,
         RecordErrorKind::BytesAfterLastRecord { .. }
-    ));
+    );
 }
 
 #[test]
@@ -142,38 +137,35 @@ fn lengths_inside_a_record_are_validated() {
     // attributes, timestamp delta, offset delta, key, value, headers
     assert!(fault(&[0, 0, 0, 1, 1, 0]).is_ok());
     let key = [&[0, 0, 0], &huge[..]].concat();
-    assert!(matches!(
+    assert_matches!(
         fault(&key),
         Err(RecordErrorKind::Truncated { field: "key", .. })
-    ));
+    );
     let value = [&[0, 0, 0, 1], &huge[..]].concat();
-    assert!(matches!(
+    assert_matches!(
         fault(&value),
         Err(RecordErrorKind::Truncated { field: "value", .. })
-    ));
+    );
     let headers = [&[0, 0, 0, 1, 1], &huge[..]].concat();
-    assert!(matches!(
-        fault(&headers),
-        Err(RecordErrorKind::TooManyHeaders { .. })
-    ));
-    assert!(matches!(
+    assert_matches!(fault(&headers), Err(RecordErrorKind::TooManyHeaders { .. }));
+    assert_matches!(
         fault(&[0, 0, 0, 1, 1, 1]),
         Err(RecordErrorKind::Negative {
             field: "header count",
             ..
         })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         fault(&[0, 0, 0, 1, 1, 2, 1, 0]),
         Err(RecordErrorKind::Negative {
             field: "header key",
             ..
         })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         fault(&[0, 0, 0, 1, 1, 0, 9]),
         Err(RecordErrorKind::TrailingBytes { bytes: 1 })
-    ));
+    );
     // Any negative length is null.
     assert!(
         fault(&[0, 0, 0, 3, 5, 0])
@@ -239,10 +231,7 @@ fn produced_batch_must_be_a_data_batch_without_offset_gaps() {
         Err(ProducedBatchError::UnknownCompression { bits: 5 })
     );
     let whole = patched(57, 2i32.to_be_bytes());
-    assert!(matches!(
-        check(whole),
-        Err(ProducedBatchError::CountMismatch { .. })
-    ));
+    assert_matches!(check(whole), Err(ProducedBatchError::CountMismatch { .. }));
 }
 
 #[test]
@@ -259,35 +248,35 @@ fn builder_rejects_invalid_offsets() {
         builder.build()
     };
     let settings = BatchSettings::default();
-    assert!(matches!(
+    assert_matches!(
         build(settings, &[3, 3]),
         Err(builder::Error::OffsetNotAscending { index: 1, .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         build(settings, &[-1]),
         Err(builder::Error::OffsetNotAscending { index: 0, .. })
-    ));
+    );
     assert_eq!(build(settings, &[]), Err(builder::Error::NoOffsets));
     let ends_at = |last_offset_delta| BatchSettings {
         last_offset_delta: Some(last_offset_delta),
         ..settings
     };
-    assert!(matches!(
+    assert_matches!(
         build(ends_at(2), &[3]),
         Err(builder::Error::LastOffsetTooSmall { .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         build(ends_at(-1), &[]),
         Err(builder::Error::LastOffsetTooSmall { .. })
-    ));
+    );
     let beyond = BatchSettings {
         base_offset: i64::MAX,
         ..settings
     };
-    assert!(matches!(
+    assert_matches!(
         build(beyond, &[0]),
         Err(builder::Error::OffsetOverflow { .. })
-    ));
+    );
     let gaps = decode(build(ends_at(9), &[1, 5]).unwrap()).unwrap();
     assert_eq!(
         (gaps.header().record_count, gaps.header().next_offset()),

@@ -14,6 +14,7 @@ use millrace_wire::{
     ApiKey, Error, FrameParts, decode_request, decode_response, encode_request, encode_response,
     encode_response_framing,
 };
+use std::assert_matches;
 use std::io::IoSlice;
 
 fn header(api_key: i16, api_version: i16, rest: &[u8]) -> Bytes {
@@ -230,28 +231,22 @@ fn unencodable_request_is_an_error() {
     assert!(encode_request(1, None, 4, &forgotten).is_ok());
     let long = "x".repeat(40_000);
     let error = encode_request(1, Some(&long), 11, &rack).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            Error::Unwritable {
-                api: ApiKey::Fetch,
-                version: 11,
-                ..
-            }
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        Error::Unwritable {
+            api: ApiKey::Fetch,
+            version: 11,
+            ..
+        }
     );
     let flag = MetadataRequest::default().with_allow_auto_topic_creation(false);
     let error = encode_request(1, None, 3, &flag).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            Error::Unwritable {
-                api: ApiKey::Metadata,
-                version: 3,
-                ..
-            }
-        ),
-        "{error}"
+    assert_matches!(
+        error,
+        Error::Unwritable {
+            api: ApiKey::Metadata,
+            version: 3,
+            ..
+        }
     );
 }

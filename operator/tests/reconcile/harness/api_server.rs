@@ -9,7 +9,6 @@ use futures_util::stream;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -59,7 +58,7 @@ impl FakeApiServer {
             let server = server.clone();
             async move {
                 let request = ApiRequest::parse(request).await;
-                Ok::<_, Infallible>(server.lock().respond(request))
+                Ok::<_, !>(server.lock().respond(request))
             }
         });
         kube::Client::new(service, NAMESPACE)
@@ -110,14 +109,14 @@ impl ServerState {
             Some(Fault::Reject(status)) => Err(status),
             Some(Fault::LoseResponse) => self.execute(&request).and(Err(StatusCode::BAD_GATEWAY)),
             Some(Fault::Hang) => {
-                let body = stream::pending::<Result<String, Infallible>>();
+                let body = stream::pending::<Result<String, !>>();
                 return Response::new(Body::from_stream(body));
             }
             Some(Fault::Delay(delay)) => {
                 let object = self.execute(&request).expect("the request succeeds");
                 return Response::new(Body::from_stream(stream::once(async move {
                     tokio::time::sleep(delay).await;
-                    Ok::<_, Infallible>(object.to_string())
+                    Ok::<_, !>(object.to_string())
                 })));
             }
             None if request.query.contains_key("watch") => return self.watch(request),
@@ -202,7 +201,7 @@ impl ServerState {
                     .wait_for(|stalls| stalls.get(resource).is_none_or(|last| next <= *last))
                     .await
                     .ok()?;
-                Some((Ok::<_, Infallible>(line), (events, stalls, request, next)))
+                Some((Ok::<_, !>(line), (events, stalls, request, next)))
             },
         );
         Response::new(Body::from_stream(lines))

@@ -12,7 +12,7 @@ mod workloads;
 use crate::harness::{CLUSTER, Harness, field, leaf_paths};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@
 use super::seeded_rngs;
 use crate::harness::{CLUSTER, Fault, Harness, SERVER_ERROR, STATEFUL_SET};
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::{Scenario, choose_fields};
 use crate::harness::CLUSTER;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use serde_json::{Value, json};
 

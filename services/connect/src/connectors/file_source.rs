@@ -187,7 +187,7 @@ fn line_value(line: &[u8], line_type: Type) -> Result<Value, String> {
     if line_type == Type::Bytes {
         return Ok(Value::Bytes(line.to_vec().into()));
     }
-    let text = str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line))
+    let text = str::from_utf8(line.trim_suffix(b"\r"))
         .map_err(|error| format!("the line is not UTF-8 ({error}); set line.type=bytes"))?;
     Ok(Value::Text(text.to_owned()))
 }

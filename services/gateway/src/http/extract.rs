@@ -136,7 +136,7 @@ pub fn require_json(headers: &HeaderMap) -> Result<()> {
     ) || (media_type.starts_with("application/vnd.")
         && media_type.ends_with("+json"));
     let error = || ApiError::UnsupportedMediaType("Content-Type: expected application/json".into());
-    is_json.then_some(()).ok_or_else(error)
+    is_json.ok_or_else(error)
 }
 
 /// Parses a body, and treats an empty one as `{}`. An error names the path of the invalid field.

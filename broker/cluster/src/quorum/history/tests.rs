@@ -5,6 +5,7 @@
 use super::local::ReplicaContents::{self, Empty, Restored, Used};
 use super::{History, HistoryClaim, HistoryError, LocalHistory, must_stop};
 use millrace_common::ports::PeerId;
+use std::assert_matches;
 use tempfile::{TempDir, tempdir};
 
 fn start(directory: &TempDir, contents: ReplicaContents) -> LocalHistory {
@@ -34,10 +35,7 @@ fn other_histories_are_rejected_after_a_restart() {
         (History::UNRECORDED, true),
     ] {
         let mut local = start(&directory, Used);
-        assert!(matches!(
-            local.accept(&claim(other)),
-            Err(HistoryError::Conflict)
-        ));
+        assert_matches!(local.accept(&claim(other)), Err(HistoryError::Conflict));
         assert_eq!(local.older_claim.is_some(), is_older);
     }
 }

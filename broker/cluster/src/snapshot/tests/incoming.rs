@@ -8,6 +8,7 @@ use futures_util::FutureExt as _;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
+use std::assert_matches;
 use std::sync::Arc;
 
 const LEADER: BrokerId = 7;
@@ -83,5 +84,5 @@ async fn reordered_requests_are_imported_in_order_within_the_reservation() {
     assert_eq!(take(4, 2), Some(Ok(b"ef".to_vec())));
 
     transfers.on_broker_down(LEADER);
-    assert!(matches!(take(6, 2), Some(Err(_))), "the wait ends");
+    assert_matches!(take(6, 2), Some(Err(_)), "the wait ends");
 }

@@ -42,7 +42,7 @@ fn log_of(steps: Vec<LogOp>) -> Log {
                     let value = value.map(|value| [value]);
                     builder.push(
                         next * 3 % 7,
-                        Some(&key[..]).filter(|_| key != [11]),
+                        (key != [11]).then_some(&key[..]),
                         value.as_ref().map(|v| &v[..]),
                     );
                 }

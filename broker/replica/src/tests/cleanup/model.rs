@@ -8,7 +8,7 @@ use millrace_common::ids::Offset;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy::{Compact, CompactAndDelete, Delete};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::HashMap;
 
 const SEEDS: u64 = 150;

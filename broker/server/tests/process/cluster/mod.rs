@@ -21,7 +21,7 @@ use millrace_wire::uuid;
 use parking_lot::Mutex;
 use ports::free_port;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use server::ServerProcess;
 use std::collections::BTreeMap;
 use std::sync::Arc;

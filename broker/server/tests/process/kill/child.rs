@@ -8,7 +8,7 @@ use millrace_common::ports::RaftGroupId;
 use millrace_partition::Role;
 use millrace_replica::{Engine, PartitionHandle};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::fmt;
 use std::io::Write as _;
 use std::path::Path;

@@ -1,6 +1,7 @@
 //! Crash tests: torn writes, failed syncs and stale data in recycled files.
 
 use super::*;
+use std::assert_matches;
 
 /// A model of what was appended to the log and what must survive a crash.
 #[derive(Default)]
@@ -353,7 +354,7 @@ fn no_sync_succeeds_after_a_failed_sync() {
     let pending = log.pending_sync().unwrap().expect("an entry");
     disk.fail_syncs(true);
     let failed = pending.sync();
-    assert!(matches!(failed, Err(Error::Io { .. })), "{failed:?}");
+    assert_matches!(failed, Err(Error::Io { .. }));
     // The kernel reports the failure only once, and the log has not been given the result yet.
     disk.fail_syncs(false);
     assert_eq!(log.sync(), failed);

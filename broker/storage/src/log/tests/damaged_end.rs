@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::log::recovery::ACCEPT_LOSS_FILE;
+use std::assert_matches;
 
 const LAST: &str = "00000000000000000002.log";
 
@@ -54,10 +55,7 @@ fn assert_all_damage_is_reported(disk: &FakeDisk, last_record: u64) {
     for (case, (disk, _)) in damaged_copies(disk, last_record).into_iter().enumerate() {
         let ops = disk.ops();
         let error = open(&disk).err();
-        assert!(
-            matches!(&error, Some(Error::Corrupt { file, .. }) if file == LAST),
-            "case {case}: {error:?}"
-        );
+        assert_matches!(&error, Some(Error::Corrupt { file, .. }) if file == LAST, "case {case}: {error:?}");
         assert_eq!(
             disk.ops(),
             ops,
@@ -112,7 +110,7 @@ fn referenced_segment_is_required_and_never_reused() {
         let reopen = || {
             let disk = Arc::new(disk.clone());
             SharedLog::open(disk, options(), SALT_SEED, referenced, &mut |_, _| {
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             })
         };
         assert!(matches!(reopen(), Err(Error::Corrupt { .. })));

@@ -2,6 +2,7 @@
 
 use super::*;
 use millrace_common::ports::Index;
+use std::assert_matches;
 
 const GROUP: RaftGroupId = RaftGroupId(1);
 
@@ -48,15 +49,12 @@ fn nothing_is_written_after_a_failed_write() {
     log.sync().unwrap();
     disk.fail_writes(true);
     let failed = log.append(&[entry(2, 10)]);
-    assert!(
-        matches!(
-            failed,
-            Err(Error::Io {
-                action: "write",
-                ..
-            })
-        ),
-        "{failed:?}"
+    assert_matches!(
+        failed,
+        Err(Error::Io {
+            action: "write",
+            ..
+        })
     );
     disk.fail_writes(false);
     let ops = disk.ops();
@@ -77,10 +75,7 @@ fn records_replayed_after_a_failed_sync_are_durable() {
     log.append(&[entry(2, 1000)]).unwrap();
     disk.fail_syncs(true);
     let failed = log.sync();
-    assert!(
-        matches!(failed, Err(Error::Io { action: "sync", .. })),
-        "{failed:?}"
-    );
+    assert_matches!(failed, Err(Error::Io { action: "sync", .. }));
     disk.fail_syncs(false);
     assert_eq!(log.sync(), Err(Error::Poisoned));
 
@@ -128,10 +123,7 @@ fn log_on_a_full_disk_can_open_and_release_segments() {
     disk.set_capacity(Some(3 * SEGMENT_BYTES + end_marker::LEN as u64));
     let (mut log, replayed) = open(&disk).unwrap();
     assert_eq!(records(&replayed), three);
-    assert!(matches!(
-        log.append(&[entry(4, 10)]),
-        Err(Error::Full { .. })
-    ));
+    assert_matches!(log.append(&[entry(4, 10)]), Err(Error::Full { .. }));
     assert_eq!((log.oldest_segment(), log.active_segment()), (1, 4));
     log.release_below(u64::MAX).unwrap();
     assert_eq!(log.oldest_segment(), 3, "the newest segment stays");

@@ -13,8 +13,7 @@ use crate::disk::{Disk, FakeDisk, UnsyncedWrites};
 use bytes::Bytes;
 use raft::eraftpb::EntryType;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
-use std::convert::Infallible;
+use rand::{RngExt, SeedableRng};
 use std::sync::Arc;
 
 /// Segments are small so that tests roll often. The salt seed is fixed, because correctness must
@@ -41,7 +40,7 @@ fn open_with(disk: Arc<dyn Disk>, options: LogOptions) -> Result<(SharedLog, Rep
         Position::default(),
         &mut |location, record| {
             replayed.push((location, record));
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         },
     )?;
     Ok((log, replayed))

@@ -5,6 +5,7 @@ use crate::disk::OsDisk;
 use millrace_common::ports::Index;
 use proptest::test_runner::Config;
 use proptest::{prop_assert, prop_assert_eq, proptest};
+use std::assert_matches;
 
 /// Appends `groups` batches of random records, and returns the records with their locations.
 fn fill(log: &mut SharedLog, rng: &mut SmallRng, groups: u64) -> Replayed {
@@ -123,7 +124,7 @@ fn read_verifies_group_index_and_length() {
     let reader = log.reader();
     let corrupt = |located, group, index| {
         let read = reader.read(located, RaftGroupId(group), index);
-        assert!(matches!(read, Err(Error::Corrupt { .. })), "{read:?}");
+        assert_matches!(read, Err(Error::Corrupt { .. }));
     };
     reader.read(located[0], RaftGroupId(1), Index(1)).unwrap();
     corrupt(located[0], 2, Index(1));

@@ -8,7 +8,7 @@ use crate::{export, read};
 use millrace_common::ids::Offset;
 use model::{DELAY_SECONDS, ErasureModel, FIRST_TIMESTAMP_MS};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Returns a directory with removed records in runs, in the log and in recycled segments. The log
 /// start offsets are inside batches.

@@ -8,6 +8,7 @@ use millrace_client::consumer::{
 };
 use millrace_client::producer::{TransactionError, TransactionProtocol};
 use millrace_client::wire::ErrorCode;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::pin::pin;
 
@@ -147,10 +148,7 @@ fn stale_member_cannot_commit_and_its_input_is_processed_again() {
         let sent = producer
             .send_offsets(&consumer.offsets_to_commit(), &stale)
             .await;
-        assert!(
-            matches!(sent, Err(TransactionError::Abortable(_))),
-            "{sent:?}"
-        );
+        assert_matches!(sent, Err(TransactionError::Abortable(_)));
         producer.abort().await.expect("aborted");
         consumer.seek_to_committed().await.expect("rewound");
 

@@ -27,7 +27,7 @@ fn lines(cluster: &Cluster, line: &str) -> Vec<String> {
 fn error(cluster: &Cluster, line: &str) -> String {
     let output = run_tool(cluster, line);
     assert_eq!(output.status.code(), Some(1), "{line}");
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    String::from_utf8_lossy_owned(output.stderr)
 }
 
 #[test]

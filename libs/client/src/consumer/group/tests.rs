@@ -11,6 +11,7 @@ use crate::wire::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, OffsetCommitRequest,
     OffsetCommitResponse, StrBytes, SyncGroupRequest, SyncGroupResponse,
 };
+use std::assert_matches;
 use std::collections::VecDeque;
 
 /// The fake coordinator's reaction to one OffsetCommit.
@@ -97,10 +98,7 @@ async fn commit_retries_a_failed_connection_once() {
         .await
         .expect("committed");
     let result = commit_with(&[CommitFault::Disconnect; 2]).await;
-    assert!(
-        matches!(result, Err(Error::Disconnected { .. })),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(Error::Disconnected { .. }));
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use crate::Error;
 use crate::producer::BatchAck;
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
+use std::assert_matches;
 
 const MAX_IN_FLIGHT: usize = 5;
 const LIMITS: RetryLimits = RetryLimits {
@@ -237,7 +238,7 @@ fn discarding_keeps_in_flight_batches() {
     assert_eq!(partition.queue.discard_queued().freed_bytes, 100);
     assert!(in_flight.result.get().is_none());
     let (_, result) = queued.result.get().expect("completed");
-    assert!(matches!(result, Err(Error::TransactionAborted)));
+    assert_matches!(result, Err(Error::TransactionAborted));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::{ErrorSource, TransactionError, TransactionProtocol};
 use crate::producer::ProducerIdentity;
 use crate::{Error, TopicPartition};
 use millrace_wire::ErrorCode;
+use std::assert_matches;
 use std::time::Duration;
 
 const IDENTITY: ProducerIdentity = ProducerIdentity {
@@ -49,21 +50,21 @@ fn fail_commit(state: &mut TransactionState, codes: &[ErrorCode]) -> Transaction
 #[test]
 fn calls_out_of_order_are_rejected() {
     let mut state = TransactionState::new(TransactionProtocol::V2, IDENTITY);
-    assert!(matches!(state.check_open(), Err(InvalidState(_))));
-    assert!(matches!(state.start_commit(), Err(InvalidState(_))));
-    assert!(matches!(state.start_abort(), Err(InvalidState(_))));
+    assert_matches!(state.check_open(), Err(InvalidState(_)));
+    assert_matches!(state.start_commit(), Err(InvalidState(_)));
+    assert_matches!(state.start_abort(), Err(InvalidState(_)));
     state.begin().expect("no transaction is open");
-    assert!(matches!(state.begin(), Err(InvalidState(_))));
+    assert_matches!(state.begin(), Err(InvalidState(_)));
 }
 
 #[test]
 fn empty_transaction_sends_no_request() {
     let mut state = TransactionState::new(TransactionProtocol::V2, IDENTITY);
     state.begin().expect("no transaction is open");
-    assert!(matches!(state.start_commit(), Ok(false)));
+    assert_matches!(state.start_commit(), Ok(false));
     state.complete(IDENTITY);
     state.begin().expect("no transaction is open");
-    assert!(matches!(state.next_abort_request(), Ok(None)));
+    assert_matches!(state.next_abort_request(), Ok(None));
 }
 
 #[test]
@@ -82,10 +83,10 @@ fn failed_batch_prevents_the_commit_but_not_the_abort() {
     let mut state = started(TransactionProtocol::V2);
     let failure = state.fail(ErrorSource::Produce, error(ErrorCode::InvalidProducerEpoch));
     assert!(!failure.is_fenced() && !state.accepts_batches());
-    assert!(matches!(state.start_commit(), Err(Abortable(_))));
+    assert_matches!(state.start_commit(), Err(Abortable(_)));
     state.start_abort().expect("the abort starts");
     assert!(!state.accepts_batches());
-    assert!(matches!(state.start_commit(), Err(InvalidState(_))));
+    assert_matches!(state.start_commit(), Err(InvalidState(_)));
 }
 
 #[test]
@@ -94,26 +95,26 @@ fn fatal_error_replaces_an_abortable_one_and_is_permanent() {
     state.fail(ErrorSource::Produce, timed_out());
     state.fail(ErrorSource::Coordinator, error(ErrorCode::ProducerFenced));
     assert!(state.fail(ErrorSource::Produce, timed_out()).is_fenced());
-    assert!(matches!(state.start_abort(), Err(Fatal(_))));
-    assert!(matches!(state.begin(), Err(Fatal(_))));
+    assert_matches!(state.start_abort(), Err(Fatal(_)));
+    assert_matches!(state.begin(), Err(Fatal(_)));
 }
 
 #[test]
 fn canceled_offset_commit_prevents_the_commit() {
     let mut state = started(TransactionProtocol::V2);
     state.start_offsets().expect("the transaction is open");
-    assert!(matches!(state.start_commit(), Err(Abortable(_))));
+    assert_matches!(state.start_commit(), Err(Abortable(_)));
 }
 
 #[test]
 fn rejected_commit_is_a_definite_failure() {
     let mut state = started(TransactionProtocol::V2);
     let codes = [ErrorCode::ConcurrentTransactions, ErrorCode::ProducerFenced];
-    assert!(matches!(fail_commit(&mut state, &codes), Fatal(_)));
+    assert_matches!(fail_commit(&mut state, &codes), Fatal(_));
 
     let mut state = started(TransactionProtocol::V2);
     let codes = [ErrorCode::TransactionAbortable];
-    assert!(matches!(fail_commit(&mut state, &codes), Abortable(_)));
+    assert_matches!(fail_commit(&mut state, &codes), Abortable(_));
     state.start_abort().expect("the abort starts");
 }
 
@@ -126,17 +127,15 @@ fn rejection_after_an_unconfirmed_commit_is_an_unknown_outcome() {
     ] {
         let mut state = started(TransactionProtocol::V2);
         let failure = fail_commit(&mut state, codes);
-        assert!(
-            matches!(
-                failure,
-                OutcomeUnknown {
-                    can_retry: false,
-                    ..
-                }
-            ),
+        assert_matches!(
+            failure,
+            OutcomeUnknown {
+                can_retry: false,
+                ..
+            },
             "{codes:?}"
         );
-        assert!(matches!(state.start_abort(), Err(OutcomeUnknown { .. })));
+        assert_matches!(state.start_abort(), Err(OutcomeUnknown { .. }));
     }
 }
 
@@ -146,15 +145,15 @@ fn timed_out_commit_can_only_be_repeated() {
     state.start_commit().expect("the commit starts");
     state.commit_sent();
     let failure = state.commit_failed(timed_out());
-    assert!(matches!(
+    assert_matches!(
         failure,
         OutcomeUnknown {
             can_retry: true,
             ..
         }
-    ));
-    assert!(matches!(state.start_abort(), Err(InvalidState(_))));
-    assert!(matches!(state.check_open(), Err(InvalidState(_))));
+    );
+    assert_matches!(state.start_abort(), Err(InvalidState(_)));
+    assert_matches!(state.check_open(), Err(InvalidState(_)));
     let failure = fail_commit(&mut state, &[ErrorCode::ProducerFenced]);
     assert!(matches!(failure, OutcomeUnknown { .. }) && failure.is_fenced());
 }
@@ -162,21 +161,18 @@ fn timed_out_commit_can_only_be_repeated() {
 #[test]
 fn repeated_abort_does_not_send_end_txn_after_the_epoch_may_have_changed() {
     let mut state = started(TransactionProtocol::V1);
-    assert!(matches!(
-        state.next_abort_request(),
-        Ok(Some(AbortRequest::EndTxn))
-    ));
+    assert_matches!(state.next_abort_request(), Ok(Some(AbortRequest::EndTxn)));
     state.aborted_in_same_epoch();
     let failure = state.abort_failed(timed_out());
-    assert!(matches!(
+    assert_matches!(
         failure,
         OutcomeUnknown {
             can_retry: true,
             ..
         }
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         state.next_abort_request(),
         Ok(Some(AbortRequest::InitProducerId))
-    ));
+    );
 }

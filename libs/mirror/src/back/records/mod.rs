@@ -22,7 +22,6 @@ use millrace_client::consumer::{ConsumerConfig, GroupConfig, GroupConsumer, Topi
 use millrace_client::{Client, ClientConfig, TopicPartition, TopicSelection};
 use millrace_process::clock::now_ms;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -138,7 +137,7 @@ impl<'a> RecordCopier<'a> {
         }
     }
 
-    pub async fn run(mut self, surveys: watch::Receiver<Arc<Survey>>) -> Infallible {
+    pub async fn run(mut self, surveys: watch::Receiver<Arc<Survey>>) -> ! {
         let mut next_check_at = Instant::now();
         loop {
             if !self.is_member().await {

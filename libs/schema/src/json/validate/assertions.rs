@@ -48,7 +48,7 @@ pub fn check(
                     budget.spend_bytes(format.len() + 8 * text.len())?;
                     let valid = graph.matchers.has_format(format, value);
                     let invalid = || Failure::new(format!("the text is not a valid {format}"));
-                    valid.then_some(()).ok_or_else(invalid)
+                    valid.ok_or_else(invalid)
                 }
                 None => Ok(()),
             }

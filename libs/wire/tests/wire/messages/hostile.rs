@@ -4,7 +4,8 @@
 use super::{APIS, Kind, bytes, golden};
 use millrace_wire::Error;
 use rand::rngs::StdRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
+use std::assert_matches;
 
 /// Decodes the bytes, encodes the result, and decodes that again. Panics if a decoder rejects input
 /// that the checker accepted.
@@ -36,8 +37,9 @@ fn truncated_message_is_rejected() {
     for (kind, line, version, bytes) in filled() {
         for end in 0..bytes.len() {
             let result = read_write_read(kind, version, &bytes[..end]);
-            assert!(
-                matches!(result, Err(Error::Malformed { .. })),
+            assert_matches!(
+                result,
+                Err(Error::Malformed { .. }),
                 "{line}\ncut at {end}: {result:?}"
             );
         }

@@ -173,7 +173,7 @@ fn is_stand_in(schema: &Schema, default: &Value) -> bool {
 
 /// Returns whether a text is the start of 1970, midnight or the nil UUID.
 fn is_zero_text(text: &str) -> bool {
-    let rest = text.strip_prefix("1970-01-01").unwrap_or(text);
+    let rest = text.trim_prefix("1970-01-01");
     rest.bytes().all(|byte| b"0:.-+TZ".contains(&byte))
 }
 

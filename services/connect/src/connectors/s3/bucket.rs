@@ -291,6 +291,7 @@ mod tests {
     use millrace_client::uuid::Uuid;
     use object_store::ObjectStoreExt as _;
     use object_store::memory::InMemory;
+    use std::assert_matches;
     use std::sync::Arc;
 
     fn partition() -> TopicPartition {
@@ -353,14 +354,14 @@ mod tests {
                 .await
                 .expect("a repetition after compaction");
             for replay in [(0, 4, 2), (0, 2, 2), (3, 9, 2)] {
-                assert!(matches!(upload(replay, "x").await, Err(Error::Fatal(_))));
+                assert_matches!(upload(replay, "x").await, Err(Error::Fatal(_)));
             }
             upload((4, 6, 3), "ef").await.expect("the next range");
             store
                 .put(&"6".into(), "foreign".into())
                 .await
                 .expect("stored");
-            assert!(matches!(upload((6, 7, 4), "g").await, Err(Error::Fatal(_))));
+            assert_matches!(upload((6, 7, 4), "g").await, Err(Error::Fatal(_)));
             for (key, content) in [("0", "abcd"), ("4", "ef"), ("6", "foreign")] {
                 let object = store.get(&key.into()).await.expect("an object");
                 assert_eq!(object.bytes().await.expect("content"), content);

@@ -104,7 +104,7 @@ impl<S: Send + Sync> FromRequestParts<S> for RegistryPath {
         // Clients write `test`, `.test` or `:.test:`.
         let named_context = params.optional("context").map(|text| {
             let name = text.trim_matches(':');
-            format!(".{}", name.strip_prefix('.').unwrap_or(name))
+            format!(".{}", name.trim_prefix('.'))
         });
         if let Some(name) = &named_context {
             context::check_context(name)?;

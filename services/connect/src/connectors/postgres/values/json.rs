@@ -33,7 +33,7 @@ pub fn write(schema: Option<&Schema>, value: Value, output: &mut Vec<u8>) -> Res
     write_document(schema, value, output)?;
     if !can_be_embedded(&output[start..]) {
         let document = output.split_off(start);
-        Value::Text(String::from_utf8_lossy(&document).into_owned()).write_json(output);
+        Value::Text(String::from_utf8_lossy_owned(document)).write_json(output);
     }
     Ok(())
 }
