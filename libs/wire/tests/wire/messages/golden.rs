@@ -96,13 +96,14 @@ fn fields_missing_from_a_version_are_ignored_or_rejected_as_in_kafka() {
         }
     }
     report(mismatches, checked, 1000);
-    assert_eq!(dropped, 195, "tagged fields dropped by kafka-protocol");
+    assert_eq!(dropped, 198, "tagged fields dropped by kafka-protocol");
 }
 
 /// The messages for which kafka-protocol silently drops tagged fields that a version lacks, where
 /// Kafka fails to encode. The fields are the current-leader hints, which a handler may therefore
-/// set regardless of the version, and the identity of a fetching replica.
-const DROPS_TAGGED_FIELDS: [&str; 7] = [
+/// set regardless of the version, the identity of a fetching replica, and the log directories in
+/// BrokerHeartbeat, which Millrace never sends.
+const DROPS_TAGGED_FIELDS: [&str; 8] = [
     "0 response",
     "1 request",
     "1 response",
@@ -110,6 +111,7 @@ const DROPS_TAGGED_FIELDS: [&str; 7] = [
     "53 response",
     "54 response",
     "59 response",
+    "63 request",
 ];
 
 #[test]
