@@ -208,6 +208,20 @@ fn patterns_are_priced_before_they_are_compiled() {
 }
 
 #[test]
+fn empty_class_cannot_hide_a_pattern_from_its_price() {
+    // The price takes everything between the outer brackets for one cheap class.
+    let text = json!({"pattern": r"(?!x)[^]\p{L}{9}[^]"}).to_string();
+    assert!(Schema::parse(Format::Json, &text, &[]).is_err());
+}
+
+/// This test never ends if each level of nesting doubles the work.
+#[test]
+fn nested_groups_with_lookaround_are_compiled() {
+    let nested = format!("{}a{}", "(?:".repeat(40), "(?:))".repeat(40));
+    parse(Format::Json, json!({"pattern": format!("(?=a){nested}*")}));
+}
+
+#[test]
 fn backtracking_is_charged_for_each_match() {
     let schema = parse(
         Format::Json,
