@@ -14,7 +14,7 @@ die() {
 
 if [[ ! $(java --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] ||
     ((BASH_REMATCH[1] < 25)); then
-    die "install a JDK, version 25 or newer, such as Eclipse Temurin (https://adoptium.net)"
+    die "install a JDK, version 25 or newer, such as Eclipse Temurin (https://adoptium.net), on the PATH"
 fi
 
 # Prints a cache path that changes with the standard input.

@@ -129,11 +129,18 @@ clang_version() {
     apt-cache depends libclang-dev 2>/dev/null | sed -n 's/.*Depends: libclang-\([0-9]\+\)-dev.*/\1/p' | head -n 1
 }
 
+# A compiler from another source, such as tools/gcc.sh, still needs these parts of the distribution.
+ensure_binutils_and_libc() {
+    command -v apt-get >/dev/null || return 0
+    { command -v ar && [[ -e /usr/include/stdio.h ]]; } >/dev/null ||
+        ensure_packages "binutils and libc's headers" binutils libc6-dev
+}
+
 # Setting CXX skips the check of the version. Releases do that, to build with Debian's GCC.
 check_compiler() {
     [[ -n ${CXX-} ]] || is_at_least "$(gcc_version)" $GCC_VERSION ||
-        fail "install GCC $GCC_VERSION or newer as cc and c++; with micromamba or conda, run:" \
-            'export PATH=$(tools/gcc.sh):$PATH'
+        fail "install GCC $GCC_VERSION or newer as cc and c++, or name another C++20 compiler in CXX." \
+            'With micromamba, run: gcc=$(tools/gcc.sh) && PATH=$gcc:$PATH'
     can_build_cxx ||
         fail "${CXX:-c++} cannot link a C++20 program: install libc's headers and the static" \
             "libstdc++ (Debian: g++; Fedora: gcc-c++ and libstdc++-static)"
@@ -190,6 +197,7 @@ fi
 
 case $group in
 build)
+    ensure_binutils_and_libc
     ensure_libclang
     check_compiler
     ensure_rust

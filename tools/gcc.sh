@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: export PATH=$(tools/gcc.sh):$PATH
+# Usage: gcc=$(tools/gcc.sh) && PATH=$gcc:$PATH
 #
 # Installs GCC from conda-forge in the cache, for a Linux distribution whose own GCC is too old, and
 # prints a directory with its commands.

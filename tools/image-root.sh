@@ -108,7 +108,7 @@ build_dev_root
 
 docs=usr/share/doc/millrace
 for image in broker operator gateway connect; do
-    tools/sbom.py "millrace.invalid/$image" "$roots/$image/$docs" "$roots/$image"
+    "$(tools/python.sh)" tools/sbom.py "millrace.invalid/$image" "$roots/$image/$docs" "$roots/$image"
 done
-tools/sbom.py millrace.invalid/dev "$roots/dev/$docs" "$roots"/{broker,gateway,dev}
+"$(tools/python.sh)" tools/sbom.py millrace.invalid/dev "$roots/dev/$docs" "$roots"/{broker,gateway,dev}
 du -sm "$roots"/*

@@ -49,5 +49,5 @@ cp "${entries[@]:1}" "$root/opt/millrace/lib"
     basename -a "${entries[@]:1}" | xargs printf ':/opt/millrace/lib/%s'
     echo
 } >"$root/opt/millrace/jvm.options"
-tools/sbom.py "millrace.invalid/$1" "$root/usr/share/doc/millrace" "$root"
+"$(tools/python.sh)" tools/sbom.py "millrace.invalid/$1" "$root/usr/share/doc/millrace" "$root"
 du -sm "$root"

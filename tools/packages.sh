@@ -48,7 +48,7 @@ build_tree() {
         tools/{cache-dir,find-program}.sh |
         tar --extract --no-same-owner --directory "$tree"
     cp -r CHANGELOG.md LICENSE README.md config "$tree"
-    tools/sbom.py millrace "$tree" "$tree"
+    "$(tools/python.sh)" tools/sbom.py millrace "$tree" "$tree"
     chmod -R u=rwX,go=rX,a-s "$tree"
 }
 
@@ -56,7 +56,7 @@ build_tarballs() {
     local name file
     mkdir "$scratch/millracectl-$version"
     ln "$tree"/{LICENSE,bin/millracectl} "$scratch/millracectl-$version"
-    tools/sbom.py millracectl "$scratch/millracectl-$version" "$scratch/millracectl-$version"
+    "$(tools/python.sh)" tools/sbom.py millracectl "$scratch/millracectl-$version" "$scratch/millracectl-$version"
     for name in millrace millracectl; do
         file=$out/$name-$version-linux-$architecture.tar.gz
         tar --create --owner=0 --group=0 --numeric-owner --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
@@ -80,7 +80,7 @@ install_deb_files() { # root
     install -D -m 644 -t "$1/etc/millrace" packaging/server.properties
     install -D -m 644 packaging/debian/needrestart.conf "$1/etc/needrestart/conf.d/millrace.conf"
     install -m 644 packaging/debian/copyright docs/operations/packages.md "$share/doc/millrace"
-    tools/sbom.py millrace "$share/doc/millrace" "$home"
+    "$(tools/python.sh)" tools/sbom.py millrace "$share/doc/millrace" "$home"
     gzip -9n <CHANGELOG.md >"$share/doc/millrace/changelog.gz"
     gzip -9n <"$scratch/debian/changelog" >"$share/doc/millrace/changelog.Debian.gz"
 }

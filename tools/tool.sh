@@ -6,6 +6,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# The versions are the latest that conda-forge has, because compiling newer ones would slow the first
+# `make test` by minutes.
 name=$1
 is_on_conda_forge=true
 case $name in
