@@ -35,7 +35,7 @@ def test_supported_and_usable_api_versions_are_listed(tools, bootstrap, broker_i
         r"Produce\(0\): 0 to 13 \[usable: 13\]",
         r"Fetch\(1\): 4 to 18 \[usable: 18\]",
         r"Metadata\(3\): 0 to 13 \[usable: 13\]",
-        r"ApiVersions\(18\): 0 to [45] \[usable: 4\]",
+        r"ApiVersions\(18\): 0 to 5 \[usable: 5\]",
     )
 
 

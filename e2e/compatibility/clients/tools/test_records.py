@@ -74,7 +74,7 @@ def test_verifiable_producer_reports_the_acknowledged_records(tools, topic):
     options = "--max-messages 100 --value-prefix 7 --repeating-keys 10"
     tools.succeeds(
         f"verifiable-producer --topic {topic} {options}",
-        r'"name":"producer_send_success","key":"1","value":"7\.1","offset":\d+',
+        r'"name":"producer_send_success","key":"1","value":"7\.1",.*"offset":\d+',
         '"name":"tool_data","sent":100,"acked":100',
     )
 
