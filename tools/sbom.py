@@ -225,7 +225,10 @@ def system_components(paths):
 
 def is_program(path):
     """Returns whether a path is a compiled program, as opposed to a script or a directory."""
-    return path.is_file() and not path.suffix
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return file.read(4) == b"\x7fELF"
 
 
 def find_components(roots):
