@@ -106,9 +106,10 @@ for image in broker gateway connect; do
 done
 build_dev_root
 
+python=$(tools/python.sh)
 docs=usr/share/doc/millrace
 for image in broker operator gateway connect; do
-    "$(tools/python.sh)" tools/sbom.py "millrace.invalid/$image" "$roots/$image/$docs" "$roots/$image"
+    "$python" tools/sbom.py "millrace.invalid/$image" "$roots/$image/$docs" "$roots/$image"
 done
-"$(tools/python.sh)" tools/sbom.py millrace.invalid/dev "$roots/dev/$docs" "$roots"/{broker,gateway,dev}
+"$python" tools/sbom.py millrace.invalid/dev "$roots/dev/$docs" "$roots"/{broker,gateway,dev}
 du -sm "$roots"/*

@@ -14,6 +14,7 @@ out=${OUT:-target/artifacts}
 compression=${COMPRESSION:-9}
 maintainer=${MAINTAINER:-"$(id -un) <$(id -un)@localhost>"}
 version=$(tools/version.sh)
+python=$(tools/python.sh)
 architecture=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 # With the commit's time on every file, the same inputs give the same packages.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
@@ -48,7 +49,7 @@ build_tree() {
         tools/{cache-dir,find-program}.sh |
         tar --extract --no-same-owner --directory "$tree"
     cp -r CHANGELOG.md LICENSE README.md config "$tree"
-    "$(tools/python.sh)" tools/sbom.py millrace "$tree" "$tree"
+    "$python" tools/sbom.py millrace "$tree" "$tree"
     chmod -R u=rwX,go=rX,a-s "$tree"
 }
 
@@ -56,7 +57,7 @@ build_tarballs() {
     local name file
     mkdir "$scratch/millracectl-$version"
     ln "$tree"/{LICENSE,bin/millracectl} "$scratch/millracectl-$version"
-    "$(tools/python.sh)" tools/sbom.py millracectl "$scratch/millracectl-$version" "$scratch/millracectl-$version"
+    "$python" tools/sbom.py millracectl "$scratch/millracectl-$version" "$scratch/millracectl-$version"
     for name in millrace millracectl; do
         file=$out/$name-$version-linux-$architecture.tar.gz
         tar --create --owner=0 --group=0 --numeric-owner --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
@@ -80,7 +81,7 @@ install_deb_files() { # root
     install -D -m 644 -t "$1/etc/millrace" packaging/server.properties
     install -D -m 644 packaging/debian/needrestart.conf "$1/etc/needrestart/conf.d/millrace.conf"
     install -m 644 packaging/debian/copyright docs/operations/packages.md "$share/doc/millrace"
-    "$(tools/python.sh)" tools/sbom.py millrace "$share/doc/millrace" "$home"
+    "$python" tools/sbom.py millrace "$share/doc/millrace" "$home"
     gzip -9n <CHANGELOG.md >"$share/doc/millrace/changelog.gz"
     gzip -9n <"$scratch/debian/changelog" >"$share/doc/millrace/changelog.Debian.gz"
 }
