@@ -58,6 +58,8 @@ class Node:
         # An ssl.SSLContext, if the listener at `address` uses TLS.
         self.tls = None
         self.process = None
+        # The position in the log at which the output of the latest process begins.
+        self._log_start = 0
         # A test can replace the system before a restart, to run another version.
         self.system = system
         self._network = network
@@ -74,6 +76,7 @@ class Node:
     def start(self, wait=True):
         command = self.system.server_command(self._write_properties())
         self.checked_log.drop_torn_line()
+        self._log_start = self.log_path.stat().st_size
         command = [*self.launcher, *self._network.command(self.id, command)]
         self.process = self._spawn(command, self.log_path)
         if self.system.name == "millrace":
@@ -84,6 +87,18 @@ class Node:
 
     def wait_until_serving(self):
         wait_until(f"node {self.id} serves clients", self._is_serving, START_TIMEOUT_S)
+
+    def wait_for_error(self):
+        """Waits until Millrace fails by itself, and returns the errors that this process logged."""
+        wait_until(f"node {self.id} exits", lambda: not self.is_running())
+        assert self.process.returncode > 0, f"node {self.id} exited with {self.process.returncode}"
+
+        lines = self.log_path.read_bytes()[self._log_start :].decode(errors="replace").splitlines()
+        errors = [line for line in lines if logs.is_warning(line) and '"level":"WARN"' not in line]
+        return "\n".join(errors)
+
+    def is_running(self):
+        return self.process.poll() is None
 
     def stop(self):
         """Shuts the broker down with SIGTERM and returns its exit code."""
@@ -142,9 +157,12 @@ class Node:
             )
 
     def _is_serving(self):
-        """Returns whether the broker responds to an ApiVersions request."""
         if (code := self.process.poll()) is not None:
             raise RuntimeError(f"node {self.id} exited with {code}:\n{self.log_tail()}")
+        return self.responds()
+
+    def responds(self):
+        """Returns whether the broker responds to an ApiVersions request."""
         request = struct.pack(">hhih", API_VERSIONS_KEY, 0, 1, -1)
         try:
             connection = socket.create_connection((self.host, self.port), timeout=2)

@@ -24,9 +24,9 @@ def erasure_settings(delay_s):
     }
 
 
-def files_with(nodes, text):
+def files_with(nodes, text, directory="data"):
     """Returns the files in the nodes' log directories that contain `text`."""
-    command = ["grep", "-rlF", text, *(node.directory / "data" for node in nodes)]
+    command = ["grep", "-rlF", text, *(node.directory / directory for node in nodes)]
 
     def search():
         result = subprocess.run(command, capture_output=True, text=True, check=False)

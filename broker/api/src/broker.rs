@@ -22,6 +22,7 @@ use millrace_process::log_limiter::LogLimiter;
 use millrace_quota::activity::ClientRegistry;
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
+use millrace_recovery::Recovery;
 use millrace_remote::RemoteStorage;
 use millrace_security::ListenerSecurity;
 use millrace_serving::{ApiError, ReplicaAccess};
@@ -45,6 +46,7 @@ pub struct BrokerParts {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub recovery: Arc<Recovery>,
     /// `None` unless tiered storage is enabled.
     pub remote_storage: Option<Arc<RemoteStorage>>,
     pub listeners: Vec<Arc<ListenerSecurity>>,
@@ -66,6 +68,7 @@ pub struct Broker {
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<TransactionCoordinators>,
+    pub recovery: Arc<Recovery>,
     /// `None` unless tiered storage is enabled.
     pub remote_storage: Option<Arc<RemoteStorage>>,
     pub listeners: Vec<Arc<ListenerSecurity>>,
@@ -74,7 +77,8 @@ pub struct Broker {
     pub connections: Arc<ConnectionLimits>,
     pub replica_access: ReplicaAccess,
     pub quotas: Quotas,
-    /// Rate-limits log lines about slow requests, rejected names and failed auto-creation of topics.
+    /// Rate-limits log lines about slow requests, rejected names and failed auto-creation of
+    /// topics.
     pub(super) log_limiter: Arc<LogLimiter>,
     pub sessions: FetchSessions,
     pub share: Arc<ShareService>,
@@ -149,6 +153,7 @@ impl Broker {
             replicas: parts.replicas,
             groups: parts.groups,
             transactions: parts.transactions,
+            recovery: parts.recovery,
             remote_storage: parts.remote_storage,
             listeners: parts.listeners,
             metrics: parts.metrics,

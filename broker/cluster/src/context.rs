@@ -9,8 +9,8 @@ use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::Peers;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -45,8 +45,9 @@ pub(crate) struct Context {
     /// The local replicas that this process has found lost or has discarded, each with the lowest
     /// peer id that its replacement can have. A report removes those whose replacement votes.
     pub rebuilding: Mutex<BTreeMap<RaftGroupId, PeerId>>,
-    /// Whether the last reconciliation kept a replica that the metadata does not account for.
-    pub has_strays: AtomicBool,
+    /// The replicas that the last reconciliation kept, although the metadata does not account for
+    /// them.
+    pub strays: Mutex<Arc<BTreeSet<RaftGroupId>>>,
     /// Keeps an older set of metadata routes from overwriting a newer set.
     pub routes_lock: Mutex<()>,
     pub peers: OnceLock<Peers>,

@@ -39,7 +39,7 @@ mod statuses;
 mod test_metadata;
 
 pub use connections::discovery::Discovery;
-pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError, UncleanElectionError};
+pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError};
 pub use log_ranges::LogRange;
 pub use next_records::{FoundRecord, FoundRecords, LogPosition, UnreadSize};
 pub use quorum::{
@@ -58,7 +58,7 @@ use futures_util::future::join_all;
 use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
-use millrace_common::ports::{Index, PeerId};
+use millrace_common::ports::PeerId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{Engine, Network};
@@ -135,6 +135,7 @@ struct Components {
     dead_letter_handler: OnceLock<CoordinatorHandler>,
     transaction_handler: OnceLock<CoordinatorHandler>,
     share_state_handler: OnceLock<CoordinatorHandler>,
+    recovery_handler: OnceLock<CoordinatorHandler>,
 }
 
 /// Handles another broker's request whose format belongs to a higher layer.
@@ -163,7 +164,7 @@ impl Cluster {
             reassignment_waits: Default::default(),
             trailing_followers: Default::default(),
             rebuilding: Default::default(),
-            has_strays: Default::default(),
+            strays: Default::default(),
             routes_lock: Default::default(),
             peers: OnceLock::new(),
             engine: OnceLock::new(),
@@ -177,7 +178,11 @@ impl Cluster {
             settings.controllers,
             settings.bootstrap,
         ));
-        let quorum = Arc::new(Quorum::new(context.clone(), discovery.clone()));
+        let quorum = Arc::new(Quorum::new(
+            context.clone(),
+            discovery.clone(),
+            settings.peers.idle_timeout,
+        ));
         let leadership = Arc::new(Leadership::new(context.clone(), quorum.incarnation));
         let snapshot_transfer = SnapshotTransfer::new(
             Box::new(PeerSnapshotTransport(context.clone())),
@@ -207,6 +212,7 @@ impl Cluster {
             dead_letter_handler: OnceLock::new(),
             transaction_handler: OnceLock::new(),
             share_state_handler: OnceLock::new(),
+            recovery_handler: OnceLock::new(),
             context,
             discovery,
             leadership,
@@ -258,8 +264,6 @@ impl Cluster {
             None
         };
         quorum.load_history(status.as_ref(), &metadata.image())?;
-        let startup_last_index = status.map_or(Index::ZERO, |status| status.last_index);
-        let _ = quorum.startup_last_index.set(startup_last_index);
         context.peers().listen(listeners);
         discovery.dial_known_brokers();
         discovery.spawn_discovery();
@@ -272,6 +276,7 @@ impl Cluster {
     /// Spawns the tasks that run until shutdown: following the metadata, announcing leaders, and
     /// monitoring the ISR, the quorum, disks and corrupt replicas.
     pub fn spawn_tasks(&self, metadata: &MetadataHandle) {
+        self.quorum().mark_registered();
         // Startup may have waited long for a quorum, and only now are all brokers known.
         *self.context().in_contact_since.lock() = Instant::now();
 
@@ -301,8 +306,8 @@ impl Cluster {
         self.components.isr.spawn_corruption_monitor();
     }
 
-    /// Spawns the task that balances the cluster while this node is the active controller, and starts
-    /// reporting this broker's load.
+    /// Spawns the task that balances the cluster while this node is the active controller, and
+    /// starts reporting this broker's load.
     pub fn spawn_balancer(&self, config: Arc<BrokerConfig>) {
         let Components {
             balancer,
@@ -376,8 +381,9 @@ impl Cluster {
     }
 
     /// Returns true if `broker` may be up, or may have been up so recently that Metadata responses
-    /// should still list it, as Kafka's do. librdkafka treats a missing broker as permanently removed,
-    /// and can deadlock if it handles a leader change at the same time (librdkafka issue 5476).
+    /// should still list it, as Kafka's do. librdkafka treats a missing broker as permanently
+    /// removed, and can deadlock if it handles a leader change at the same time (librdkafka issue
+    /// 5476).
     pub fn was_recently_up(&self, broker: BrokerId) -> bool {
         if self.may_be_up(broker) {
             return true;
@@ -484,6 +490,23 @@ impl Cluster {
     ) -> Result<Bytes, RpcError> {
         self.peers()
             .bulk_request(broker, dispatcher::DEAD_LETTERS, body, timeout)
+            .await
+    }
+
+    /// Sets the handler for [`Cluster::recovery_request`]. Until then, responses are empty.
+    pub fn set_recovery_handler(&self, handler: CoordinatorHandler) {
+        // A broker sets this handler only once.
+        let _ = self.components.recovery_handler.set(handler);
+    }
+
+    pub async fn recovery_request(
+        &self,
+        broker: BrokerId,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, RpcError> {
+        self.peers()
+            .request(broker, dispatcher::RECOVERY, body, timeout)
             .await
     }
 

@@ -15,7 +15,7 @@ pub(crate) fn image_with_groups(groups: Range<u64>, replicas: &[BrokerId]) -> Me
         adding: Vec::new(),
         removing: Vec::new(),
         is_original: true,
-        unclean_election: None,
+        unclean_elections: Vec::new(),
         created: replicas.to_vec(),
     };
     MetadataImage::with(Topic {

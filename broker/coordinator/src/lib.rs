@@ -26,8 +26,11 @@ mod time_lag;
 mod transactions;
 
 pub use groups::{GroupCoordinators, OFFSETS_TOPIC};
+pub use log::{Error as LoadError, load_with};
 pub use machine::CoordinatorMachine;
 pub use release::{PrincipalReport, ReleaseMode};
 pub use share::ShareLag;
 pub use time_lag::{PartitionTimeLag, TimeLags, TopicTimeLag};
-pub use transactions::{TRANSACTION_STATE_TOPIC, TransactionCoordinators, TransactionalWrite};
+pub use transactions::{
+    TRANSACTION_STATE_TOPIC, TransactionCoordinators, TransactionalWrite, observe_metadata,
+};

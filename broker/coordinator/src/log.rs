@@ -8,6 +8,7 @@ use millrace_replica::{self as replica, ReadError};
 use millrace_wire::batch::split;
 use millrace_wire::control::ControlType;
 use millrace_wire::{BatchBuilder, BatchSettings};
+use std::ops::Range;
 
 /// Target maximum size of a batch, well below `max.message.bytes`.
 const MAX_BATCH_BYTES: usize = 512 << 10;
@@ -91,10 +92,22 @@ pub fn load(
     handle: &replica::PartitionHandle,
     end_offset: Offset,
 ) -> Result<u64, Error> {
-    let mut from = handle.positions().log_start;
+    let offsets = handle.positions().log_start..end_offset;
+    load_with(state_machine, offsets, |from, max_bytes| {
+        handle.read(from, FetchIsolation::HighWatermark, max_bytes)
+    })
+}
+
+/// Like [`load`], with the batches that `read` returns for an offset and a size limit.
+pub fn load_with(
+    state_machine: &mut impl CoordinatorMachine,
+    offsets: Range<Offset>,
+    read: impl Fn(Offset, u64) -> Result<Bytes, ReadError>,
+) -> Result<u64, Error> {
+    let mut from = offsets.start;
     let mut records = 0;
-    while from < end_offset {
-        let read = handle.read(from, FetchIsolation::HighWatermark, READ_CHUNK_BYTES)?;
+    while from < offsets.end {
+        let read = read(from, READ_CHUNK_BYTES)?;
         let before = from;
         for batch in split(read) {
             let corrupt = |offset: Offset, reason: String| Error::Batch { offset, reason };

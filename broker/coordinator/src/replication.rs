@@ -157,7 +157,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
-            unclean_election: None,
+            unclean_elections: Vec::new(),
             created: replicas.to_vec(),
         };
         let mut image = MetadataImage::with(Topic {

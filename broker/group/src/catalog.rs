@@ -1,6 +1,7 @@
 //! The topic catalog: the subset of cluster metadata that the group coordinator needs.
 
 use super::Name;
+use crate::losses::Losses;
 use millrace_metadata::{self as metadata, MetadataImage};
 use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
 use siphasher::sip::SipHasher13;
@@ -30,6 +31,7 @@ pub struct TopicCatalog {
     pub version: u64,
     by_name: RedBlackTreeMapSync<Name, Arc<TopicInfo>>,
     by_id: HashTrieMapSync<Uuid, Arc<TopicInfo>>,
+    pub(crate) losses: Losses,
 }
 
 impl FromIterator<TopicInfo> for TopicCatalog {
@@ -43,8 +45,11 @@ impl FromIterator<TopicInfo> for TopicCatalog {
 impl TopicCatalog {
     /// Builds the catalog from a metadata image.
     pub fn from_image(image: &MetadataImage) -> TopicCatalog {
+        let mut losses = Losses::default();
+        image.topics.values().for_each(|topic| losses.insert(topic));
         TopicCatalog {
             version: image.version.0,
+            losses,
             ..image
                 .topics
                 .values()
@@ -53,8 +58,8 @@ impl TopicCatalog {
         }
     }
 
-    /// Given that this is the catalog of `before`, returns that of `image` if it may differ. A change
-    /// of the ACLs counts as a difference, so that regex subscriptions are resolved again.
+    /// Given that this is the catalog of `before`, returns that of `image` if it may differ. A
+    /// change of the ACLs counts as a difference, so that regex subscriptions are resolved again.
     pub fn updated(&self, before: &MetadataImage, image: &MetadataImage) -> Option<TopicCatalog> {
         let racks = |image: &MetadataImage| {
             Vec::from_iter(
@@ -76,11 +81,11 @@ impl TopicCatalog {
         changed.retain(
             |id| match before.topic_by_id(id).zip(image.topic_by_id(id)) {
                 Some((old, new)) => new.partitions.changed_since(&old.partitions).any(|index| {
-                    let old = old
-                        .partitions
-                        .get(index)
-                        .map(|partition| racks_of(image, partition));
-                    old != Some(racks_of(image, &new.partitions[index]))
+                    let new = &new.partitions[index];
+                    old.partitions.get(index).is_none_or(|old| {
+                        racks_of(image, old) != racks_of(image, new)
+                            || old.unclean_elections != new.unclean_elections
+                    })
                 }),
                 None => true,
             },
@@ -96,9 +101,11 @@ impl TopicCatalog {
         for old in changed.iter().filter_map(|id| self.by_id.get(id)) {
             catalog.by_id.remove_mut(&old.id);
             catalog.by_name.remove_mut(&old.name);
+            catalog.losses.remove(&old.name);
         }
         for topic in changed.iter().filter_map(|id| image.topic_by_id(id)) {
             catalog.insert(topic_info(image, topic));
+            catalog.losses.insert(topic);
         }
         Some(catalog)
     }

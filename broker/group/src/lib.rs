@@ -16,6 +16,7 @@ pub mod catalog;
 pub mod classic;
 pub mod consumer;
 pub mod effects;
+mod losses;
 pub mod membership;
 pub mod memory;
 pub mod offsets;

@@ -1,10 +1,12 @@
 //! Committed offsets, indexed by group, topic and partition.
 
 use super::Name;
+use crate::losses::Losses;
 use bytes::Bytes;
+use millrace_common::ports::Term;
 use millrace_limits::Holdings;
 use millrace_wire::group_records::{
-    EXPIRE_TIMESTAMP_TAG, GroupRecord, OffsetCommitKey, OffsetCommitValue,
+    ELECTION_TERM_TAG, EXPIRE_TIMESTAMP_TAG, GroupRecord, OffsetCommitKey, OffsetCommitValue,
 };
 use millrace_wire::messages::StrBytes;
 use millrace_wire::owner_tag;
@@ -25,6 +27,8 @@ pub struct CommittedOffset {
     pub topic_id: Uuid,
     /// The principal that committed the offset. Empty if it is unknown.
     pub owner: Name,
+    /// The term of the partition's latest unclean election that the offset accounts for, or 0.
+    pub election_term: Term,
 }
 
 pub type OffsetsByTopic = BTreeMap<Name, BTreeMap<i32, CommittedOffset>>;
@@ -34,9 +38,25 @@ pub struct OffsetStore {
     groups: HashMap<Name, OffsetsByTopic>,
     /// The estimated memory of the offsets, by owner.
     usage: Holdings,
+    /// The elections for which all offsets have been lowered.
+    losses: Losses,
 }
 
 impl OffsetStore {
+    /// Lowers the stored offsets, and all later ones, that lie beyond the end of an election.
+    pub(crate) fn set_losses(&mut self, losses: &Losses) {
+        if self.losses.is_same(losses) {
+            return;
+        }
+        self.losses = losses.clone();
+
+        for (topic, partitions) in self.groups.values_mut().flatten() {
+            for (partition, committed) in partitions {
+                losses.lower(topic, *partition, committed);
+            }
+        }
+    }
+
     pub fn set(
         &mut self,
         group: &str,
@@ -44,6 +64,7 @@ impl OffsetStore {
         partition: i32,
         mut committed: CommittedOffset,
     ) {
+        self.losses.lower(topic, partition, &mut committed);
         if let Some(owner) = self.usage.interned(&committed.owner) {
             committed.owner = owner.clone();
         }
@@ -173,6 +194,11 @@ impl CommittedOffset {
             .with_topic_id(self.topic_id);
         owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
         owner_tag::write_creator(&mut value.unknown_tagged_fields, &self.owner, creator);
+        if self.election_term > 0 {
+            let term = Bytes::copy_from_slice(&self.election_term.0.to_be_bytes());
+            value.unknown_tagged_fields.insert(ELECTION_TERM_TAG, term);
+        }
+
         let value = match self.expire_ms {
             None => value,
             Some(ms) if self.topic_id.is_nil() => value.with_expire_timestamp(ms),
@@ -186,11 +212,15 @@ impl CommittedOffset {
     }
 
     pub(crate) fn from_record(value: &OffsetCommitValue) -> CommittedOffset {
-        let expire_ms = value
-            .unknown_tagged_fields
-            .get(&EXPIRE_TIMESTAMP_TAG)
-            .and_then(|field| <[u8; 8]>::try_from(&field[..]).ok())
-            .map_or(value.expire_timestamp, i64::from_be_bytes);
+        let tagged_number = |tag| {
+            value
+                .unknown_tagged_fields
+                .get(&tag)?
+                .first_chunk()
+                .copied()
+        };
+        let expire_ms =
+            tagged_number(EXPIRE_TIMESTAMP_TAG).map_or(value.expire_timestamp, i64::from_be_bytes);
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
@@ -200,6 +230,7 @@ impl CommittedOffset {
             expire_ms: Some(expire_ms).filter(|ms| *ms != -1),
             topic_id: value.topic_id,
             owner: owner_tag::read(&value.unknown_tagged_fields),
+            election_term: Term(tagged_number(ELECTION_TERM_TAG).map_or(0, u64::from_be_bytes)),
         }
     }
 }
@@ -227,8 +258,9 @@ mod tests {
             metadata: StrBytes::from_static_str("why"),
             commit_ms,
             expire_ms: None,
-            topic_id: Uuid::nil(),
+            topic_id: Uuid::from_u128(1),
             owner: Name::default(),
+            election_term: Term(7),
         }
     }
 

@@ -4,23 +4,20 @@
 //! same record adds it, together with the topic's other missing partitions. Those stay offline
 //! until their strays are adopted too, so that no producer restarts them at offset 0.
 
-use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecord};
+use super::change::{ChangeKind, PartitionsAdded, TopicRecord};
 use super::rewind::IDS_PER_INDEX;
-use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
-use millrace_common::ports::{PeerId, RaftGroupId, Term};
+use super::{
+    ElectionRequest, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election,
+};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// A request to continue a partition from the stray of `group` on `broker`.
+/// A request to continue a partition from a stray of `group`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Adoption {
-    pub broker: BrokerId,
     pub group: RaftGroupId,
-    /// The stray's peer ID, or 0 if it has no label.
-    pub peer: PeerId,
-    /// The highest peer ID that the stray knows. It may have been allocated in another history.
-    pub last_peer: PeerId,
     pub topic_id: Uuid,
     /// The name of the topic, if it has to be created.
     pub topic: String,
@@ -28,8 +25,7 @@ pub struct Adoption {
     pub groups: Vec<RaftGroupId>,
     /// The partition whose replicas were compared with the stray, if it existed.
     pub surveyed: Option<Partition>,
-    /// A term above those of the stray and of all other replicas.
-    pub term: Term,
+    pub election: ElectionRequest,
 }
 
 /// Returns the record of the adoption, or `None` if the adoption has already happened.
@@ -37,11 +33,12 @@ pub(super) fn decide(
     image: &MetadataImage,
     adoption: &Adoption,
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
-    let broker = image.brokers.get(&adoption.broker);
+    let voter = adoption.election.broker;
+    let broker = image.brokers.get(&voter);
     if broker.is_none_or(|broker| broker.is_dedicated_controller) {
-        return Err(MetadataRejection::UnknownBroker(adoption.broker));
+        return Err(MetadataRejection::UnknownBroker(voter));
     }
-    let Some((id, index, current)) = image.locate_group(adoption.group) else {
+    let Some((id, _, current)) = image.locate_group(adoption.group) else {
         return add_partitions(image, adoption).map(Some);
     };
     if id != adoption.topic_id {
@@ -50,40 +47,12 @@ pub(super) fn decide(
             adoption.group
         )));
     }
-    let peer = current.peer_of(adoption.broker);
-    let won = peer.and_then(|peer| current.election_won_by(peer));
-    if won.is_some_and(|election| election.term == adoption.term) {
-        return Ok(None);
-    }
-    if adoption.surveyed.as_ref() != Some(current) {
-        return Err(MetadataRejection::PartitionChanged);
-    }
-    let mut partition = current.with_reassignment_completed();
-    if !partition.replicas.contains(&adoption.broker) {
-        partition.replicas.pop();
-        partition.replicas.insert(0, adoption.broker);
-    }
-    Ok(Some(ChangeKind::UncleanLeaderElected(
-        PartitionReassigned {
-            id: id.as_bytes().to_vec(),
-            partition: index,
-            assignment: Some(elect(partition, adoption)?.record()),
-            is_manual: false,
-        },
-    )))
-}
 
-fn elect(mut partition: Partition, adoption: &Adoption) -> Result<Partition, MetadataRejection> {
-    partition.created = vec![adoption.broker];
-    partition.last_peer = partition.last_peer.max(adoption.last_peer);
-    unclean_election::decide(
-        &partition,
-        &partition,
-        adoption.broker,
-        adoption.peer,
-        adoption.term,
-    )?
-    .ok_or(MetadataRejection::PartitionChanged)
+    match &adoption.surveyed {
+        Some(surveyed) => unclean_election::decide(image, surveyed, &adoption.election),
+        None if unclean_election::has_happened(current, &adoption.election) => Ok(None),
+        None => Err(MetadataRejection::PartitionChanged),
+    }
 }
 
 /// Returns the record that creates the stray's topic, or adds the partitions that the topic lacks.
@@ -120,17 +89,17 @@ fn add_partitions(
     for group in missing.iter().copied() {
         let mut partition = Partition {
             group,
-            replicas: vec![adoption.broker],
+            replicas: vec![adoption.election.broker],
             peers: vec![peer],
             last_peer: peer,
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: false,
-            created: vec![adoption.broker],
-            unclean_election: None,
+            created: vec![adoption.election.broker],
+            unclean_elections: Vec::new(),
         };
         if group == adoption.group {
-            partition = elect(partition, adoption)?;
+            partition = unclean_election::elect(image, &partition, &adoption.election)?;
         }
         partitions.push(partition.record());
     }

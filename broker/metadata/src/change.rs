@@ -9,9 +9,9 @@ use super::quotas::{EntityQuotas, QuotasChanged};
 use super::remote::{self, RemoteChanged, RemoteStorageState, RemoteTopic};
 use super::scram::ScramChanged;
 use super::tokens::{DelegationToken, TokensChanged};
-use super::{BrokerId, PromotionRecord, Requester, RewindRecord, UncleanElectionRecord};
-use millrace_common::ports::{Index, PeerId};
-use serde::{Deserialize, Serialize};
+use super::{
+    BrokerId, BucketSource, PromotionRecord, Requester, RewindRecord, UncleanElectionRecord,
+};
 use std::collections::BTreeMap;
 
 /// One entry of the metadata log. It was validated before being proposed, so applying it cannot be
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
     )]
     pub kind: Option<ChangeKind>,
     #[prost(message, optional, tag = "100")]
@@ -51,8 +51,6 @@ pub enum ChangeKind {
     PartitionReassigned(PartitionReassigned),
     #[prost(message, tag = "10")]
     VotingExclusionChanged(VotingExclusionChanged),
-    #[prost(message, tag = "11")]
-    ProgressRecorded(ProgressRecorded),
     #[prost(message, tag = "20")]
     QuotasChanged(QuotasChanged),
     #[prost(message, tag = "21")]
@@ -61,7 +59,7 @@ pub enum ChangeKind {
     BrokerUnregistered(BrokerUnregistered),
     /// An unclean election replaced the partition's whole assignment, including its `created` list.
     #[prost(message, tag = "23")]
-    UncleanLeaderElected(PartitionReassigned),
+    UncleanLeaderElected(PartitionElected),
     #[prost(message, tag = "24")]
     AclsChanged(AclsChanged),
     #[prost(message, tag = "25")]
@@ -118,7 +116,6 @@ impl ChangeKind {
             | ChangeKind::FeaturesChanged(_)
             | ChangeKind::BrokerUnregistered(_)
             | ChangeKind::VotingExclusionChanged(_)
-            | ChangeKind::ProgressRecorded(_)
             | ChangeKind::UncleanLeaderElected(_)
             | ChangeKind::AclsChanged(_)
             | ChangeKind::ScramChanged(_)
@@ -202,52 +199,12 @@ pub struct VotingExclusionChanged {
     pub is_excluded: bool,
 }
 
-/// The progress of metadata replicas, as observed by the active controller.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct ProgressRecorded {
-    #[prost(message, repeated, tag = "1")]
-    pub progress: Vec<ProgressRecord>,
-}
-
-/// How much of the metadata log a replica was observed to have on disk.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ObservedProgress {
-    pub replica: PeerId,
-    /// The random incarnation ID of the broker process that was observed.
-    pub incarnation: u64,
-    /// The index of the last committed entry that the replica had.
-    pub index: Index,
-}
-
-/// The stored form of an [`ObservedProgress`].
-#[derive(Clone, PartialEq, Eq, prost::Message, Serialize)]
-pub struct ProgressRecord {
-    #[prost(uint64, tag = "1")]
-    pub replica: u64,
-    #[prost(uint64, tag = "2")]
-    pub incarnation: u64,
-    #[prost(uint64, tag = "3")]
-    pub index: u64,
-}
-
-impl From<&ObservedProgress> for ProgressRecord {
-    fn from(progress: &ObservedProgress) -> Self {
-        ProgressRecord {
-            replica: progress.replica.0,
-            incarnation: progress.incarnation,
-            index: progress.index.0,
-        }
-    }
-}
-
-impl From<&ProgressRecord> for ObservedProgress {
-    fn from(record: &ProgressRecord) -> Self {
-        ObservedProgress {
-            replica: PeerId(record.replica),
-            incarnation: record.incarnation,
-            index: Index(record.index),
-        }
-    }
+/// The metadata replicas that a broker has had before its current one, oldest first. A replica is
+/// listed each time that it is replaced.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ReplacedReplicas {
+    #[prost(uint64, repeated, tag = "1")]
+    pub replicas: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -301,8 +258,8 @@ pub struct PartitionRecord {
     /// Whether the partition still has its initial replicas.
     #[prost(bool, tag = "8")]
     pub is_original: bool,
-    #[prost(message, optional, tag = "9")]
-    pub unclean_election: Option<UncleanElectionRecord>,
+    #[prost(message, repeated, tag = "9")]
+    pub unclean_elections: Vec<UncleanElectionRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -325,6 +282,19 @@ pub struct PartitionReassigned {
     /// An administrator chose the brokers, which pins the topic.
     #[prost(bool, tag = "4")]
     pub is_manual: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct PartitionElected {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    #[prost(message, optional, tag = "3")]
+    pub assignment: Option<PartitionRecord>,
+    /// Present if the partition continues from the bucket.
+    #[prost(message, optional, tag = "4")]
+    pub bucket: Option<BucketSource>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -434,8 +404,8 @@ pub struct MetadataSnapshot {
     /// Brokers that only become metadata voters when an operator requests it.
     #[prost(int32, repeated, tag = "41")]
     pub excluded_from_voting: Vec<BrokerId>,
-    #[prost(message, repeated, tag = "42")]
-    pub replica_progress: Vec<ProgressRecord>,
+    #[prost(btree_map = "int32, message", tag = "42")]
+    pub replaced_replicas: BTreeMap<BrokerId, ReplacedReplicas>,
     /// The brokers that are not active.
     #[prost(message, repeated, tag = "43")]
     pub broker_states: Vec<BrokerStateRecord>,
@@ -446,5 +416,5 @@ pub struct MetadataSnapshot {
 }
 
 impl MetadataSnapshot {
-    pub const FORMAT: u32 = 2;
+    pub const FORMAT: u32 = 3;
 }

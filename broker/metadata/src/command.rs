@@ -1,14 +1,13 @@
 //! Metadata commands, their outputs and their rejections.
 
 use super::acls::{Acl, AclFilter};
-use super::change::ObservedProgress;
 use super::features::FeatureUpdate;
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::remote::{RemoteChange, RemoteTopic};
 use super::scram::ScramChanged;
 use super::tokens::TokenCommand;
-use super::{Adoption, BrokerId, BrokerState, Requester, placement};
+use super::{Adoption, BrokerId, BrokerState, ElectionRequest, Requester, placement};
 use millrace_common::ports::{PeerId, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,9 +34,6 @@ pub enum MetadataCommand {
         broker: BrokerId,
         is_excluded: bool,
     },
-    /// Records how much of the log the active controller has seen each metadata replica persist.
-    /// Recorded progress never decreases.
-    RecordProgress(Vec<ObservedProgress>),
     /// Records the initial feature levels if there are none. Every broker submits it before it
     /// registers.
     BootstrapFeatures(BTreeMap<String, i32>),
@@ -106,14 +102,11 @@ pub enum MetadataCommand {
         /// after the target has changed, even if it has changed back.
         last_peer: PeerId,
     },
-    /// Makes the replica on `survivor` the partition's only voter from `term` on, and replaces all
-    /// other replicas. Rejected unless the partition is still as it was `surveyed`.
+    /// Gives a partition one voter, and replaces all its other replicas. Rejected unless the
+    /// partition is still as it was `surveyed`.
     ElectUncleanLeader {
-        id: Uuid,
-        partition: u32,
         surveyed: Box<Partition>,
-        survivor: BrokerId,
-        term: Term,
+        election: Box<ElectionRequest>,
     },
     /// Replaces all replicas of a mirror's partition with empty ones, whose terms exceed `term`.
     /// Rejected unless `leader`, the peer that has frozen the log, is still one of them.

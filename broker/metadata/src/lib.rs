@@ -37,7 +37,6 @@ mod usage;
 
 pub use adoption::Adoption;
 pub use broker_state::BrokerState;
-pub use change::ObservedProgress;
 pub use chunked_vec::ChunkedVec;
 pub use command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 pub use controller_settings::{ControllerSettings, MisplacedSetting};
@@ -60,7 +59,10 @@ pub use rewind::{Rewind, RewindMode, RewindRecord, first_producer_id_after, firs
 pub use scram::{ScramChanged, ScramCredentials, ScramLogin, ScramRecord};
 pub use tokens::{DelegationToken, DelegationTokens, TokenCommand, TokensChanged};
 pub use topics::Topics;
-pub use unclean_election::{UncleanElection, UncleanElectionRecord};
+pub use unclean_election::{
+    BucketSource, ElectionRequest, ElectionSource, UncleanElection, UncleanElectionRecord,
+    shared_end,
+};
 pub use usage::ImageUsage;
 
 use millrace_common::ports::RaftGroupId;

@@ -162,7 +162,10 @@ impl OwnedObject {
             ChangeKind::TopicCreated(record) => topic(decode_uuid(&record.id)?),
             ChangeKind::TopicDeleted(record) => topic(decode_uuid(&record.id)?),
             ChangeKind::PartitionsAdded(record) => [OwnedObject::partitions(&record.id)?].into(),
-            ChangeKind::PartitionReassigned(record) | ChangeKind::UncleanLeaderElected(record) => {
+            ChangeKind::PartitionReassigned(record) => {
+                [OwnedObject::partitions(&record.id)?].into()
+            }
+            ChangeKind::UncleanLeaderElected(record) => {
                 [OwnedObject::partitions(&record.id)?].into()
             }
             ChangeKind::ConfigsChanged(record) => [OwnedObject::configs(record)?].into(),

@@ -18,7 +18,8 @@ const FALLBACK_SKIP: u64 = 1_000_000;
 /// The values from which the latest rewind continued. All are 0 if there has been none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rewind {
-    /// The metadata log index. What a broker learned at a lower index may be missing from the image.
+    /// The metadata log index. What a broker learned at a lower index may be missing from the
+    /// image.
     pub index: Index,
     /// The lowest term in which any raft group runs.
     pub term: Term,
@@ -96,7 +97,7 @@ impl MetadataImage {
             .topics
             .values()
             .flat_map(|topic| &topic.partitions)
-            .filter_map(|partition| partition.unclean_election)
+            .filter_map(Partition::last_election)
             .map(|election| election.term)
             .fold(self.last_rewind.term, Term::max);
         let producer_id = skip_ids(self.next_producer_id.unsigned_abs());
@@ -113,7 +114,6 @@ impl MetadataImage {
         let replicas = self.brokers.values().map(|broker| broker.metadata_replica);
         self.fenced_replicas.extend(replicas);
         self.fenced_replicas.remove(&survivor);
-        self.replica_progress.clear();
         self.rewind_remote(mode == RewindMode::KeepRecords);
 
         let mut next_group = self.next_group;
@@ -168,7 +168,7 @@ fn recreate(partition: &mut Partition, group: RaftGroupId) {
         adding: Vec::new(),
         removing: Vec::new(),
         is_original: true,
-        unclean_election: None,
+        unclean_elections: Vec::new(),
         created: Vec::new(),
     };
 }

@@ -497,39 +497,6 @@ fn a_partition_is_found_by_its_group() {
 }
 
 #[test]
-fn recorded_replica_progress_never_decreases() {
-    let mut controller = TestController::new();
-    let progress = |incarnation, index| ObservedProgress {
-        replica: PeerId(1),
-        incarnation,
-        index,
-    };
-    let mut record = |incarnation, index| {
-        let progress = vec![progress(incarnation, index)];
-        controller
-            .submit(MetadataCommand::RecordProgress(progress))
-            .unwrap();
-        controller.image().replica_progress.get(&PeerId(1)).cloned()
-    };
-    assert_eq!(record(1, Index(40)), Some(progress(1, Index(40))));
-    assert_eq!(record(1, Index(30)), Some(progress(1, Index(40))));
-    assert_eq!(
-        record(2, Index::ZERO),
-        Some(progress(2, Index(40))),
-        "a new incarnation"
-    );
-    // A new disk means a new replica.
-    let renewed = Broker {
-        metadata_replica: PeerId(9),
-        ..broker(0)
-    };
-    controller
-        .submit(MetadataCommand::RegisterBroker(renewed))
-        .unwrap();
-    assert_eq!(controller.image().replica_progress.get(&PeerId(1)), None);
-}
-
-#[test]
 fn voting_exclusion_persists_until_revoked() {
     let mut controller = TestController::new();
     let exclude = |broker, is_kept| MetadataCommand::ExcludeFromVoting {

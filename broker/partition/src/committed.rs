@@ -21,6 +21,7 @@ use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::{EntryId, Index, Term};
 use millrace_share::{MalformedState, ShareCommand, ShareStates};
 use millrace_tiered::Manifest;
+use millrace_wire::Batch;
 use millrace_wire::batch::{self, split};
 use raft::eraftpb::{Entry, EntryType};
 use std::sync::Arc;
@@ -384,6 +385,62 @@ impl CommittedState {
             EntryKind::Promote { .. } => self.producers.clear(),
             _ => {}
         }
+    }
+
+    /// Prepares for imported records that begin at `start`, because the leader had no earlier ones.
+    /// Returns false if that would drop records which are, or may be, in the bucket.
+    pub(super) fn start_import_at(&mut self, start: Offset) -> bool {
+        let changes = &mut AppliedChanges::default();
+        if start <= self.local_start.max(self.tiered_end()) {
+            self.advance_local_start(start, changes);
+            return true;
+        }
+        if self
+            .manifest
+            .as_ref()
+            .is_some_and(|manifest| manifest.has_objects())
+        {
+            return false;
+        }
+
+        // The markers of the open transactions may be among the missing records.
+        if start > self.high_watermark {
+            self.producers.clear();
+            self.high_watermark = start;
+        }
+        self.advance_log_start(start, changes);
+        true
+    }
+
+    /// Applies a committed batch that was imported into a run, without its raft entry.
+    pub(super) fn apply_imported(
+        &mut self,
+        batch: &Batch,
+        now_ms: i64,
+    ) -> Result<(), ControlBatchError> {
+        let header = batch.header();
+        let base_offset = Offset(header.base_offset);
+        if base_offset < self.high_watermark {
+            return Ok(());
+        }
+
+        // A mirror's batches have the epochs of its source.
+        if self.mirror.is_none() {
+            self.epochs.assign(header.leader_epoch.max(0), base_offset);
+        }
+        let effect = effect_of(batch, base_offset, header.max_timestamp_ms)?;
+        self.apply_effect(&effect, &mut AppliedChanges::default());
+
+        self.high_watermark = Offset(header.next_offset());
+        self.producers.forget(self.high_watermark, MAX_PRODUCERS);
+        self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
+        if header.max_timestamp_ms < 0 {
+            self.append_times
+                .record(base_offset, self.high_watermark, now_ms);
+        }
+        // The import has stored the aborted transactions along with their markers.
+        self.aborted.truncate_from_start(self.high_watermark);
+        Ok(())
     }
 
     fn apply_effect(&mut self, batch: &BatchEffect, changes: &mut AppliedChanges) {

@@ -20,7 +20,7 @@ pub fn leader_epoch_of(term: Term) -> Option<i32> {
 }
 
 /// The inverse of [`leader_epoch_of`].
-pub(crate) fn term_of(leader_epoch: i32) -> Term {
+pub fn term_of(leader_epoch: i32) -> Term {
     FIRST_LEADER_TERM + u64::from(leader_epoch.unsigned_abs())
 }
 

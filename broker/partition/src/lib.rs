@@ -49,7 +49,7 @@ pub use command::{
 };
 pub use committed::PartitionFault;
 pub use config::TopicConfig;
-pub use producer::ProducerRejection;
+pub use producer::{OpenTransaction, ProducerRejection};
 pub use restored::RestoredLog;
 pub use state::Partition;
 pub use verification::TransactionGuard;

@@ -6,6 +6,7 @@
 //! has expired the producer.
 
 use millrace_common::ids::Offset;
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
 /// `producerEpoch` of a producer that is not known, or not idempotent.
@@ -104,12 +105,25 @@ pub struct Producer {
     pub(super) coordinator_epoch: i32,
     /// The largest timestamp of the last batch or marker.
     pub(super) last_timestamp_ms: i64,
+    /// The timestamp of the last marker, or -1 if there was none.
+    pub(super) last_marker_ms: i64,
     /// The first offset of the open transaction.
     pub(super) transaction_start: Option<Offset>,
     /// The offset of the last record or marker.
     pub(super) last_offset: Offset,
     /// The recent batches of the current epoch, oldest first.
     pub(super) recent: Box<[RecentBatch]>,
+}
+
+/// A transaction that has records in a partition, but no marker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenTransaction {
+    pub producer_id: i64,
+    pub epoch: i16,
+    pub first_offset: i64,
+    /// The coordinator epoch and the timestamp of the producer's previous marker, or -1.
+    pub coordinator_epoch: i32,
+    pub last_marker_ms: i64,
 }
 
 /// The reason a producer's batch or marker was rejected. `offset` is the offset it would have been
@@ -169,6 +183,7 @@ impl Producer {
             epoch: NO_EPOCH,
             coordinator_epoch: -1,
             last_timestamp_ms: -1,
+            last_marker_ms: -1,
             transaction_start: None,
             last_offset: Offset(-1),
             recent: Box::default(),
@@ -200,6 +215,16 @@ impl Producer {
 
     pub fn transaction_start(&self) -> Option<Offset> {
         self.transaction_start
+    }
+
+    pub(super) fn open_transaction(&self, producer_id: i64) -> Option<OpenTransaction> {
+        Some(OpenTransaction {
+            producer_id,
+            epoch: self.epoch,
+            first_offset: self.transaction_start?.0,
+            coordinator_epoch: self.coordinator_epoch,
+            last_marker_ms: self.last_marker_ms,
+        })
     }
 
     /// Returns the recent batch with the same epoch and the same first and last sequence as
@@ -342,6 +367,7 @@ impl Producer {
         self.set_epoch(marker.epoch);
         self.coordinator_epoch = marker.coordinator_epoch;
         self.last_timestamp_ms = marker.timestamp_ms;
+        self.last_marker_ms = marker.timestamp_ms;
         self.last_offset = marker.offset;
         self.transaction_start.take()
     }

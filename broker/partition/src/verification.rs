@@ -25,6 +25,9 @@ pub enum TransactionGuard {
     /// A coordinator's marker. The leader must still have `leader_epoch`, and must not have
     /// verified a transaction that began after the coordinator's log position `prepared_at`.
     Marker { leader_epoch: i32, prepared_at: i64 },
+    /// The marker for one open transaction after a recovery. The producer's open transaction must
+    /// still be the one that begins at `first_offset`.
+    OpenTransaction { first_offset: i64 },
 }
 
 #[derive(Debug, Default)]

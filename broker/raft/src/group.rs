@@ -14,7 +14,7 @@ use super::election::{ElectionTimer, LeaderChange, awaits_votes, may_campaign, y
 use super::election_queue::Priority;
 use super::fault::ReplicaFault;
 use super::guard::SCAN_CHUNK_BYTES;
-use super::invariants::{check_applicable, check_single_leader};
+use super::invariants::{check_applicable, check_committed_entries, check_single_leader};
 use super::learners;
 use super::liveness::{self, PeerLiveness};
 use super::membership::{Membership, MembershipChangeError};
@@ -319,6 +319,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         }
 
         check_single_leader(&self.node, &message)?;
+        check_committed_entries(&self.node, &message)?;
 
         let sender = PeerId(message.from);
         let kind = message.get_msg_type();

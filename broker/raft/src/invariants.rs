@@ -54,6 +54,54 @@ pub(super) fn check_applicable(
     Ok(())
 }
 
+/// Checks that the leader's log agrees with this replica's committed entries (Leader Completeness).
+/// It may not if other replicas run from old copies of their disks. Raft does not compare entries
+/// below the commit index, and would acknowledge the leader's entries without storing them.
+pub(super) fn check_committed_entries(
+    node: &Node<impl GroupLog>,
+    message: &Message,
+) -> Result<(), Violation> {
+    let committed = node.committed().0;
+    if message.term < node.term() {
+        return Ok(());
+    }
+
+    // By Log Matching, it is enough to compare the last entry that both logs have.
+    let (index, term) = match message.get_msg_type() {
+        MessageType::MsgAppend if message.index < committed => {
+            let overlap = message
+                .entries
+                .iter()
+                .rfind(|entry| entry.index <= committed);
+            overlap.map_or((message.index, message.log_term), |entry| {
+                (entry.index, entry.term)
+            })
+        }
+        MessageType::MsgSnapshot => {
+            let snapshot = message.get_snapshot().get_metadata();
+            (snapshot.index, snapshot.term)
+        }
+        _ => return Ok(()),
+    };
+    if index == 0 || index > committed {
+        return Ok(());
+    }
+
+    // A sealed entry's term is unknown, but it cannot exceed that of a later entry.
+    let known_term = |index| node.raft.raft_log.term(index).ok().filter(|term| *term > 0);
+    let is_compatible = match known_term(index) {
+        Some(own_term) => own_term == term,
+        None => known_term(committed).is_none_or(|later_term| term <= later_term),
+    };
+    invariant!(
+        is_compatible,
+        "peer {} leads with entry {index} of term {term}, but this replica has committed another \
+         entry there; other brokers may be running from old copies of their disks",
+        message.from
+    );
+    Ok(())
+}
+
 /// Checks that a leader gets no entries from another leader of its own term.
 pub(super) fn check_single_leader(
     node: &Node<impl GroupLog>,

@@ -120,8 +120,12 @@ pub(super) fn is_acceptable(
                     .zip(message.index + 1..)
                     .all(|(entry, index)| entry.index == index)
         }
-        MessageType::MsgAppendResponse
-        | MessageType::MsgRequestVote
+        // A follower answers an append below its commit index with that index. If this leader lacks
+        // the entry, counting it as matched would commit later entries that the follower lacks.
+        MessageType::MsgAppendResponse => {
+            message.reject || message.term != node.term() || message.index <= node.last_index()
+        }
+        MessageType::MsgRequestVote
         | MessageType::MsgRequestVoteResponse
         | MessageType::MsgHeartbeat
         | MessageType::MsgHeartbeatResponse

@@ -32,6 +32,7 @@ mod disabling;
 mod error;
 mod footers;
 mod leader;
+mod lookup;
 mod rate_limit;
 mod reader;
 pub mod restore;
@@ -41,6 +42,7 @@ mod upload;
 
 pub use error::{FailureReason, Operation, StoreError};
 pub use leader::LeaderTotals;
+pub use lookup::{BucketLookup, NewestObject};
 pub use reader::{CachedBlock, RemoteRead, RemoteReader};
 pub use stats::RemoteStats;
 

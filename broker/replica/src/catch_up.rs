@@ -19,9 +19,9 @@ use millrace_storage::log_dir::GroupStorage;
 use millrace_storage::purge::{self, ImportSource, PurgeMark};
 use millrace_storage::runs::LockQueue;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// The maximum number of queued imports per directory. Further imports are rejected, and the sender
@@ -34,9 +34,6 @@ const LOCKED_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// The bytes of existing runs that one import prunes, plus at most one run.
 const PRUNE_STEP_BYTES: u64 = 64 << 20;
 
-/// How long a candidate in an unclean election rejects imports. It is longer than an election takes.
-const ELECTION_HOLD: Duration = Duration::from_secs(60);
-
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ImportError {
     /// Accepting the import would make missing records appear to be present.
@@ -48,8 +45,6 @@ pub enum ImportError {
     Replaced,
     #[error("too many imports are queued")]
     Busy,
-    #[error("the replica is a candidate in an unclean election")]
-    ElectionPending,
     #[error("the log directory is closing")]
     Stopped,
     #[error("cannot prune the existing records: {0}")]
@@ -80,8 +75,6 @@ pub(super) struct ImportQueue {
     changed: Condvar,
     /// Held while imports are checked and written.
     running: Mutex<()>,
-    /// The replicas that reject imports, and since when.
-    held: Mutex<BTreeMap<(RaftGroupId, PeerId), Instant>>,
 }
 
 impl ImportQueue {
@@ -110,26 +103,6 @@ impl ImportQueue {
     /// Blocks until the import that is being written, if any, has finished.
     pub fn wait_for_running(&self) {
         drop(self.running.lock());
-    }
-
-    /// Rejects imports into a candidate of an unclean election for a while, because a replica with
-    /// an unfinished import cannot continue the log. `is_candidate` runs while no import does.
-    pub fn hold_for_election(
-        &self,
-        group: RaftGroupId,
-        peer: PeerId,
-        is_candidate: impl FnOnce() -> bool,
-    ) {
-        let _running = self.running.lock();
-        if is_candidate() {
-            self.held.lock().insert((group, peer), Instant::now());
-        }
-    }
-
-    fn is_held(&self, group: RaftGroupId, peer: PeerId) -> bool {
-        let mut held = self.held.lock();
-        held.retain(|_, since| since.elapsed() < ELECTION_HOLD);
-        held.contains_key(&(group, peer))
     }
 
     fn add(&self, queued: QueuedImport) {
@@ -352,9 +325,6 @@ fn start_offset(host: &LogDirHost, queued: &QueuedImport) -> Result<Option<Offse
     // After an unclean election, the old leader's records may not belong in the new log.
     if host.find(group).is_none_or(|replica| replica.peer != peer) {
         return Err(ImportError::Replaced);
-    }
-    if host.imports.is_held(group, peer) {
-        return Err(ImportError::ElectionPending);
     }
 
     let base = queued.import.base_offset;

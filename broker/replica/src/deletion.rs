@@ -57,6 +57,20 @@ impl Engine {
         self.discard_move_leftovers(group, origin)
     }
 
+    /// Makes a running replica dormant.
+    pub fn stop(&self, group: RaftGroupId) -> Result<(), Error> {
+        let _blocked = self.mover.block(group);
+        let Some(handle) = self.partition(group) else {
+            return Ok(());
+        };
+        let host = handle.shared.host()?;
+
+        self.dormant.write().insert(group, host.clone());
+        self.handles.write().remove(&group);
+        self.forget_traffic(group);
+        host.stop(&BTreeSet::from([group]))
+    }
+
     /// Deletes running partitions, several per durable write. Returns those that were deleted. The
     /// caller must delete the rest individually.
     pub fn delete_many(&self, groups: &BTreeSet<RaftGroupId>) -> BTreeSet<RaftGroupId> {

@@ -13,8 +13,9 @@ use millrace_metadata::BrokerId;
 use millrace_partition::producer::Producer;
 use millrace_partition::timestamps::{TimestampAndOffset, first_record_at_or_after};
 use millrace_partition::{
-    Append, AppendInfo, AppendOrigin, Command, FetchIsolation, Output, PartitionRejection,
-    PartitionView, Positions, SetLogStart, TopicConfig, TransactionGuard, WaitError,
+    Append, AppendInfo, AppendOrigin, Command, FetchIsolation, OpenTransaction, Output,
+    PartitionRejection, PartitionView, Positions, SetLogStart, TopicConfig, TransactionGuard,
+    WaitError,
 };
 use millrace_raft::RaftError;
 use millrace_storage as storage;
@@ -523,6 +524,17 @@ impl PartitionHandle {
                     .map(|(id, producer)| (id, producer.clone()))
                     .collect(),
             );
+        })?;
+        receiver.await.map_err(|_| RaftError::Stopped)
+    }
+
+    /// See `Partition::open_transactions`.
+    pub async fn open_transactions(
+        &self,
+    ) -> Result<Vec<OpenTransaction>, RaftError<PartitionRejection>> {
+        let (sender, receiver) = oneshot::channel();
+        self.shared.inspect(move |machine| {
+            let _ = sender.send(machine.open_transactions());
         })?;
         receiver.await.map_err(|_| RaftError::Stopped)
     }

@@ -36,8 +36,10 @@ mod mirror;
 mod mover;
 mod network;
 mod next_record;
+mod positions;
 mod producer_eviction;
 pub mod prune;
+pub mod replay;
 mod sealing;
 mod share;
 mod shared;
@@ -62,7 +64,7 @@ pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
 pub use next_record::NextRecord;
 pub use producer_eviction::ProducerLimit;
 pub use stored::StoredLog;
-pub use unclean_election::{LogSummary, survivor_membership};
+pub use unclean_election::survivor_membership;
 
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId, UncleanElection};
@@ -167,7 +169,7 @@ pub enum Error {
     NoDirectory,
     #[error("group {group}: {reason}")]
     Group { group: RaftGroupId, reason: String },
-    #[error("metadata directory {path} has failed: {reason}")]
+    #[error("cannot continue with the metadata in {path}: {reason}")]
     MetadataFailed { path: String, reason: Arc<str> },
 }
 
@@ -438,10 +440,18 @@ impl Engine {
     /// Returns true if all directories are online and no corruption hides their contents. A replica
     /// that is not found then does not exist on this broker.
     pub fn is_complete(&self) -> bool {
-        let is_healthy = |dir: &OnlineLogDir| {
-            dir.host.log_dir.groups.corrupt().is_empty() && !dir.host.log_thread.has_failed()
-        };
-        self.is_complete && self.log_dirs.iter().all(is_healthy)
+        let is_intact = |dir: &OnlineLogDir| dir.host.log_dir.groups.corrupt().is_empty();
+        !self.has_offline_directory() && self.log_dirs.iter().all(is_intact)
+    }
+
+    /// Returns true if a directory could not be opened, has failed, or holds a copy that was set
+    /// aside.
+    pub fn has_offline_directory(&self) -> bool {
+        !self.is_complete
+            || self
+                .log_dirs
+                .iter()
+                .any(|dir| dir.host.log_thread.has_failed())
     }
 
     /// Returns the replicas that exist on disk but are not running.

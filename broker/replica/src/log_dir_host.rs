@@ -43,7 +43,11 @@ pub(super) type RaftWorker = Worker<Submitter, Partition, WorkerTransport>;
 pub(super) type RaftHandle = runtime::WorkerHandle<Submitter, Partition, WorkerTransport>;
 
 /// A replica's state machine, the index that it has applied, and its log.
-type LoadedReplica = (Partition, Index, storage::GroupLog);
+pub(super) struct LoadedReplica {
+    pub machine: Partition,
+    pub applied: Index,
+    pub log: storage::GroupLog,
+}
 
 pub(super) struct LogDirHost {
     pub path: String,
@@ -324,17 +328,16 @@ impl LogDirHost {
             if *shared_config != config {
                 shared_config = Arc::new(config);
             }
-            let loaded =
-                load(group, shared_config.clone()).and_then(|(machine, applied, mut log)| {
-                    let mut config = group_config(group, peer, applied);
-                    if let Some(election) = won_election {
-                        let last_old_index = prepare_survivor(&self.log_dir, &mut log, election)
-                            .inspect_err(|reason| self.faulty.insert_corrupt(group, reason))
-                            .map_err(|reason| Error::Group { group, reason })?;
-                        config.membership_index = applied.max(last_old_index);
-                    }
-                    Ok((machine, config, log))
-                });
+            let loaded = load(group, shared_config.clone()).and_then(|mut replica| {
+                let mut last_old_index = Index::ZERO;
+                if let Some(election) = &won_election {
+                    last_old_index = prepare_survivor(&self.log_dir, &mut replica, election)
+                        .map_err(|error| self.mark_corrupt(group, error.to_string()))?;
+                }
+                let mut config = group_config(group, peer, replica.applied);
+                config.membership_index = replica.applied.max(last_old_index);
+                Ok((replica.machine, config, replica.log))
+            });
 
             match loaded {
                 Ok((machine, group_config, log)) => {
@@ -406,18 +409,22 @@ impl LogDirHost {
             Partition::new(config, self.max_entry_bytes)
         } else {
             Partition::from_checkpoint(config, self.max_entry_bytes, &start.state_machine, &base)
-                .map_err(|error| {
-                    let reason = error.to_string();
-                    self.faulty.insert_corrupt(group, &reason);
-                    Error::Group { group, reason }
-                })?
+                .map_err(|error| self.mark_corrupt(group, error.to_string()))?
         };
-        Ok((machine, start.applied, start.log))
+        Ok(LoadedReplica {
+            machine,
+            applied: start.applied,
+            log: start.log,
+        })
     }
 
-    /// Deletes replicas in one durable write. If there are several, all of them must be in this
-    /// directory.
-    pub fn delete(&self, groups: &BTreeSet<RaftGroupId>) -> Result<(), Error> {
+    fn mark_corrupt(&self, group: RaftGroupId, reason: String) -> Error {
+        self.faulty.insert_corrupt(group, &reason);
+        Error::Group { group, reason }
+    }
+
+    /// Stops replicas, and leaves their data as it is.
+    pub fn stop(&self, groups: &BTreeSet<RaftGroupId>) -> Result<(), Error> {
         let mut removed = Vec::new();
         for group in groups.iter().copied() {
             let partition = self.partitions.write().remove(&group);
@@ -447,6 +454,13 @@ impl LogDirHost {
         // An import that has already checked its replica must not continue in a successor with the
         // same ID. Later imports find that the partition has been removed.
         self.imports.wait_for_running();
+        Ok(())
+    }
+
+    /// Deletes replicas in one durable write. If there are several, all of them must be in this
+    /// directory.
+    pub fn delete(&self, groups: &BTreeSet<RaftGroupId>) -> Result<(), Error> {
+        self.stop(groups)?;
         let deleted = match groups.first() {
             Some(group) if groups.len() == 1 => self.log_dir.delete(*group),
             _ => self.log_dir.delete_all(groups),

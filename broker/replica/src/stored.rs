@@ -3,26 +3,20 @@
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupLog as _, Index, PeerId, RaftGroupId, Term, all_members};
-use millrace_storage::log_dir::ReplicaLabel;
-use millrace_storage::{import, retention};
+use millrace_common::ports::{GroupLog as _, RaftGroupId, Term};
+use millrace_storage::log_dir::{LogDir, ReplicaLabel};
+use millrace_storage::retention;
 use raft::eraftpb::HardState;
 use std::sync::Arc;
 
 /// The extent of a stored log.
 #[derive(Clone, Copy, Debug)]
 pub struct StoredLog {
-    pub term: Term,
     pub last_term: Term,
-    pub last_index: Index,
     /// The log start offset as of the last checkpoint.
     pub start_offset: i64,
     pub end_offset: i64,
     pub bytes: u64,
-    /// The highest peer ID in the membership as of the last checkpoint, or 0.
-    pub last_peer: PeerId,
-    /// False if the replica was still being filled by its leader, and cannot become a leader.
-    pub is_electable: bool,
 }
 
 impl Engine {
@@ -33,6 +27,11 @@ impl Engine {
         let mut hosts = self.healthy_log_dirs();
         let corrupt = || hosts.find(|host| host.faulty.contains(group)).cloned();
         running.or_else(dormant).or_else(corrupt)
+    }
+
+    /// Returns the storage of a running, dormant or corrupt replica.
+    pub fn log_dir_of(&self, group: RaftGroupId) -> Option<Arc<LogDir>> {
+        Some(self.host_of(group)?.log_dir.clone())
     }
 
     /// Returns a replica's label. Never waits for a disk.
@@ -69,14 +68,10 @@ impl Engine {
         let last_index = start.log.last_index();
         let header = SnapshotHeader::decode(&start.state_machine);
         Some(StoredLog {
-            term: Term(log.hard_state().term),
             last_term: log.term_of(last_index).ok()?,
-            last_index,
             start_offset: header.map_or(0, |header| header.log_start.0),
             end_offset: log.log_end().0,
             bytes: retention::group_bytes(&host.log_dir, group).ok()?,
-            last_peer: all_members(&log.conf_state()).max().unwrap_or(PeerId::NONE),
-            is_electable: last_index > 0 && !import::is_unfinished(&host.log_dir, group).ok()?,
         })
     }
 

@@ -22,7 +22,7 @@ use super::reader::{FrameReader, IncomingFrame, ReadError};
 use super::rpc::RpcResponder;
 use super::secure::{self, PeerStream};
 use super::settings::PeerAddress;
-use super::{BrokerId, Lane, clients, messages, monitor};
+use super::{BrokerId, Lane, Refusal, clients, messages, monitor};
 
 /// Maximum number of connections that have not authenticated yet. Further connections are closed
 /// immediately, and a real broker will dial again.
@@ -55,7 +55,17 @@ enum ConnectionRejection {
     #[error("cannot authenticate as broker {broker}: {reason}")]
     Certificate { broker: BrokerId, reason: String },
     #[error("{0}")]
-    NotAdmitted(String),
+    NotAdmitted(Refusal),
+}
+
+impl ConnectionRejection {
+    fn to_refusal(&self) -> Refusal {
+        match self {
+            ConnectionRejection::NotAdmitted(refusal) => refusal.clone(),
+            ConnectionRejection::InUse(_) => Refusal::DuplicateId(self.to_string()),
+            _ => Refusal::Other(self.to_string()),
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -231,7 +241,7 @@ async fn run_handshake(
         (Err(rejection), _) => Err(rejection),
         (Ok(()), Some(target)) => admit(context, &dialer.hello, target).await,
         (Ok(()), None) => {
-            dialer.accept(&mut stream, &context.hello(None)).await?;
+            dialer.accept(&mut stream, &context.hello()).await?;
             return Err(AcceptError::Probe);
         }
     };
@@ -240,7 +250,8 @@ async fn run_handshake(
         Ok(connection) => {
             connection.on_received(false);
             let addresses = addresses_of(&dialer.hello, from);
-            let frame_mac = dialer.accept(&mut stream, &context.hello(None)).await?;
+            let hello = context.hello_to(connection.peer.id, None);
+            let frame_mac = dialer.accept(&mut stream, &hello).await?;
             if !addresses.is_empty() {
                 context.handler.on_discovered(connection.peer.id, addresses);
             }
@@ -251,7 +262,7 @@ async fn run_handshake(
             Ok((connection, stream, frame_mac))
         }
         Err(rejection) => {
-            dialer.reject(&mut stream, &rejection.to_string()).await?;
+            dialer.reject(&mut stream, &rejection.to_refusal()).await?;
             Err(rejection.into())
         }
     }
@@ -351,6 +362,7 @@ async fn admit(
             Err(ConnectionConflict::DuplicateId) => {
                 // The other process may have vanished while its link was idle.
                 context.detector.lock().on_activity(hello.broker);
+                context.handler.on_duplicate(hello.broker);
                 return Err(ConnectionRejection::InUse(hello.broker));
             }
             // Close the old connection first, so that frames from the two never interleave.

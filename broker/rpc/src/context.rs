@@ -119,16 +119,21 @@ impl PeerContext {
             .collect()
     }
 
-    pub(super) fn hello(&self, target: Option<DialTarget>) -> Hello {
+    /// Returns the hello of a discovery probe, and of its response.
+    pub(super) fn hello(&self) -> Hello {
+        self.hello_with(self.handler.broker_info(None), None)
+    }
+
+    pub(super) fn hello_to(&self, broker: BrokerId, target: Option<DialTarget>) -> Hello {
+        self.hello_with(self.handler.broker_info(Some(broker)), target)
+    }
+
+    fn hello_with(&self, broker_info: Bytes, target: Option<DialTarget>) -> Hello {
         Hello {
             cluster_id: self.settings.cluster_id.clone(),
             broker: self.settings.broker,
             instance: self.instance,
-            broker_info: self.bounded(
-                self.handler.broker_info(),
-                MAX_BROKER_INFO_BYTES,
-                "description",
-            ),
+            broker_info: self.bounded(broker_info, MAX_BROKER_INFO_BYTES, "description"),
             advertised_address: self.settings.advertised_address.clone(),
             target,
         }

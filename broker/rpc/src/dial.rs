@@ -13,7 +13,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::Lane;
 use super::context::PeerContext;
 use super::handshake::{self, HandshakeError};
 use super::hello::{DialTarget, Hello};
@@ -22,6 +21,7 @@ use super::peer::Peer;
 use super::secure::{self, PeerStream};
 use super::send::{CloseReason, send};
 use super::settings::PeerAddress;
+use super::{Lane, Refusal};
 
 /// The time between any two connection attempts. It keeps a broker that starts in a large cluster
 /// from running so many handshakes at once that they time out.
@@ -268,7 +268,7 @@ impl Dialer<'_> {
 
         let secrets = self.context.settings.secrets.current();
         let secret = secrets.at(self.attempt);
-        let hello = self.context.hello(Some(target));
+        let hello = self.context.hello_to(self.peer.id, Some(target));
         let binding = stream.binding()?;
         let (hello, frame_mac) = handshake::dial(&mut stream, binding, secret, &hello).await?;
 
@@ -277,26 +277,35 @@ impl Dialer<'_> {
         let is_expected_broker = hello.broker == self.peer.id
             && hello.cluster_id == self.context.settings.cluster_id
             && hello.instance != self.context.instance;
-        if is_expected_broker {
-            Ok(OutboundConnection {
-                stream,
-                hello,
-                frame_mac,
-            })
-        } else {
-            Err(HandshakeError::Rejected(format!(
+        if !is_expected_broker {
+            return Err(HandshakeError::Rejected(Refusal::Other(format!(
                 "unexpectedly reached broker {} of cluster {}",
                 hello.broker, hello.cluster_id
-            )))
+            ))));
         }
+
+        self.context
+            .handler
+            .check_recipient(hello.broker, &hello.broker_info)
+            .map_err(HandshakeError::Rejected)?;
+        Ok(OutboundConnection {
+            stream,
+            hello,
+            frame_mac,
+        })
     }
 
     /// Records a failed attempt. A repeated error for the same address is only logged at debug
     /// level.
     fn record_failure(&mut self, index: usize, address: &PeerAddress, error: &HandshakeError) {
-        if let HandshakeError::UnknownSecret = error {
-            self.attempt += 1;
+        match error {
+            HandshakeError::UnknownSecret => self.attempt += 1,
+            HandshakeError::Rejected(refusal) => {
+                self.context.handler.on_refused(self.peer.id, refusal)
+            }
+            _ => {}
         }
+
         let tls = self.context.settings.tls.as_ref();
         let allows_plaintext = tls.is_some_and(|tls| tls.allows_plaintext);
         let closed_during_tls = matches!(error, HandshakeError::ClosedDuringTls);

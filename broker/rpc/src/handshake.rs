@@ -11,7 +11,7 @@ use super::hello::Hello;
 use super::mac::FrameMac;
 use super::secrets::{KeyPurpose, Secret, Secrets};
 use super::secure::{self, ChannelBinding};
-use super::{PROTOCOL_VERSIONS, VersionRange};
+use super::{PROTOCOL_VERSIONS, Refusal, VersionRange};
 use millrace_tls as tls;
 
 /// No Kafka request starts with these bytes, because as a length they would mean 1.3 GB.
@@ -55,7 +55,7 @@ pub enum HandshakeError {
     #[error("the peer failed to prove that it knows the shared secret")]
     InvalidProof,
     #[error("rejected: {0}")]
-    Rejected(String),
+    Rejected(Refusal),
     #[error("cannot generate random bytes: {0}")]
     NoRandomness(String),
     /// A TLS failure, already formatted for the log.
@@ -116,6 +116,8 @@ impl OpeningOutcome {
 /// Outcome codes of the acceptor's final message.
 const ACCEPTED: u8 = 0;
 const REJECTED: u8 = 1;
+const REJECTED_AS_DUPLICATE: u8 = 2;
+const REJECTED_AND_MUST_STOP: u8 = 3;
 
 /// A running hash of all handshake bytes. Part lengths are included, so different exchanges cannot
 /// produce the same input.
@@ -200,18 +202,19 @@ pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     if !secret.verify_proof(KeyPurpose::AcceptorProof, &transcript.digest(), &proof) {
         return Err(HandshakeError::InvalidProof);
     }
-    match outcome {
+    let refusal = match outcome {
         ACCEPTED => {
             let hello = Hello::decode(&payload)?;
             transcript.add(&proof);
-            Ok((hello, frame_mac(binding, secret, &transcript)))
+            return Ok((hello, frame_mac(binding, secret, &transcript)));
         }
-        REJECTED => {
-            let reason = String::from_utf8_lossy(&payload[..payload.len().min(MAX_REASON_BYTES)]);
-            Err(HandshakeError::Rejected(reason.into_owned()))
-        }
-        code => Err(HandshakeError::UnknownOutcome(code)),
-    }
+        REJECTED => Refusal::Other,
+        REJECTED_AS_DUPLICATE => Refusal::DuplicateId,
+        REJECTED_AND_MUST_STOP => Refusal::MustStop,
+        code => return Err(HandshakeError::UnknownOutcome(code)),
+    };
+    let reason = String::from_utf8_lossy(&payload[..payload.len().min(MAX_REASON_BYTES)]);
+    Err(HandshakeError::Rejected(refusal(reason.into_owned())))
 }
 
 /// A dialer that has proved it knows the secret and is waiting to be accepted or rejected.
@@ -283,9 +286,14 @@ impl AuthenticatedDialer<'_> {
     pub(super) async fn reject<S: AsyncWrite + Unpin>(
         self,
         stream: &mut S,
-        reason: &str,
+        refusal: &Refusal,
     ) -> io::Result<()> {
-        self.finish(stream, REJECTED, reason.as_bytes()).await?;
+        let (outcome, reason) = match refusal {
+            Refusal::Other(reason) => (REJECTED, reason),
+            Refusal::DuplicateId(reason) => (REJECTED_AS_DUPLICATE, reason),
+            Refusal::MustStop(reason) => (REJECTED_AND_MUST_STOP, reason),
+        };
+        self.finish(stream, outcome, reason.as_bytes()).await?;
         Ok(())
     }
 

@@ -32,7 +32,7 @@
 //! preceding handshake bytes from both sides. It is therefore valid for only one connection, role
 //! and transcript. Before the dialer has authenticated, the acceptor reveals only its versions, a
 //! nonce, and whether it has that secret. Rejections (wrong cluster, wrong broker, ID in use) come
-//! after the dialer's proof and carry a proof themselves.
+//! after the dialer's proof and carry a proof themselves. Their outcome names the [`Refusal`].
 //!
 //! To discover which broker is at an address, the dialer sends a hello without a target. The
 //! acceptor identifies itself, and both sides close the connection (`probe.rs`).
@@ -182,20 +182,46 @@ impl Lane {
     }
 }
 
+/// The reason for which an authenticated broker's connection is not accepted.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// Another process with the dialer's broker ID is connected.
+    #[error("{0}")]
+    DuplicateId(String),
+    /// The dialer must not keep running.
+    #[error("{0}")]
+    MustStop(String),
+    #[error("{0}")]
+    Other(String),
+}
+
 /// Callbacks for incoming traffic and connection events. They must not block: they run on the async
 /// runtime's threads or, when a message cannot be sent, on the sender's thread. `on_up` and
 /// `on_down` alternate for each broker, but other callbacks may run before `on_up` or after
 /// `on_down`.
 pub trait PeerHandler: Send + Sync + 'static {
     /// Returns the opaque description of this broker that is sent in every handshake, at most 16
-    /// KiB.
-    fn broker_info(&self) -> Bytes;
+    /// KiB. The recipient `to` is unknown in a discovery probe.
+    fn broker_info(&self, to: Option<BrokerId>) -> Bytes;
+    /// Returns the kind and body of a notification that precedes the frames that were queued before
+    /// this call. It is called for each write, and sent on each connection whenever it has changed.
+    fn preamble(&self) -> Option<(u16, Bytes)> {
+        None
+    }
     /// Returns the payload of a keepalive, at most 64 KiB. It is polled at least once per keepalive
     /// interval. Each change is sent to all brokers, so it should change rarely.
     fn keepalive_payload(&self) -> Bytes;
     /// Decides whether an authenticated broker of this cluster may connect. An error is sent to
     /// that broker as the reason. `broker_info` is the description from its handshake.
-    fn check_admission(&self, broker: BrokerId, broker_info: &Bytes) -> Result<(), String>;
+    fn check_admission(&self, broker: BrokerId, broker_info: &Bytes) -> Result<(), Refusal>;
+    /// Decides whether frames may be sent to a broker that has accepted a connection.
+    fn check_recipient(&self, _broker: BrokerId, _broker_info: &Bytes) -> Result<(), Refusal> {
+        Ok(())
+    }
+    /// Called when a broker has refused a connection from this one.
+    fn on_refused(&self, _by: BrokerId, _refusal: &Refusal) {}
+    /// Called when a second process was refused, because the ID of `broker` is in use.
+    fn on_duplicate(&self, _broker: BrokerId) {}
     /// Called when a broker has dialed this one and reported its own addresses.
     fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>);
     /// Called when the urgent connections in both directions are live and lead to the same process.

@@ -151,6 +151,6 @@ async fn run_handshake(
         None => PeerStream::Plain(stream),
     };
     let binding = stream.binding()?;
-    let (hello, _) = handshake::dial(&mut stream, binding, secret, &context.hello(None)).await?;
+    let (hello, _) = handshake::dial(&mut stream, binding, secret, &context.hello()).await?;
     Ok(hello)
 }

@@ -132,8 +132,18 @@ async fn write_loop(
     let peer = connection.peer;
     let lane = connection.lane;
     let settings = &context.settings;
+    let mut sent_preamble = None;
     loop {
         connection.writing = peer.queue(lane).take().await;
+        let preamble = context.handler.preamble();
+        if preamble != sent_preamble {
+            let frame = preamble
+                .iter()
+                .map(|(kind, body)| OutgoingFrame::notification(*kind, body));
+            connection.writing.splice(..0, frame);
+            sent_preamble = preamble;
+        }
+
         // Raft relies on the failure detector, whereas each request has its own timeout.
         if connection.writing.iter().any(|frame| frame.messages > 0) {
             context.detector.lock().on_activity(peer.id);

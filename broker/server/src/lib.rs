@@ -8,7 +8,7 @@ pub mod identity;
 mod memory;
 mod peer_listener;
 mod peer_secrets;
-pub mod recovery;
+pub mod pending_loss;
 pub mod server;
 #[cfg(feature = "test-util")]
 pub mod test_util;

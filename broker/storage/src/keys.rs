@@ -12,6 +12,8 @@
 //! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
 //! | rows | `e` | the time of the oldest removal that is not erased yet |
 //! | rows | `s` | the first segment of the shared log that a restart replays |
+//! | rows | `o` | the ID of the shared log, and where its earlier openings ended |
+//! | rows | `p` | the synced positions of the other brokers' logs |
 //! | rows | `v` | the format version of the log directory |
 
 use millrace_common::ids::Offset;
@@ -20,6 +22,8 @@ use millrace_common::ports::RaftGroupId;
 pub const FORMAT_VERSION_KEY: &[u8] = b"v";
 pub const ERASURE_KEY: &[u8] = b"e";
 pub const REPLAY_START_KEY: &[u8] = b"s";
+pub const OPENINGS_KEY: &[u8] = b"o";
+pub const PEER_POSITIONS_KEY: &[u8] = b"p";
 const GROUP: u8 = b'g';
 const STATE_BASE: u8 = b'b';
 const RUN: u8 = b'r';

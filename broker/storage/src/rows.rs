@@ -430,7 +430,7 @@ fn get_file(row: &mut &[u8]) -> Result<RunFile, RowError> {
     })
 }
 
-fn put_position(out: &mut BytesMut, position: Position) {
+pub(crate) fn put_position(out: &mut BytesMut, position: Position) {
     out.put_u64(position.segment);
     out.put_u32(position.offset);
 }
@@ -448,7 +448,7 @@ pub(crate) fn get_u32(row: &mut &[u8]) -> Result<u32, RowError> {
     row.try_get_u32().map_err(|_| RowError::Malformed)
 }
 
-fn get_position(row: &mut &[u8]) -> Result<Position, RowError> {
+pub(crate) fn get_position(row: &mut &[u8]) -> Result<Position, RowError> {
     Ok(Position {
         segment: get_u64(row)?,
         offset: get_u32(row)?,

@@ -3,6 +3,7 @@
 use crate::TransactionState::{
     CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit,
 };
+use crate::recovery::CompletedTransaction;
 use crate::{
     Marker, ProducerEpoch, Protocol, Rejection, Step, Transaction, TransactionStateMachine,
 };
@@ -18,7 +19,9 @@ impl TransactionStateMachine {
         is_commit: bool,
         protocol: Protocol,
     ) -> Result<ProducerEpoch, Rejection> {
-        let current = self.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        let current = self
+            .current(id)
+            .ok_or(ErrorCode::InvalidProducerIdMapping)?;
         if current.next_id == Some(producer.id) {
             return Err(Rejection::Completing);
         }
@@ -107,11 +110,15 @@ impl TransactionStateMachine {
         let Some(mut next) = self.get(id).filter(is_prepared).cloned() else {
             return;
         };
-        next.state = if marker.is_commit {
-            CompleteCommit
+
+        let completed = Some(CompletedTransaction::new(&next));
+        if marker.is_commit {
+            next.state = CompleteCommit;
+            next.last_commit = completed;
         } else {
-            CompleteAbort
-        };
+            next.state = CompleteAbort;
+            next.last_abort = completed;
+        }
         next.partitions.clear();
         if let Some(next_id) = next.next_id.take() {
             next.replace_producer_id(next_id);

@@ -16,15 +16,20 @@ impl TransactionStateMachine {
         expected: Option<ProducerEpoch>,
     ) -> Result<ProducerEpoch, Rejection> {
         let new_id = step.new_producer_id.ok_or(Rejection::NeedsProducerId);
-        let Some(current) = self.get(id) else {
+        if self
+            .get(id)
+            .is_some_and(|current| current.state.is_prepared())
+        {
+            return Err(Rejection::Completing);
+        }
+        let metadata_version = self.metadata_version;
+        let Some(current) = self.current(id) else {
             let producer = ProducerEpoch::first(new_id?);
-            self.write(step, id, Some(Transaction::new(producer, timeout_ms)));
+            let transaction = Transaction::new(producer, timeout_ms, metadata_version);
+            self.write(step, id, Some(transaction));
             return Ok(producer);
         };
 
-        if current.state.is_prepared() {
-            return Err(Rejection::Completing);
-        }
         let is_ongoing = current.state == TransactionState::Ongoing;
         // A producer that missed the last epoch bump gets the current epoch, without another bump.
         let missed_bump = expected.is_some_and(|expected| {
@@ -45,7 +50,9 @@ impl TransactionStateMachine {
             owner: current.owner.clone(),
             previous_id: current.previous_id,
             recoverable_epoch: expected.map(|expected| expected.epoch),
-            ..Transaction::new(current.producer, timeout_ms)
+            last_abort: current.last_abort,
+            last_commit: current.last_commit,
+            ..Transaction::new(current.producer, timeout_ms, metadata_version)
         };
         // With an epoch that was used before, a new producer's batches would pass for duplicates.
         let is_reusable = expected.is_some() || next.producer.id >= step.first_reusable_producer_id;

@@ -21,6 +21,7 @@ mod end;
 mod init;
 mod marker;
 mod owners;
+mod recovery;
 mod state_machine;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ mod transaction;
 
 pub use marker::Marker;
 pub use owners::Usage;
+pub use recovery::{Outcome, TransactionSummary, UnmarkedTransaction};
 pub use state_machine::{Rejection, Step, TransactionStateMachine};
 pub use transaction::{Partitions, ProducerEpoch, Protocol, Transaction, TransactionState};
 

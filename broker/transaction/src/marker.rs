@@ -14,6 +14,9 @@ pub struct Marker {
     /// The coordinator's log position of the decision. Partition leaders use it to recognize a
     /// delayed marker. `None` for an administrator's marker.
     pub prepared_at: Option<i64>,
+    /// The time of the decision, which becomes the marker's timestamp. After a recovery, it tells
+    /// which decisions a partition has received.
+    pub decided_ms: Option<i64>,
 }
 
 impl Marker {
@@ -32,7 +35,11 @@ impl Marker {
             ControlType::Abort
         };
         let value = EndMarker { coordinator_epoch };
-        builder.push(now_ms, Some(&key.encode_key()), Some(&value.encode()));
+        builder.push(
+            self.decided_ms.unwrap_or(now_ms),
+            Some(&key.encode_key()),
+            Some(&value.encode()),
+        );
         builder
             .build()
             .expect("one small uncompressed record is a valid batch")

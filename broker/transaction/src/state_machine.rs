@@ -12,7 +12,8 @@ pub struct Step {
     pub now_ms: i64,
     /// An unused producer ID, for a step that was rejected with [`Rejection::NeedsProducerId`].
     pub new_producer_id: Option<i64>,
-    /// Producer IDs below this predate a disaster recovery, which may have lost their latest epochs.
+    /// Producer IDs below this predate a disaster recovery, which may have lost their latest
+    /// epochs.
     pub first_reusable_producer_id: i64,
     /// The principal that sent the request, if it becomes the owner of the transactional ID.
     pub new_owner: Option<Name>,
@@ -57,6 +58,9 @@ pub struct TransactionStateMachine {
     /// The position after the last replayed record.
     replayed_end: i64,
     usage: Usage,
+    pub(crate) metadata_version: u64,
+    /// The metadata version of the latest unclean election in this log, or 0.
+    pub(crate) log_elected_at: u64,
 }
 
 impl TransactionStateMachine {
@@ -109,6 +113,7 @@ impl TransactionStateMachine {
         if next.state != TransactionState::Ongoing {
             next.state = TransactionState::Ongoing;
             next.start_ms = step.now_ms;
+            next.metadata_version = self.metadata_version;
         }
         for (topic, added) in partitions.iter().filter(|(_, added)| !added.is_empty()) {
             next.partitions
@@ -140,7 +145,9 @@ impl TransactionStateMachine {
 
     /// Returns the transaction if the producer may write now.
     fn writable(&self, id: &str, producer: ProducerEpoch) -> Result<&Transaction, Rejection> {
-        let transaction = self.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        let transaction = self
+            .current(id)
+            .ok_or(ErrorCode::InvalidProducerIdMapping)?;
         if transaction.next_id == Some(producer.id) {
             Err(Rejection::Completing)
         } else if producer.id != transaction.producer.id {
@@ -157,20 +164,22 @@ impl TransactionStateMachine {
     /// Aborts the transactions that have been open for longer than their timeouts, and returns
     /// their IDs. Their producers may continue with the new epoch (KIP-588).
     pub fn abort_timed_out(&mut self, step: &mut Step) -> Vec<Name> {
-        let is_due = |transaction: &Transaction| {
-            transaction.state == TransactionState::Ongoing
-                && step.now_ms - transaction.start_ms > i64::from(transaction.timeout_ms)
-        };
-        let due: Vec<Name> = self
-            .unfinished
-            .iter()
-            .filter(|id| is_due(&self.transactions[*id]))
-            .cloned()
-            .collect();
+        let due = self.ongoing(|transaction| {
+            step.now_ms - transaction.start_ms > i64::from(transaction.timeout_ms)
+        });
         for id in &due {
             self.abort_and_bump(step, id, true);
         }
         due
+    }
+
+    /// Returns the IDs of the ongoing transactions that `is_selected` accepts.
+    pub(crate) fn ongoing(&self, is_selected: impl Fn(&Transaction) -> bool) -> Vec<Name> {
+        let is_listed = |id: &&Name| {
+            let transaction = &self.transactions[*id];
+            transaction.state == TransactionState::Ongoing && is_selected(transaction)
+        };
+        self.unfinished.iter().filter(is_listed).cloned().collect()
     }
 
     /// Removes the IDs that have had no transaction for `expiration_ms`.
@@ -227,6 +236,7 @@ impl TransactionStateMachine {
             is_commit: transaction.state.is_commit(),
             protocol: transaction.protocol,
             prepared_at: Some(transaction.position),
+            decided_ms: Some(transaction.update_ms),
         };
         (id.into(), marker, transaction.partitions.clone())
     }

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod recovery;
+
 use crate::TransactionState::{CompleteAbort, CompleteCommit, Ongoing, PrepareCommit};
 use crate::*;
 use bytes::Bytes;
@@ -37,7 +39,7 @@ impl Harness {
     /// Starts with producer 1 at this epoch. Its replacement has ID 2.
     fn at_epoch(epoch: i16) -> Harness {
         let mut harness = Harness::default();
-        let transaction = Transaction::new(producer(1, epoch), TIMEOUT_MS);
+        let transaction = Transaction::new(producer(1, epoch), TIMEOUT_MS, 0);
         harness.step(|it, step| it.write(step, ID, Some(transaction)));
         harness
     }
@@ -65,6 +67,8 @@ impl Harness {
             );
         }
         assert_eq!(replayed.get(ID), self.machine.get(ID));
+        replayed.metadata_version = self.machine.metadata_version;
+        replayed.log_elected_at = self.machine.log_elected_at;
         self.machine = replayed;
         result
     }

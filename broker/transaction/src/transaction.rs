@@ -1,6 +1,7 @@
 //! The state of one transactional ID, and its record in `__transaction_state`.
 
 use crate::Name;
+use crate::recovery::CompletedTransaction;
 use bytes::Bytes;
 use millrace_wire::messages::StrBytes;
 use millrace_wire::owner_tag;
@@ -15,6 +16,11 @@ pub type Partitions = BTreeMap<Name, BTreeSet<i32>>;
 /// The tagged field that stores `recoverable_epoch`. Kafka keeps that epoch only in memory, and its
 /// tools skip unknown tags.
 const RECOVERABLE_EPOCH_TAG: i32 = 10_000;
+
+/// The tagged fields that store what only recoveries need.
+const METADATA_VERSION_TAG: i32 = 10_005;
+const LAST_ABORT_TAG: i32 = 10_006;
+const LAST_COMMIT_TAG: i32 = 10_007;
 
 /// A producer ID and one of its epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +62,7 @@ impl Protocol {
 }
 
 /// The discriminants are Kafka's stored status values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TransactionState {
     Empty = 0,
     Ongoing = 1,
@@ -123,10 +129,18 @@ pub struct Transaction {
     pub(crate) protocol: Protocol,
     /// The position of the latest record in the coordinator's log.
     pub(crate) position: i64,
+    /// The version of the metadata when the ID was last initialized or began a transaction.
+    pub(crate) metadata_version: u64,
+    pub(crate) last_abort: Option<CompletedTransaction>,
+    pub(crate) last_commit: Option<CompletedTransaction>,
 }
 
 impl Transaction {
-    pub(crate) fn new(producer: ProducerEpoch, timeout_ms: i32) -> Transaction {
+    pub(crate) fn new(
+        producer: ProducerEpoch,
+        timeout_ms: i32,
+        metadata_version: u64,
+    ) -> Transaction {
         Transaction {
             producer,
             owner: Name::default(),
@@ -140,6 +154,9 @@ impl Transaction {
             update_ms: -1,
             protocol: Protocol::V1,
             position: -1,
+            metadata_version,
+            last_abort: None,
+            last_commit: None,
         }
     }
 
@@ -183,11 +200,22 @@ impl Transaction {
             .with_transaction_last_update_timestamp_ms(self.update_ms)
             .with_transaction_start_timestamp_ms(self.start_ms)
             .with_client_transaction_version(self.protocol as i16);
-        if let Some(epoch) = self.recoverable_epoch {
-            let epoch = Bytes::copy_from_slice(&epoch.to_be_bytes());
+        let mut tag = |tag, bytes: &[u8]| {
             value
                 .unknown_tagged_fields
-                .insert(RECOVERABLE_EPOCH_TAG, epoch);
+                .insert(tag, Bytes::copy_from_slice(bytes));
+        };
+        if let Some(epoch) = self.recoverable_epoch {
+            tag(RECOVERABLE_EPOCH_TAG, &epoch.to_be_bytes());
+        }
+        if let Some(abort) = self.last_abort {
+            tag(LAST_ABORT_TAG, &abort.encode());
+        }
+        if let Some(commit) = self.last_commit {
+            tag(LAST_COMMIT_TAG, &commit.encode());
+        }
+        if self.metadata_version > 0 {
+            tag(METADATA_VERSION_TAG, &self.metadata_version.to_be_bytes());
         }
         owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
         value
@@ -202,6 +230,9 @@ impl Transaction {
             )
         });
         let recoverable = value.unknown_tagged_fields.get(&RECOVERABLE_EPOCH_TAG);
+        let tagged = |tag| value.unknown_tagged_fields.get(&tag);
+        let metadata_version = tagged(METADATA_VERSION_TAG).and_then(|bytes| bytes.first_chunk());
+        let completed = |tag| CompletedTransaction::decode(tagged(tag)?);
         Some(Transaction {
             producer: ProducerEpoch {
                 id: value.producer_id,
@@ -220,6 +251,9 @@ impl Transaction {
             update_ms: value.transaction_last_update_timestamp_ms,
             protocol: Protocol::of(value.client_transaction_version, 2),
             position,
+            metadata_version: metadata_version.map_or(0, |bytes| u64::from_be_bytes(*bytes)),
+            last_abort: completed(LAST_ABORT_TAG),
+            last_commit: completed(LAST_COMMIT_TAG),
         })
     }
 }

@@ -27,11 +27,12 @@ RECOVERY = (
     "continuing as the only voter after an unclean election",
     "deleting a stray replica at an administrator's request",
     "not creating a topic automatically, because a broker may have strays",
-    '"target":"millrace_server::recovery"',
 )
 UNCLEAN_ELECTION = (
     "requesting an unclean election",
     "deleted the data of a replica that was replaced",
+    "ended a transaction that a recovery had left open",
+    "aborting a transaction that may have lost records in an unclean election",
 )
 pytestmark = [
     pytest.mark.millrace_only("Apache Kafka has no such recovery tools"),

@@ -10,7 +10,7 @@ use millrace_client::admin::{ConfigResource, LogDir};
 use millrace_client::health::{BrokerStatus, Health, PROBE_TIMEOUT, QuorumState};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, Partition, Topic, TopicSelection};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use tokio::time::{Instant, timeout_at};
 
@@ -38,15 +38,23 @@ pub enum Severity {
 pub struct Finding {
     pub severity: Severity,
     pub problem: String,
-    pub action: &'static str,
+    pub action: String,
+}
+
+/// A recovery command that the brokers ask for.
+#[derive(Deserialize)]
+struct NextStep {
+    effect: String,
+    problem: String,
+    command: String,
 }
 
 impl Severity {
-    fn finding(self, problem: impl Into<String>, action: &'static str) -> Finding {
+    fn finding(self, problem: impl Into<String>, action: impl Into<String>) -> Finding {
         Finding {
             severity: self,
             problem: problem.into(),
-            action,
+            action: action.into(),
         }
     }
 }
@@ -59,7 +67,8 @@ pub struct Diagnosis {
     pub topics: Option<Vec<Topic>>,
     /// The most serious finding comes first.
     pub findings: Vec<Finding>,
-    /// The balancer's warnings. They do not affect availability, so they are not findings.
+    /// Warnings about the balancer and about strays. They do not affect availability, so they are
+    /// not findings.
     pub warnings: Vec<String>,
 }
 
@@ -79,10 +88,11 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
     let mut warnings = Vec::new();
     if let Some(source) = health.source() {
         kafka.prefer(source.address.clone());
-        let (listed, disks, moves) = tokio::join!(
+        let (listed, disks, moves, next_steps) = tokio::join!(
             within(deadline, kafka.list_topics()),
             describe_disks(kafka, &health, deadline),
             check_moves(kafka, &health, deadline, &mut warnings),
+            within(deadline, kafka.describe_next_steps()),
         );
         match listed {
             Ok(listed) => findings.extend(check_partitions(
@@ -107,6 +117,12 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
             findings.extend(check_min_isr(kafka, topics, deadline).await);
         }
         findings.extend(moves);
+        match next_steps {
+            Ok(steps) => {
+                findings.extend(check_next_steps(&steps.unwrap_or_default(), &mut warnings))
+            }
+            Err(error) => findings.push(not_checked("The need for a recovery", &error)),
+        }
     }
 
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -216,6 +232,25 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
              (docs/operations/runbooks.md#millracemetadatamajorityatrisk).",
         )
     }));
+    findings
+}
+
+/// Reports the steps that affect clients, and adds the others to `warnings`.
+fn check_next_steps(json: &[u8], warnings: &mut Vec<String>) -> Vec<Finding> {
+    let steps: Vec<NextStep> = serde_json::from_slice(json).unwrap_or_default();
+    let mut findings = Vec::new();
+    for NextStep {
+        effect,
+        problem,
+        command,
+    } in steps
+    {
+        match &*effect {
+            "none" => warnings.push(format!("{problem}: {command}")),
+            "unavailable" => findings.push(Severity::Unavailable.finding(problem + ".", command)),
+            _ => findings.push(Severity::Degraded.finding(problem + ".", command)),
+        }
+    }
     findings
 }
 

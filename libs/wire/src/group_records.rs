@@ -25,6 +25,10 @@ pub const NEEDS_REBALANCE_TAG: i32 = 10_001;
 /// the pending changes in each of its topics.
 pub const SHARE_STATE_TAG: i32 = 10_004;
 
+/// The tagged field of a committed offset that holds the term of the latest unclean election which
+/// the offset accounts for.
+pub const ELECTION_TERM_TAG: i32 = 10_005;
+
 macro_rules! group_records {
     ($($at:literal $name:ident = $kind:literal, $last:literal: $key:ident $value:ident;)*) => {
         /// A `__consumer_offsets` record. A value of `None` is a tombstone.

@@ -48,6 +48,7 @@ pub mod ignored_config;
 pub mod messages;
 pub mod meta_properties;
 pub mod mirror;
+pub mod next_steps_tag;
 mod own;
 pub mod owner_tag;
 mod parts;

@@ -106,8 +106,7 @@ impl StatusInputs<'_> {
         }
 
         let remedy = if self.observations.health.has_controller {
-            "continue from the remaining replicas with `kafka-leader-election.sh --election-type \
-             unclean`, which can lose records, or delete the topics"
+            "run `millrace recover` in a broker's pod, which shows what would be lost"
         } else {
             "run `millrace recover` on the remaining volumes"
         };

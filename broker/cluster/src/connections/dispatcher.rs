@@ -8,10 +8,10 @@ use crate::quorum::history::HistoryClaim;
 use crate::snapshot::SnapshotTransfer;
 use crate::{Components, CoordinatorHandler};
 use bytes::Bytes;
-use millrace_common::ports::{Index, PeerId, RaftGroupId};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::RaftError;
-use millrace_rpc::{PeerAddress, PeerHandler, RpcResponder};
+use millrace_rpc::{PeerAddress, PeerHandler, Refusal, RpcResponder};
 use raft::eraftpb::Message;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use std::time::Instant;
 /// Notification kinds (one-way messages).
 pub(crate) const TRANSFER_LEADERSHIP: u16 = 2;
 pub(crate) const REPLICA_FENCED: u16 = 3;
-pub(crate) const STALE_DISK: u16 = 4;
+pub(crate) const SYNCED_POSITIONS: u16 = 6;
 pub(crate) const ANNOUNCE_HISTORY: u16 = 5;
 
 /// Request kinds.
@@ -33,7 +33,7 @@ pub(crate) const CHANGE_VOTERS: u16 = 6;
 pub(crate) const CHECK_REBUILD: u16 = 7;
 pub(crate) const RESTART_IMPACT: u16 = 8;
 pub(crate) const PING: u16 = 9;
-pub(crate) const SURVEY_REPLICA: u16 = 10;
+pub(crate) const RECOVERY: u16 = 10;
 pub(crate) const METADATA_SNAPSHOT: u16 = 11;
 pub(crate) const TRANSACTION: u16 = 12;
 pub(crate) const LOAD_REPORT: u16 = 13;
@@ -56,8 +56,12 @@ pub(crate) struct BrokerInfo {
     pub has_joined_cluster: bool,
     /// A random id chosen when the broker's process started.
     pub incarnation: u64,
-    /// The last log index of the metadata replica when the process started, once it is loaded.
-    pub startup_last_index: Option<Index>,
+    /// Whether this process has registered, and so may have started its replicas.
+    #[serde(default)]
+    pub has_registered: bool,
+    /// The latest synced positions that the broker remembers of the recipient's logs.
+    #[serde(default)]
+    pub remembered_positions: Vec<u8>,
     /// `None` if the broker belongs to no history yet.
     pub history: Option<HistoryClaim>,
 }
@@ -91,32 +95,53 @@ async fn delegate(handler: Option<&CoordinatorHandler>, body: Bytes) -> Bytes {
 }
 
 impl PeerHandler for Dispatcher {
-    fn broker_info(&self) -> Bytes {
+    fn broker_info(&self, to: Option<BrokerId>) -> Bytes {
+        let quorum = &self.cluster.quorum;
         encode(&BrokerInfo {
             metadata_replica: self.cluster.context.metadata_replica,
             is_controller: self.cluster.context.is_controller,
-            incarnation: self.cluster.quorum.incarnation,
-            startup_last_index: self.cluster.quorum.startup_last_index.get().copied(),
-            history: self.cluster.quorum.history_claim(),
-            has_joined_cluster: {
-                let metadata = self.cluster.context.metadata.get();
-                metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
-            },
+            incarnation: quorum.incarnation,
+            has_registered: quorum.has_registered(),
+            remembered_positions: to.map_or_default(|to| quorum.remembered_positions(to)),
+            history: quorum.history_claim(),
+            has_joined_cluster: quorum.has_joined_cluster(),
         })
+    }
+
+    fn preamble(&self) -> Option<(u16, Bytes)> {
+        Some((SYNCED_POSITIONS, self.cluster.quorum.synced_positions()?))
     }
 
     fn keepalive_payload(&self) -> Bytes {
         self.cluster.leadership.health.keepalive_payload()
     }
 
-    fn check_admission(&self, broker: BrokerId, info: &Bytes) -> Result<(), String> {
+    fn check_admission(&self, broker: BrokerId, info: &Bytes) -> Result<(), Refusal> {
         let Some(info) = decode::<BrokerInfo>(broker, info) else {
             return Ok(());
         };
         if let Some(claim) = &info.history {
-            self.cluster.quorum.check_history(broker, claim)?;
+            self.cluster
+                .quorum
+                .check_history(broker, claim)
+                .map_err(Refusal::Other)?;
         }
-        self.cluster.quorum.check_stale_disk(broker, &info)
+        self.cluster.quorum.check_own_disks(broker, &info)
+    }
+
+    fn check_recipient(&self, broker: BrokerId, info: &Bytes) -> Result<(), Refusal> {
+        let Some(info) = decode::<BrokerInfo>(broker, info) else {
+            return Ok(());
+        };
+        self.cluster.quorum.check_own_disks(broker, &info)
+    }
+
+    fn on_refused(&self, by: BrokerId, refusal: &Refusal) {
+        self.cluster.quorum.on_refused(by, refusal);
+    }
+
+    fn on_duplicate(&self, broker: BrokerId) {
+        self.cluster.quorum.record_duplicate(broker);
     }
 
     fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>) {
@@ -134,7 +159,6 @@ impl PeerHandler for Dispatcher {
         self.cluster
             .quorum
             .notify_if_fenced(broker, info.metadata_replica);
-        self.cluster.quorum.record_incarnation(&info);
         self.cluster.leadership.on_handshake(broker, &info);
 
         if self.cluster.context.may_be_partitioned() {
@@ -213,13 +237,7 @@ impl PeerHandler for Dispatcher {
                     self.cluster.quorum.on_fenced_notice(from, replica);
                 }
             }
-            STALE_DISK => {
-                if let Some((replica, recorded_index)) = decode::<(PeerId, Index)>(from, &body) {
-                    self.cluster
-                        .quorum
-                        .on_stale_disk_notice(from, replica, recorded_index);
-                }
-            }
+            SYNCED_POSITIONS => self.cluster.quorum.on_synced_positions(from, &body),
             ANNOUNCE_HISTORY => {
                 if let Some(claim) = decode::<HistoryClaim>(from, &body) {
                     self.cluster.quorum.on_history_announced(from, &claim);
@@ -252,8 +270,8 @@ impl PeerHandler for Dispatcher {
                     }
                 }
                 JOIN_QUORUM => {
-                    if let Some(replica) = decode::<PeerId>(from, &body) {
-                        responder.send(encode(&cluster.quorum.handle_join(from, replica).await));
+                    if let Some(request) = decode(from, &body) {
+                        responder.send(encode(&cluster.quorum.handle_join(from, request).await));
                     }
                 }
                 CHANGE_VOTERS => {
@@ -282,13 +300,7 @@ impl PeerHandler for Dispatcher {
                 LEADER_CHANGES => {
                     responder.send(encode(&cluster.leadership.on_leader_changes(from, &body)));
                 }
-                SURVEY_REPLICA => {
-                    if let Some((group, peer)) = decode::<(RaftGroupId, PeerId)>(from, &body) {
-                        responder.send(encode(
-                            &cluster.leadership.survey_replica(group, peer).await,
-                        ));
-                    }
-                }
+                RECOVERY => responder.send(delegate(cluster.recovery_handler.get(), body).await),
                 TRANSACTION => {
                     responder.send(delegate(cluster.transaction_handler.get(), body).await)
                 }

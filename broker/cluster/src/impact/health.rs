@@ -5,6 +5,7 @@
 //! until the replacement is a caught-up voter. See `docs/design/restart-impact.md`.
 
 use super::domains::DomainLoss;
+use super::next_steps::NextStep;
 use super::report::GroupReport;
 use super::verdict::{ClusterReport, MAX_LISTED_PARTITIONS, METADATA_TOPIC};
 use millrace_common::ports::{PeerId, RaftGroupId};
@@ -30,6 +31,8 @@ pub struct ClusterHealth {
     pub serving: Vec<BrokerId>,
     /// The brokers that keep replicas which the metadata does not account for.
     pub with_strays: Vec<BrokerId>,
+    /// The commands that end the states from which the cluster cannot recover by itself.
+    pub next_steps: Vec<NextStep>,
     /// The number of partitions, without the metadata quorum.
     pub partitions: usize,
     pub offline: BTreeSet<UnhealthyPartition>,
@@ -115,7 +118,8 @@ impl ClusterReport {
             broker: me,
             metadata_leader: self.metadata_leader(),
             serving: self.serving.iter().copied().collect(),
-            with_strays: self.with_strays.clone(),
+            with_strays: self.strays.keys().copied().collect(),
+            next_steps: self.next_steps(image),
             remote_storage: self.remote_storage_health(image),
             without_rack: without_rack.map(|(id, _)| *id).collect(),
             ..ClusterHealth::default()
@@ -163,7 +167,7 @@ impl ClusterReport {
         let replicas: Option<Vec<_>> = partition.replicas.iter().map(replica_on).collect();
         let Some(replicas) = replicas else {
             // A replica that did not report may know a later membership than the others.
-            let election = partition.unclean_election.as_ref();
+            let election = partition.last_election();
             let survivor = election.and_then(|election| partition.broker_of(election.peer));
             if survivor.is_some_and(|broker| replica_on(&broker).is_none()) {
                 return false;
@@ -275,10 +279,9 @@ impl ClusterReport {
     fn loss_reason(&self, partition: &Partition) -> &'static str {
         let is_empty = |broker: &BrokerId| self.is_empty(partition.group, *broker);
         if partition.replicas.iter().all(is_empty) {
-            "all of its replicas are lost; restore a volume, or delete the topic"
+            "all of its replicas are lost; restore a volume, or run `millrace recover`"
         } else {
-            "too many of its replicas are lost to elect a leader; run an unclean election, or \
-             delete the topic"
+            "too many of its replicas are lost to elect a leader; run `millrace recover`"
         }
     }
 

@@ -18,7 +18,7 @@ fn partition(replicas: &[BrokerId]) -> Partition {
         removing: Vec::new(),
         is_original: true,
         created: replicas.to_vec(),
-        unclean_election: None,
+        unclean_elections: Vec::new(),
     }
 }
 

@@ -10,6 +10,7 @@ mod domains;
 mod health;
 mod links;
 mod local;
+mod next_steps;
 mod report;
 mod verdict;
 
@@ -33,6 +34,7 @@ use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{self as metadata, GROUP, Partition};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::{Engine, PartitionHandle};
+use next_steps::StrayReport;
 use parking_lot::Mutex;
 use report::{GroupReport, LeaderlessReplica};
 use std::collections::HashMap;
@@ -100,9 +102,11 @@ impl ImpactReporter {
         };
 
         let image = metadata.image();
+        let strays = self.context.strays.lock().clone();
         let mut report = BrokerReport {
             is_serving: self.is_serving.load(Ordering::Acquire),
-            has_strays: self.context.has_strays.load(Ordering::Relaxed),
+            strays: StrayReport::new(&strays, &image, &engine, self.context.me),
+            duplicate_ids: self.quorum.duplicate_ids(),
             remote_storage: self.remote_storage.lock().clone(),
             ..BrokerReport::default()
         };

@@ -1,6 +1,7 @@
 //! The report on itself and the groups it leads that a broker sends for a restart impact or health
 //! check.
 
+use super::next_steps::StrayReport;
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftStatus;
@@ -12,7 +13,10 @@ use std::collections::{BTreeSet, HashMap};
 pub struct BrokerReport {
     /// The broker is neither starting nor shutting down.
     pub(super) is_serving: bool,
-    pub(super) has_strays: bool,
+    pub(super) strays: Option<StrayReport>,
+    /// The brokers under whose IDs a second process keeps trying to connect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) duplicate_ids: Vec<BrokerId>,
     /// The broker's access to the bucket, or the reason why it fails. `None` without tiered
     /// storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]

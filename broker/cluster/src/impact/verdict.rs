@@ -6,6 +6,7 @@
 //! partition that cannot tolerate the loss of any replica and a partition that has lost its
 //! majority for good, where waiting would not help. Such partitions are listed as unavailable.
 
+use super::next_steps::StrayReport;
 use super::report::{BrokerReport, GroupReport, LeaderlessReplica};
 use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{BrokerId, GROUP};
@@ -78,7 +79,10 @@ enum Effect {
 #[derive(Default)]
 pub struct ClusterReport {
     pub(super) serving: BTreeSet<BrokerId>,
-    pub(super) with_strays: Vec<BrokerId>,
+    /// The brokers that have answered, but are starting or shutting down.
+    pub(super) restarting: BTreeSet<BrokerId>,
+    pub(super) strays: BTreeMap<BrokerId, StrayReport>,
+    pub(super) duplicate_ids: BTreeSet<BrokerId>,
     pub(super) remote_storage: Vec<(BrokerId, Result<(), String>)>,
     /// For each group, the report from the leader with the highest term.
     pub(super) leaders: HashMap<RaftGroupId, (BrokerId, GroupReport)>,
@@ -95,14 +99,17 @@ impl ClusterReport {
         for (broker, report) in reports {
             situation.version = situation.version.max(report.version);
             situation
-                .with_strays
-                .extend(report.has_strays.then_some(broker));
+                .strays
+                .extend(report.strays.map(|strays| (broker, strays)));
+            situation.duplicate_ids.extend(report.duplicate_ids);
             let status = report.remote_storage.clone();
             situation
                 .remote_storage
                 .extend(status.map(|status| (broker, status)));
             if report.is_serving {
                 situation.serving.insert(broker);
+            } else {
+                situation.restarting.insert(broker);
             }
             let unhealthy = report.unhealthy.into_iter().map(|group| (group, broker));
             situation.unhealthy.extend(unhealthy);

@@ -25,7 +25,7 @@ fn group(replicas: u8, target: &[BrokerId], voters: &[u64], learners: &[u64]) ->
         adding: Vec::new(),
         removing: Vec::new(),
         is_original: true,
-        unclean_election: None,
+        unclean_elections: Vec::new(),
         created: Vec::new(),
     };
     let progress = voters.iter().chain(learners).map(|peer| PeerProgress {

@@ -548,7 +548,7 @@ mod tests {
             removing: Vec::new(),
             is_original: true,
             created: Vec::new(),
-            unclean_election: None,
+            unclean_elections: Vec::new(),
         };
         let mut status = status(Index(5), Index(5));
         status.membership = ConfState::from((vec![1_u64, 2], Vec::<u64>::new())).into();

@@ -62,7 +62,7 @@ impl LeaderCache {
     }
 
     /// Returns the highest announced term, even if that leadership has ended.
-    pub(crate) fn last_term(&self, group: RaftGroupId) -> Option<Term> {
+    pub fn last_term(&self, group: RaftGroupId) -> Option<Term> {
         Some(self.table.read().get(group)?.leader.term)
     }
 

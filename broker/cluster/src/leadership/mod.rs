@@ -1,6 +1,6 @@
 //! Partition leadership: tracking and announcing leaders, failing over when a broker goes down,
-//! moving leadership off a stalled disk or a broker that is shutting down, restoring preferred
-//! leaders, and unclean elections.
+//! moving leadership off a stalled disk or a broker that is shutting down, and restoring preferred
+//! leaders.
 
 pub(crate) mod announcements;
 pub mod election_slots;
@@ -9,12 +9,10 @@ mod failover;
 pub(crate) mod health;
 pub(crate) mod leaders;
 pub(crate) mod preferred_leader;
-mod unclean;
 
 pub use announcements::{Announcement, AnnouncementBatch};
 pub use leaders::{LeaderAndIsr, LeaderCache};
 pub use preferred_leader::PreferredElectionError;
-pub use unclean::UncleanElectionError;
 
 use crate::context::Context;
 use announcements::AnnouncementInbox;
@@ -24,7 +22,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 /// This broker's knowledge of partition leaders, and the tasks that move leadership.
 pub struct Leadership {
@@ -37,8 +35,6 @@ pub struct Leadership {
     recipients: Mutex<HashMap<BrokerId, watch::Sender<()>>>,
     pub(crate) health: DiskHealth,
     elections_won: AtomicU64,
-    unclean_elections: AtomicU64,
-    unclean_election_permits: Semaphore,
 }
 
 impl Leadership {
@@ -51,8 +47,6 @@ impl Leadership {
             recipients: Mutex::default(),
             health: DiskHealth::default(),
             elections_won: AtomicU64::new(0),
-            unclean_elections: AtomicU64::new(0),
-            unclean_election_permits: Semaphore::new(unclean::MAX_CONCURRENT_ELECTIONS),
         }
     }
 

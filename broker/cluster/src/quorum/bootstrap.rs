@@ -8,7 +8,7 @@
 //!
 //! A wiped and reformatted volume is therefore a new replica, which joins as a learner and cannot
 //! vote until it has caught up. Brokers that start together, in any order, form at most one
-//! cluster.
+//! cluster. A replaced volume that returns has forgotten nothing, and joins again as a learner.
 
 use super::Quorum;
 use super::history::HistoryError;
@@ -76,11 +76,20 @@ impl BootstrapStatus {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct JoinRequest {
+    replica: PeerId,
+    /// A running broker only asks whether it is still a member.
+    is_running: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum JoinResponse {
     Member,
     /// This broker is not the active controller.
     NotLeader,
     Failed(String),
+    /// The broker must exit for this reason.
+    MustStop(String),
 }
 
 /// The state that a broker keeps between its join requests.
@@ -92,8 +101,12 @@ struct JoinAttempts {
     last_rejection: Option<String>,
 }
 
+/// A directory that another has replaced this often may belong to one of two competing processes.
+const MAX_REPLACEMENTS: usize = 2;
+
 const REJOIN_ADVICE: &str = "to rejoin, it needs newly formatted log directories; after a recovery, \
-     the old ones may hold the only copy of some records, so see docs/operations/recover.md first";
+     the old ones may hold the only copy of some records, so run `millrace metadata join` instead, \
+     which keeps them as strays (see docs/operations/recover.md)";
 
 impl Quorum {
     pub(crate) async fn bootstrap_or_join(
@@ -190,6 +203,7 @@ impl Quorum {
     async fn become_member(&self, metadata: &metadata::MetadataHandle) -> Result<(), Error> {
         let mut last_logged = Instant::now();
         let mut last_discovery: Option<Instant> = None;
+        let mut last_request = Instant::now();
         let mut attempts = JoinAttempts::default();
         let mut next_peer = self.context.me.unsigned_abs() as usize;
         loop {
@@ -199,7 +213,10 @@ impl Quorum {
                 if is_member && has_leader {
                     return Ok(());
                 }
-                if !is_member {
+                // A replica that was replaced while it was down never hears from a leader again,
+                // although its own membership lists it.
+                if !is_member || last_request.elapsed() >= DISCOVERY_INTERVAL {
+                    last_request = Instant::now();
                     self.request_join(&mut attempts).await;
                 }
             }
@@ -223,13 +240,23 @@ impl Quorum {
         }
     }
 
+    /// Stops this running broker, which knows no leader, if another process has taken its place.
+    pub(super) async fn stop_if_replaced(&self) {
+        let mut attempts = JoinAttempts::default();
+        let request = self.request_join(&mut attempts);
+        self.context.stop.run_until_cancelled(request).await;
+    }
+
     /// Sends a join request to each connected broker, likeliest first, until the active controller
     /// responds.
     async fn request_join(&self, attempts: &mut JoinAttempts) {
         let mut brokers = Vec::from_iter(self.context.up.lock().clone());
         brokers.sort_by_key(|(id, info)| (attempts.controller != Some(*id), !info.is_controller));
         for (broker, _) in brokers {
-            let body = encode(&self.context.metadata_replica);
+            let body = encode(&JoinRequest {
+                replica: self.context.metadata_replica,
+                is_running: self.has_registered(),
+            });
             let response = self
                 .context
                 .peers()
@@ -237,6 +264,7 @@ impl Quorum {
                 .await;
             match response.ok().and_then(|response| decode(broker, &response)) {
                 Some(JoinResponse::Member) => {}
+                Some(JoinResponse::MustStop(reason)) => self.stop_broker(&reason),
                 Some(JoinResponse::Failed(reason)) => {
                     if attempts.last_rejection.as_ref() != Some(&reason) {
                         tracing::warn!(broker, reason, "join request rejected; retrying");
@@ -288,7 +316,8 @@ impl Quorum {
 
     /// Adds a broker's metadata replica as a learner, and removes the broker's previous replica, if
     /// any.
-    pub(crate) async fn handle_join(&self, broker: BrokerId, replica: PeerId) -> JoinResponse {
+    pub(crate) async fn handle_join(&self, broker: BrokerId, request: JoinRequest) -> JoinResponse {
+        let replica = request.replica;
         let Some(metadata) = self.context.metadata.get() else {
             return JoinResponse::NotLeader;
         };
@@ -304,6 +333,19 @@ impl Quorum {
         let image = metadata.image();
         if image.fenced_replicas.contains(&replica) {
             return JoinResponse::Failed(format!("{FENCED_REASON}: {REJOIN_ADVICE}"));
+        }
+        if image.times_replaced(broker, replica) >= MAX_REPLACEMENTS {
+            return JoinResponse::MustStop(format!(
+                "another directory has twice taken this one's place as broker {broker}. Make sure \
+                 that only one process has this node.id, and then run `millrace metadata join` on \
+                 the directories that are to stay"
+            ));
+        }
+        if request.is_running {
+            return JoinResponse::MustStop(format!(
+                "another process has taken this one's place as broker {broker}. Make sure that it \
+                 stays stopped, and start this broker again"
+            ));
         }
 
         let previous = image
@@ -347,9 +389,9 @@ impl Quorum {
             .collect()
     }
 
-    /// Tells `broker` to stop if it was decommissioned or fenced by a recovery. Fenced brokers that return
-    /// together could otherwise form their own cluster. The notice is sent on connect and repeated
-    /// until the broker disconnects.
+    /// Tells `broker` to stop if it was decommissioned or fenced by a recovery. Fenced brokers that
+    /// return together could otherwise form their own cluster. The notice is sent on connect and
+    /// repeated until the broker disconnects.
     pub(crate) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
         let Some(metadata) = self.context.metadata.get() else {
             return;
@@ -377,10 +419,7 @@ impl Quorum {
             replica = replica.0,
             "this broker was fenced: {FENCED_REASON}; {REJOIN_ADVICE}"
         );
-        match self.context.engine() {
-            Some(engine) => engine.fence_metadata(FENCED_REASON),
-            None => self.context.stop.cancel(),
-        }
+        self.stop_broker(FENCED_REASON);
     }
 
     pub(crate) async fn change_members(

@@ -25,25 +25,17 @@ impl Quorum {
         let this = self.clone();
         self.context.tasks.spawn(async move {
             let mut down_since: BTreeMap<PeerId, Instant> = BTreeMap::new();
-            let mut last_recorded = Instant::now();
             loop {
                 tokio::select! {
                     () = this.context.stop.cancelled() => return,
                     () = tokio::time::sleep(VOTER_CHECK_INTERVAL) => {}
                 }
-                this.maintain_quorum(&mut down_since, &mut last_recorded)
-                    .await;
+                this.maintain_quorum(&mut down_since).await;
             }
         });
     }
 
-    /// Runs one round of quorum maintenance. `last_recorded` is when the replicas' log positions
-    /// were last recorded.
-    async fn maintain_quorum(
-        &self,
-        down_since: &mut BTreeMap<PeerId, Instant>,
-        last_recorded: &mut Instant,
-    ) {
+    async fn maintain_quorum(&self, down_since: &mut BTreeMap<PeerId, Instant>) {
         let Some(metadata) = self.context.metadata.get() else {
             return;
         };
@@ -56,19 +48,14 @@ impl Quorum {
         let up = self.context.up.lock().clone();
         for (&broker, info) in &up {
             self.notify_if_fenced(broker, info.metadata_replica);
-            // Check again, because the metadata may have advanced since the broker connected.
-            if let Err(reason) = self.check_stale_disk(broker, info) {
-                tracing::error!(
-                    broker,
-                    reason,
-                    "broker has a stale disk; telling it to stop"
-                );
-            }
         }
 
         let status = match metadata.status().await {
             Some(status) if status.role == RaftRole::Leader => status,
-            _ => {
+            status => {
+                if status.is_some_and(|status| status.leader == PeerId::NONE) {
+                    self.stop_if_replaced().await;
+                }
                 self.replacements.lock().clear();
                 return down_since.clear();
             }
@@ -94,8 +81,6 @@ impl Quorum {
                 down_since.entry(progress.peer).or_insert(now);
             }
         }
-        self.record_log_positions(&status, last_recorded, down_since)
-            .await;
 
         let is_lost = |peer: &PeerId| {
             let since = down_since.get(peer);
@@ -141,6 +126,14 @@ impl Quorum {
         let mut draining = Vec::from_iter(draining.map(|broker| broker.metadata_replica));
         // A voter that was unregistered without a drain cannot be removed by hand.
         draining.extend(lost.iter().filter(|peer| !hosts.contains_key(peer)));
+        // A recovery continues from the best log, which a node without the controller role may
+        // have.
+        if !ready.is_empty() {
+            let brokers = up.values().filter(|info| !info.is_controller);
+            draining.extend(brokers.map(|info| info.metadata_replica));
+            draining.extend((!self.context.is_controller).then_some(status.peer));
+        }
+
         let is_up = |peer| !down_since.contains_key(&peer);
         let mut changes =
             match voters::plan_handover(current, status.peer, &draining, &ready, is_up, &racks) {

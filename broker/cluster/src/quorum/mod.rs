@@ -3,6 +3,7 @@
 //! bootstrapped separately.
 
 mod bootstrap;
+mod duplicate_ids;
 mod forward;
 pub(crate) mod history;
 mod maintenance;
@@ -17,11 +18,13 @@ pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
 use crate::connections::discovery::Discovery;
 use crate::context::Context;
-use millrace_common::ports::{Index, PeerId};
+use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// This broker's part in the metadata quorum.
 pub struct Quorum {
@@ -29,24 +32,52 @@ pub struct Quorum {
     discovery: Arc<Discovery>,
     /// A random id for this run of the broker process.
     pub(crate) incarnation: u64,
-    /// The last log index of the local metadata replica when this process started.
-    pub(crate) startup_last_index: OnceLock<Index>,
-    /// The incarnation most recently reported for each metadata replica.
-    incarnations: Mutex<BTreeMap<PeerId, u64>>,
+    /// `millrace.peer.timeout.ms`
+    peer_timeout: Duration,
+    /// Whether this process has registered, and so may have started its replicas.
+    has_registered: AtomicBool,
+    duplicates: Mutex<BTreeMap<BrokerId, duplicate_ids::Refusals>>,
     /// On the active controller, the new replicas of voters that lost their disks, until the lost
     /// votes have been replaced.
     replacements: Mutex<BTreeMap<BrokerId, PeerId>>,
 }
 
 impl Quorum {
-    pub(crate) fn new(context: Arc<Context>, discovery: Arc<Discovery>) -> Quorum {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        discovery: Arc<Discovery>,
+        peer_timeout: Duration,
+    ) -> Quorum {
         Quorum {
             context,
             discovery,
             incarnation: uuid::Uuid::new_v4().as_u64_pair().0,
-            startup_last_index: OnceLock::new(),
-            incarnations: Mutex::default(),
+            peer_timeout,
+            has_registered: AtomicBool::new(false),
+            duplicates: Mutex::default(),
             replacements: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn has_registered(&self) -> bool {
+        self.has_registered.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn mark_registered(&self) {
+        self.has_registered.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns true if the broker is or was a member of a cluster.
+    pub(crate) fn has_joined_cluster(&self) -> bool {
+        let metadata = self.context.metadata.get();
+        metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
+    }
+
+    /// Makes the process exit with `reason` as its error.
+    fn stop_broker(&self, reason: &str) {
+        match self.context.engine() {
+            Some(engine) => engine.fence_metadata(reason),
+            None => self.context.stop.cancel(),
         }
     }
 }

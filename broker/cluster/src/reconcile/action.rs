@@ -25,7 +25,7 @@ pub trait LocalReplicas {
     }
 
     /// Returns true if the local replica belongs to the raft group from before `election`.
-    fn predates(&self, _group: RaftGroupId, _election: UncleanElection) -> bool {
+    fn predates(&self, _group: RaftGroupId, _election: &UncleanElection) -> bool {
         false
     }
 
@@ -85,10 +85,11 @@ pub fn replica_action(
     let is_faulty = local.is_faulty(group);
 
     // This does not depend on `created`, which a late command from the old replica may have set.
-    if let Some(election) = partition.unclean_election
+    if let Some(election) = partition.last_election()
         && local.predates(group, election)
     {
-        return match (peer == election.peer, is_faulty) {
+        let is_survivor = peer == election.peer && election.previous_peer.is_some();
+        return match (is_survivor, is_faulty) {
             (true, false) => ReplicaAction::TakeOver,
             (true, true) => ReplicaAction::AwaitRebuild,
             (false, _) => ReplicaAction::DeleteStale,
@@ -118,6 +119,9 @@ pub fn replica_action(
         }
         (false, true) => ReplicaAction::StayOffline,
         (false, false) if partition.is_original => ReplicaAction::Create(partition.peers.clone()),
+        (false, false) if partition.election_won_by(peer).is_some() => {
+            ReplicaAction::Create(vec![peer])
+        }
         (false, false) => ReplicaAction::Create(Vec::new()),
     }
 }
@@ -164,7 +168,7 @@ mod tests {
             self.stored_peer
         }
 
-        fn predates(&self, _: RaftGroupId, election: UncleanElection) -> bool {
+        fn predates(&self, _: RaftGroupId, election: &UncleanElection) -> bool {
             self.stored_peer.is_some_and(|peer| peer < election.peer)
         }
 
@@ -187,7 +191,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
-            unclean_election: None,
+            unclean_elections: Vec::new(),
             created: created.to_vec(),
         }
     }
@@ -302,10 +306,11 @@ mod tests {
     #[test]
     fn only_the_survivor_keeps_its_data_after_an_unclean_election() {
         let mut partition = partition(&[8]);
-        partition.unclean_election = Some(UncleanElection {
+        partition.unclean_elections.push(UncleanElection {
             peer: PeerId(4),
             term: Term(9),
-            previous_peer: PeerId::NONE,
+            previous_peer: Some(PeerId(2)),
+            ..UncleanElection::default()
         });
         partition.peers = vec![PeerId(5), PeerId(4), PeerId(6)];
         check(&partition, Some(PeerId(2)), true, ReplicaAction::TakeOver);
@@ -319,6 +324,32 @@ mod tests {
             ReplicaAction::DeleteStale,
         );
         check(&partition, Some(PeerId(5)), true, ReplicaAction::Run);
+    }
+
+    #[test]
+    fn election_without_a_survivor_creates_one_voter() {
+        let mut partition = partition(&[]);
+        partition.is_original = false;
+        partition.peers = vec![PeerId(5), PeerId(4), PeerId(6)];
+        partition.unclean_elections.push(UncleanElection {
+            peer: PeerId(4),
+            ..UncleanElection::default()
+        });
+        check(
+            &partition,
+            Some(PeerId(2)),
+            true,
+            ReplicaAction::DeleteStale,
+        );
+        check(
+            &partition,
+            None,
+            true,
+            ReplicaAction::Create(vec![PeerId(4)]),
+        );
+
+        partition.peers = vec![PeerId(4), PeerId(5), PeerId(6)];
+        check(&partition, None, true, ReplicaAction::Create(Vec::new()));
     }
 
     #[test]

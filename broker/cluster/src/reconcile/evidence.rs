@@ -6,10 +6,13 @@
 //! a committed record must have deleted, moved or replaced the replica, however long ago. After a
 //! rewind, this holds only for labels that were written since. It never holds for the labels of
 //! another [history](crate::quorum::history), which uses the same indexes and IDs.
+//!
+//! An unclean election can overrule that in both directions: it lists the old replicas that must be
+//! kept, and those that it has found to be superseded.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action};
 use millrace_common::ports::{PeerId, RaftGroupId};
-use millrace_metadata::{BrokerId, MetadataImage, Topic};
+use millrace_metadata::{BrokerId, MetadataImage, Partition, Topic};
 use millrace_replica::Engine;
 use millrace_storage::log_dir::{GroupRange, ReplicaLabel};
 use uuid::Uuid;
@@ -24,17 +27,27 @@ pub fn is_assigned(
     group: RaftGroupId,
     label: &ReplicaLabel,
 ) -> bool {
-    let Some((topic_id, _, partition)) = image.locate_group(group) else {
-        return false;
-    };
+    let located = image.locate_group(group);
+    located
+        .is_some_and(|(topic_id, _, partition)| is_replica_of(topic_id, partition, broker, label))
+}
+
+/// Like [`is_assigned`], for a partition of the topic `topic_id`.
+pub fn is_replica_of(
+    topic_id: Uuid,
+    partition: &Partition,
+    broker: BrokerId,
+    label: &ReplicaLabel,
+) -> bool {
     partition.peer_of(broker).is_some_and(|peer| {
         // An unclean election or an adoption gives the chosen replica a new peer ID.
         let last_peer = label.last_peer();
-        let was_chosen = may_join_topic(label, group, topic_id)
+        let chosen = partition
+            .election_won_by(peer)
+            .and_then(|election| election.previous_peer);
+        let was_chosen = may_join_topic(label, partition.group, topic_id)
             && last_peer < peer
-            && partition.election_won_by(peer).is_some_and(|election| {
-                [PeerId::NONE, last_peer].contains(&election.previous_peer)
-            });
+            && chosen.is_some_and(|chosen| [PeerId::NONE, last_peer].contains(&chosen));
         was_chosen || (label.peer == peer && label.topic_id == topic_id)
     })
 }
@@ -82,11 +95,35 @@ pub(crate) fn is_stray(
         })
     };
     if let Some(label) = engine.label(group) {
+        if is_assigned(image, broker, group, &label) {
+            return false;
+        }
+
+        let located = image.locate_group(group);
+        let own = located.filter(|(topic_id, ..)| *topic_id == label.topic_id);
+        let elections = own.map_or(&[][..], |(.., partition)| &partition.unclean_elections);
+        let later = || {
+            elections
+                .iter()
+                .filter(|election| label.last_peer() < election.peer)
+        };
+
+        // A corrupt replica could not be compared, and may have the only good copy of a block.
+        let is_faulty = engine.is_faulty(group);
+        let is_kept = later().any(|election| {
+            election.kept.contains(&broker) || (is_faulty && election.end_offset.is_some())
+        });
+        if is_kept && engine.stored_log(group).is_none_or(|log| log.bytes > 0) {
+            return true;
+        }
+
+        let is_superseded = label.assigned_at.is_some()
+            && label.history_id == history_id
+            && later().any(|election| election.superseded.contains(&label.peer));
+        let has_evidence = is_superseded || is_in_history(image, history_id, group, &label);
         // An old copy whose directory has returned must not run in place of its successor, because
         // it lacks the entries and votes that the successor has acknowledged.
-        return !is_assigned(image, broker, group, &label)
-            && (!is_in_history(image, history_id, group, &label)
-                || matches!(action(), ReplicaAction::Run | ReplicaAction::TakeOver));
+        return !has_evidence || matches!(action(), ReplicaAction::Run | ReplicaAction::TakeOver);
     }
     if engine.running_peer(group).is_some() {
         return false;

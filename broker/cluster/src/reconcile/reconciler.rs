@@ -185,12 +185,16 @@ impl Reconciler {
                 "keeping replicas that the metadata does not account for; see `millrace strays list`"
             );
         }
+        // A running replica becomes a stray if an unclean election has continued without it.
+        let running = strays
+            .iter()
+            .filter(|group| self.engine.partition(**group).is_some());
+        let running = running.map(|group| (*group, ())).collect();
+        self.jobs.run_by_directory(running, stop_replicas);
+
         local.retain(|group| !strays.contains(group));
-        self.cluster
-            .context()
-            .has_strays
-            .store(!strays.is_empty(), Ordering::Relaxed);
         self.hosted.strays = Arc::new(strays);
+        *self.cluster.context().strays.lock() = self.hosted.strays.clone();
         local
     }
 
@@ -489,7 +493,7 @@ impl Reconciler {
                     peer,
                     members,
                     config: self.engine_config(config, broker),
-                    won_election: partition.election_won_by(peer),
+                    won_election: partition.election_won_by(peer).cloned(),
                 };
 
                 if let Some(handle) = self.engine.partition(group) {
@@ -653,6 +657,14 @@ fn delete_replicas(engine: &Engine, groups: Vec<(RaftGroupId, ())>) -> bool {
     is_complete
 }
 
+fn stop_replicas(engine: &Engine, groups: Vec<(RaftGroupId, ())>) {
+    for (group, ()) in groups {
+        if let Err(error) = engine.stop(group) {
+            tracing::error!(%group, %error, "cannot stop a stray replica");
+        }
+    }
+}
+
 impl LocalReplicas for Engine {
     fn has_replica(&self, group: RaftGroupId) -> bool {
         self.partition(group).is_some() || self.is_dormant(group)
@@ -666,7 +678,7 @@ impl LocalReplicas for Engine {
         Some(self.partition(group)?.peer())
     }
 
-    fn predates(&self, group: RaftGroupId, election: metadata::UncleanElection) -> bool {
+    fn predates(&self, group: RaftGroupId, election: &metadata::UncleanElection) -> bool {
         Engine::predates(self, group, election)
     }
 

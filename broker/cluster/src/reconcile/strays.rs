@@ -3,12 +3,9 @@
 
 use super::Replicas;
 use super::evidence::{is_assigned, separate_topic_id};
-use crate::UncleanElectionError;
-use millrace_common::ports::{PeerId, RaftGroupId, Term};
+use millrace_common::ports::RaftGroupId;
 use millrace_config::topic_name;
-use millrace_metadata::{
-    self as metadata, Adoption, BrokerId, MetadataCommand, MetadataError, MetadataImage,
-};
+use millrace_metadata::{self as metadata, Adoption, ElectionRequest, MetadataImage};
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_storage::log_dir::ReplicaLabel;
 use serde::{Deserialize, Serialize};
@@ -35,8 +32,6 @@ pub struct Stray {
 pub enum StrayError {
     #[error("this broker has no stray of that group")]
     NotFound,
-    #[error("the stray is corrupt, or was still being copied from its leader")]
-    Unusable,
     #[error("the stray's topic is unknown: choose a new topic name with --as")]
     NeedsName,
     #[error("the stray belongs to the existing topic '{0}', and cannot get another name")]
@@ -44,20 +39,10 @@ pub enum StrayError {
     #[error("invalid topic name: {0}")]
     InvalidName(String),
     #[error(
-        "{0}, and the adoption would delete the partition's other replicas with any records that \
-         the stray lacks: keep the stray until you have checked the partition's records, or accept \
-         that loss with --force"
-    )]
-    WouldLoseRecords(String),
-    #[error(
         "the stray's group ID now belongs to another topic, '{0}'; kafka-dump-log.sh can read the \
          stray's records"
     )]
     GroupInUse(String),
-    #[error(transparent)]
-    Election(#[from] UncleanElectionError),
-    #[error(transparent)]
-    Metadata(#[from] MetadataError),
     #[error("the broker is shutting down")]
     Stopped,
 }
@@ -105,57 +90,34 @@ impl Replicas {
         self.wait_until_resolved(group).await
     }
 
-    /// Continues the stray's partition from the stray, in the topic `name` if one is given. With
-    /// `is_forced`, this may discard newer replicas. The caller is responsible for a timeout.
-    pub async fn adopt_stray(
+    /// Chooses the topic that adopts a stray, which is `name` if one is given. The caller fills in
+    /// the election. Returns `None` if a concurrent request has adopted the stray.
+    pub fn plan_adoption(
         &self,
+        image: &MetadataImage,
         group: RaftGroupId,
         name: Option<String>,
-        is_forced: bool,
-    ) -> Result<(), StrayError> {
+    ) -> Result<Option<Adoption>, StrayError> {
         if !self.hosted().strays.contains(&group) {
             return Err(StrayError::NotFound);
         }
-        let engine = self.engine.clone();
-        let log = tokio::task::spawn_blocking(move || engine.stored_log(group))
-            .await
-            .map_err(|_| StrayError::Stopped)?
-            .filter(|log| log.is_electable)
-            .ok_or(StrayError::Unusable)?;
-        let image = self.metadata.image();
         let label = self.engine.label(group).unwrap_or_default();
-        if !label.topic_id.is_nil() && is_assigned(&image, self.cluster.me(), group, &label) {
-            // A concurrent request has adopted it.
-            return self.wait_until_resolved(group).await;
+        if !label.topic_id.is_nil() && is_assigned(image, self.cluster.me(), group, &label) {
+            return Ok(None);
         }
-        let mut adoption = plan(&image, self.cluster.me(), group, &label, name)?;
-        let (term, risk) = self
-            .cluster
-            .leadership()
-            .assess_adoption(&image, group, log)
-            .await?;
-        if let Some(risk) = risk.filter(|_| !is_forced) {
-            return Err(StrayError::WouldLoseRecords(risk));
-        }
-        adoption.term = term;
-        adoption.last_peer = adoption.peer.max(log.last_peer);
-        tracing::warn!(%group, topic = adoption.topic, is_forced, "adopting a stray replica");
-        let command = MetadataCommand::AdoptStray(Box::new(adoption));
-        self.metadata.submit(command).await?;
-        self.wait_until_resolved(group).await
+        plan(image, group, &label, name).map(Some)
     }
 
-    async fn wait_until_resolved(&self, group: RaftGroupId) -> Result<(), StrayError> {
+    /// Waits until the replica of `group` is no stray. The caller is responsible for a timeout.
+    pub async fn wait_until_resolved(&self, group: RaftGroupId) -> Result<(), StrayError> {
         let mut hosted = self.hosted.clone();
         let resolved = hosted.wait_for(|hosted| !hosted.strays.contains(&group));
         resolved.await.map(drop).map_err(|_| StrayError::Stopped)
     }
 }
 
-/// Chooses the topic that adopts a stray. The caller fills in the term and the last peer.
 fn plan(
     image: &MetadataImage,
-    broker: BrokerId,
     group: RaftGroupId,
     label: &ReplicaLabel,
     name: Option<String>,
@@ -165,15 +127,12 @@ fn plan(
         .iter()
         .flat_map(|range| range.first.0..range.end().0);
     let mut adoption = Adoption {
-        broker,
         group,
-        peer: label.last_peer(),
-        last_peer: PeerId::NONE,
         topic_id: label.topic_id,
         topic: label.topic.clone(),
         groups: groups.map(RaftGroupId).collect(),
         surveyed: image.partition_of(group).cloned(),
-        term: Term::ZERO,
+        election: ElectionRequest::default(),
     };
 
     if let Some((topic, _)) = image.topics.locate(group) {

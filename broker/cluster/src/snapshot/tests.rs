@@ -90,27 +90,6 @@ fn follower_that_cannot_catch_up_is_reported() {
 }
 
 #[test]
-fn candidate_of_an_unclean_election_rejects_transfers() {
-    let mut harness = Harness::new(&[0, 1, 2]);
-    let (_, follower) = harness.make_follower_lag();
-    harness.net.inject(|_| ChunkFault::Lost);
-    harness.restart(follower);
-    let summary = || harness.engines[&follower].log_summary(GROUP).expect("log");
-    let before = summary();
-    harness.net.inject(|_| ChunkFault::None);
-    wait_until("a rejected import", || {
-        harness
-            .net
-            .imports()
-            .into_iter()
-            .any(|(_, response)| format!("{response:?}").contains("unclean election"))
-    });
-    let after = summary();
-    assert!(!after.has_unfinished_import);
-    assert_eq!(after.log_end, before.log_end);
-}
-
-#[test]
 fn empty_learner_receives_all_records() {
     let harness = Harness::new(&[0, 1]);
     harness.fill(40);

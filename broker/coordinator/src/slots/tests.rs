@@ -150,6 +150,7 @@ async fn write_commit_marker(coordinator: &Arc<GroupCoordinator>) -> bool {
         is_commit: true,
         protocol: Protocol::V1,
         prepared_at: None,
+        decided_ms: None,
     };
     let origin = AppendOrigin::TransactionMarkers {
         transaction_version: 1,

@@ -204,8 +204,8 @@ impl TransactionCoordinators {
         broker: BrokerId,
         request: MarkerRequest,
     ) -> Vec<(Name, i32)> {
-        // Thousands of one principal's transactions can time out together. The wait is limited, because
-        // the partitions may get another leader meanwhile.
+        // Thousands of one principal's transactions can time out together. The wait is limited,
+        // because the partitions may get another leader meanwhile.
         let pool = self.budgets.markers.to(broker);
         let Ok(_reservation) = tokio::time::timeout(RPC_TIMEOUT, pool.reserve(holder, 1)).await
         else {
@@ -232,9 +232,16 @@ impl TransactionCoordinators {
             .iter()
             .map(async |(topic, index, leader_epoch)| {
                 let marker = request.marker;
+                if self.awaits_check(topic, *index, marker.producer.id) {
+                    return None;
+                }
+
+                let guard = TransactionGuard::Marker {
+                    leader_epoch: *leader_epoch,
+                    prepared_at: marker.prepared_at?,
+                };
                 let epoch = request.coordinator_epoch;
-                let write =
-                    self.write_marker(topic, *index, *leader_epoch, marker, epoch, next_slot());
+                let write = self.write_marker(topic, *index, marker, epoch, guard, next_slot());
                 // Leave time for the response, so that one slow partition does not fail the others.
                 match tokio::time::timeout(RPC_TIMEOUT * 3 / 4, write).await {
                     // A higher epoch or a later transaction means that this one has ended already.
@@ -248,15 +255,14 @@ impl TransactionCoordinators {
     }
 
     /// Appends a marker to a partition that this broker leads, and waits until it is committed.
-    /// `leader_epoch` is ignored for an administrator's marker. `slot` is awaited just before the
-    /// marker enters the raft worker's queue.
+    /// `slot` is awaited just before the marker enters the raft worker's queue.
     pub async fn write_marker(
         &self,
         topic: &str,
         index: i32,
-        leader_epoch: i32,
         marker: Marker,
         coordinator_epoch: i32,
+        guard: TransactionGuard,
         slot: impl Future<Output = Option<OwnedSemaphorePermit>>,
     ) -> Result<(), ErrorCode> {
         let hosted = self.replicas.hosted();
@@ -274,14 +280,6 @@ impl TransactionCoordinators {
         let origin = AppendOrigin::TransactionMarkers {
             transaction_version: marker.protocol as u8,
         };
-        let guard = marker
-            .prepared_at
-            .map_or(TransactionGuard::None, |prepared_at| {
-                TransactionGuard::Marker {
-                    leader_epoch,
-                    prepared_at,
-                }
-            });
 
         let appended = if topic == OFFSETS_TOPIC {
             let coordinator = self

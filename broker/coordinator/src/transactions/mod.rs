@@ -3,14 +3,17 @@
 //!
 //! `markers.rs` finishes prepared transactions, `verify.rs` is the partition leader's side of a
 //! transactional write, and `rpc.rs` carries both between brokers. `strays.rs` finds the partitions
-//! that a rewind of the metadata has forgotten. `allowances.rs` limits each principal.
+//! that a rewind of the metadata has forgotten, and `recovery.rs` ends the transactions that a
+//! recovery has left open. `allowances.rs` limits each principal.
 
 mod allowances;
 mod markers;
+mod recovery;
 mod rpc;
 mod strays;
 mod verify;
 
+pub use recovery::observe_metadata;
 pub use verify::TransactionalWrite;
 
 use crate::coordinator::{CommitBarrier, Coordinator};
@@ -58,6 +61,7 @@ pub struct TransactionCoordinators {
     /// The IDs whose markers are being written. Each channel closes when that is done.
     completing: Mutex<HashMap<Name, watch::Receiver<()>>>,
     strays: strays::StrayCache,
+    checks: recovery::Checks,
     stop: CancellationToken,
 }
 
@@ -90,10 +94,13 @@ impl TransactionCoordinators {
             budgets,
             completing: Mutex::default(),
             strays: strays::StrayCache::default(),
+            checks: Mutex::default(),
             stop,
         });
         this.serve_other_brokers();
         tasks.spawn(this.clone().run(config));
+        let checks = this.clone().run_checks();
+        tasks.spawn(this.stop.clone().run_until_cancelled_owned(checks));
         this
     }
 
@@ -184,6 +191,14 @@ impl TransactionCoordinators {
         let ((result, prepared, has_records), barrier) =
             coordinator.submit(|transactions, now, step| {
                 step.now_ms = now.wall_ms;
+                let image = self.metadata.image();
+                for id in observe_metadata(transactions, step, &image, coordinator.handle.group()) {
+                    tracing::warn!(
+                        transactional_id = &*id,
+                        "aborting a transaction that may have lost records in an unclean election"
+                    );
+                }
+
                 let result = run(transactions, step);
                 (
                     result,
@@ -230,12 +245,16 @@ impl TransactionCoordinators {
         self.slots
             .refresh_leadership(&TransactionStateMachine::default);
         let ready = self.ready();
+        let version = self.metadata.image().version;
         for coordinator in &ready {
             if !resumed
                 .iter()
                 .any(|it| it.as_ptr() == Arc::as_ptr(coordinator))
             {
                 self.submit(coordinator, |transactions, step| transactions.resume(step));
+            } else if coordinator.inspect(TransactionStateMachine::metadata_version) < version.0 {
+                // Every step begins by acting on new elections.
+                self.submit(coordinator, |_, _| ());
             }
         }
         ready.iter().map(Arc::downgrade).collect()

@@ -3,6 +3,7 @@
 
 use super::TransactionCoordinators;
 use super::markers::MarkerRequest;
+use super::recovery::FindProducersRequest;
 use super::verify::VerifyRequest;
 use crate::peers::{RPC_TIMEOUT, encode};
 use bytes::Bytes;
@@ -16,6 +17,7 @@ pub(super) enum Request {
     Verify(VerifyRequest),
     WriteMarkers(MarkerRequest),
     ListStrays,
+    FindProducers(FindProducersRequest),
 }
 
 impl TransactionCoordinators {
@@ -32,6 +34,9 @@ impl TransactionCoordinators {
                     };
                     match request {
                         Request::ListStrays => encode(&this.local_strays().await),
+                        Request::FindProducers(request) => {
+                            encode(&this.handle_find_producers(&request).await)
+                        }
                         Request::Verify(request) => encode(&this.handle_verify(&request).await),
                         Request::WriteMarkers(request) => {
                             encode(&this.handle_markers(&request).await)

@@ -82,7 +82,7 @@ impl TransactionCoordinators {
             for ((topic, index, view), result) in leaders.iter().zip(&mut results) {
                 if view.verifications().is_verified(id, epoch) {
                     *result = Ok(());
-                } else if *result == retriable {
+                } else if *result == retriable && !self.awaits_check(topic, *index, id) {
                     pending.push((*topic, index, view.verifications().begin(id, epoch), result));
                     partitions
                         .entry(Name::from(*topic))
@@ -90,21 +90,24 @@ impl TransactionCoordinators {
                         .insert(*index);
                 }
             }
-            if pending.is_empty() {
-                return results;
-            }
 
-            let request = VerifyRequest::new(holder, write.clone(), partitions);
-            let response = self.send_verify(request).await;
-            for (topic, index, verification, result) in pending {
-                *result = match &response {
-                    Err(code) => Err(*code),
-                    Ok((_, missing)) if missing.get(topic).is_some_and(|it| it.contains(index)) => {
-                        Err(ErrorCode::TransactionAbortable)
-                    }
-                    Ok((position, _)) if verification.confirm(*position) => Ok(()),
-                    Ok(_) => retriable,
-                };
+            if !pending.is_empty() {
+                let request = VerifyRequest::new(holder, write.clone(), partitions);
+                let response = self.send_verify(request).await;
+                for (topic, index, verification, result) in pending {
+                    *result = match &response {
+                        Err(code) => Err(*code),
+                        Ok((_, missing))
+                            if missing
+                                .get(topic)
+                                .is_some_and(|indexes| indexes.contains(index)) =>
+                        {
+                            Err(ErrorCode::TransactionAbortable)
+                        }
+                        Ok((position, _)) if verification.confirm(*position) => Ok(()),
+                        Ok(_) => retriable,
+                    };
+                }
             }
 
             if !results.contains(&retriable) || Instant::now() >= deadline {

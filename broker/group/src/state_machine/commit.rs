@@ -5,6 +5,7 @@ use crate::classic::{ClassicGroup, MemberIdentity};
 use crate::effects::Effects;
 use crate::offsets::{CommittedOffset, OffsetsByTopic, tombstone};
 use crate::{Name, Now};
+use millrace_common::ports::Term;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use uuid::Uuid;
@@ -121,7 +122,7 @@ impl GroupStateMachine {
                 continue;
             }
 
-            let committed = CommittedOffset {
+            let mut committed = CommittedOffset {
                 offset: entry.offset,
                 leader_epoch: entry.leader_epoch,
                 metadata,
@@ -129,7 +130,13 @@ impl GroupStateMachine {
                 expire_ms,
                 topic_id: entry.topic_id,
                 owner: commit.owner.clone(),
+                election_term: Term::ZERO,
             };
+            committed.election_term =
+                catalog
+                    .losses
+                    .known_to(&entry.topic, entry.partition, &committed);
+
             let record = committed.record(&id, &creator, &entry.topic, entry.partition);
             effects.records.push(record);
             let topic = entry.topic;

@@ -152,11 +152,13 @@ impl GroupStateMachine {
         settings: impl Into<Arc<CoordinatorSettings>>,
         catalog: Arc<TopicCatalog>,
     ) -> GroupStateMachine {
+        let mut offsets = OffsetStore::default();
+        offsets.set_losses(&catalog.losses);
         GroupStateMachine {
             settings: settings.into(),
             catalog,
             groups: GroupTable::default(),
-            offsets: OffsetStore::default(),
+            offsets,
             pending: PendingOffsets::default(),
             timers: Timers::default(),
         }
@@ -166,6 +168,7 @@ impl GroupStateMachine {
     pub fn set_catalog(&mut self, catalog: &Arc<TopicCatalog>) {
         if catalog.version > self.catalog.version {
             self.catalog = catalog.clone();
+            self.offsets.set_losses(&catalog.losses);
         }
     }
 

@@ -1,8 +1,7 @@
 //! Commands about a broker's registration and its replica of the metadata log.
 
-use crate::change::{ChangeKind, ObservedProgress, ProgressRecorded, VotingExclusionChanged};
+use crate::change::{ChangeKind, VotingExclusionChanged};
 use crate::{Broker, BrokerId, MetadataImage, MetadataRejection, features};
-use millrace_common::ports::Index;
 
 pub(super) fn register(
     image: &MetadataImage,
@@ -56,21 +55,4 @@ pub(super) fn exclude_from_voting(
     let is_change = image.excluded_from_voting.contains(&broker) != is_excluded;
     let change = is_change.then_some(ChangeKind::VotingExclusionChanged(record));
     Ok(change)
-}
-
-pub(super) fn record_progress(
-    image: &MetadataImage,
-    mut progress: Vec<ObservedProgress>,
-) -> Option<ChangeKind> {
-    for entry in &mut progress {
-        let before = image.replica_progress.get(&entry.replica);
-        entry.index = entry
-            .index
-            .max(before.map_or(Index::ZERO, |before| before.index));
-    }
-    progress.retain(|entry| image.replica_progress.get(&entry.replica) != Some(entry));
-    let is_change = !progress.is_empty();
-    let progress = progress.iter().map(Into::into).collect();
-    let change = ChangeKind::ProgressRecorded(ProgressRecorded { progress });
-    is_change.then_some(change)
 }

@@ -13,7 +13,7 @@ use crate::change::{ChangeKind, MetadataChange, ProducerIdsAllocated};
 use crate::features::MILLRACE_VERSION;
 use crate::{
     MetadataCommand, MetadataImage, MetadataLimits, MetadataOutput, MetadataRejection, Topic,
-    adoption, broker_state, limits, promotions, quotas, remote,
+    adoption, broker_state, limits, promotions, quotas, remote, unclean_election,
 };
 use std::sync::Arc;
 use uuid::Uuid;
@@ -98,7 +98,6 @@ fn change_for(
             broker,
             is_excluded,
         } => brokers::exclude_from_voting(image, broker, is_excluded)?,
-        RecordProgress(progress) => brokers::record_progress(image, progress),
 
         CreateTopic(new) => return topics::create(image, new, None),
         RestoreTopic(new, remote) => return topics::create(image, new, Some(remote)),
@@ -138,13 +137,9 @@ fn change_for(
             peers,
             last_peer,
         } => replicas::end_reassignment(image, id, partition, &peers, last_peer)?,
-        ElectUncleanLeader {
-            id,
-            partition,
-            surveyed,
-            survivor,
-            term,
-        } => replicas::elect_unclean(image, id, partition, &surveyed, survivor, term)?,
+        ElectUncleanLeader { surveyed, election } => {
+            unclean_election::decide(image, &surveyed, &election)?
+        }
         DiscardPartition {
             id,
             partition,

@@ -1,8 +1,10 @@
 //! Commands that change the replicas of existing partitions: reassignments by an administrator or
-//! the balancer, and unclean leader elections.
+//! the balancer, and the emptying of a mirror's partition.
 
 use super::topic_of;
-use crate::change::{ChangeKind, PartitionReassigned, ReplicasCreated, TopicReplicas};
+use crate::change::{
+    ChangeKind, PartitionElected, PartitionReassigned, ReplicasCreated, TopicReplicas,
+};
 use crate::{BrokerId, MetadataImage, MetadataRejection, Partition, placement, unclean_election};
 use millrace_common::ports::{PeerId, Term};
 use std::collections::BTreeMap;
@@ -75,21 +77,6 @@ pub(super) fn end_reassignment(
     Ok(is_target.then(|| reassignment_change(id, partition, &next)))
 }
 
-pub(super) fn elect_unclean(
-    image: &MetadataImage,
-    id: Uuid,
-    partition: u32,
-    surveyed: &Partition,
-    survivor: BrokerId,
-    term: Term,
-) -> Result<Option<ChangeKind>, MetadataRejection> {
-    let current = partition_of(image, &id, partition)?;
-    let peer = surveyed.peer_of(survivor).unwrap_or(PeerId::NONE);
-    let next = unclean_election::decide(current, surveyed, survivor, peer, term)?;
-    let record = next.map(|next| assignment_record(id, partition, &next));
-    Ok(record.map(ChangeKind::UncleanLeaderElected))
-}
-
 pub(super) fn discard(
     image: &MetadataImage,
     id: Uuid,
@@ -103,9 +90,12 @@ pub(super) fn discard(
     }
     topic_of(image, &id)?.check_discardable(current)?;
 
-    let next = unclean_election::without_survivor(current, term);
-    let record = assignment_record(id, partition, &next);
-    Ok(Some(ChangeKind::UncleanLeaderElected(record)))
+    Ok(Some(ChangeKind::UncleanLeaderElected(PartitionElected {
+        id: id.as_bytes().to_vec(),
+        partition,
+        assignment: Some(unclean_election::discard(current, term).record()),
+        bucket: None,
+    })))
 }
 
 pub(super) fn on_broker(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {

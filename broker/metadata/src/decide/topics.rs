@@ -193,7 +193,7 @@ fn partition_records(image: &MetadataImage, replicas: Vec<Vec<BrokerId>>) -> Vec
             peers: (1..=replicas.len() as u64).collect(),
             last_peer: replicas.len() as u64,
             is_original: true,
-            unclean_election: None,
+            unclean_elections: Vec::new(),
             adding: Vec::new(),
             removing: Vec::new(),
             replicas,

@@ -4,8 +4,7 @@
 use super::{Broker, ConfigResource, MetadataImage, Partition, Topic, decode_uuid};
 use crate::acls::AclsChanged;
 use crate::change::{
-    ChangeKind, ConfigsChanged, ObservedProgress, PartitionReassigned, ProgressRecord,
-    ReplicasCreated,
+    ChangeKind, ConfigsChanged, PartitionElected, PartitionReassigned, ReplicasCreated,
 };
 use crate::tokens::TokensChanged;
 use crate::{BrokerId, EntityQuotas, MetadataFault, ScramChanged, features, quotas, usage};
@@ -13,6 +12,9 @@ use millrace_common::ports::Index;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
+
+/// The number of earlier metadata replicas that are remembered for each broker.
+const MAX_REPLACED_REPLICAS: usize = 4;
 
 impl MetadataImage {
     /// Fails if this release does not support a level. The broker then stops here, before it
@@ -47,7 +49,7 @@ impl MetadataImage {
                 if let Some(before) = before
                     && before.metadata_replica != record.metadata_replica
                 {
-                    self.replica_progress.remove(&before.metadata_replica);
+                    self.note_replaced(&before);
                 }
             }
             ChangeKind::VotingExclusionChanged(record) => {
@@ -57,7 +59,6 @@ impl MetadataImage {
                     self.excluded_from_voting.remove(&record.broker);
                 }
             }
-            ChangeKind::ProgressRecorded(record) => self.record_progress(&record.progress),
             ChangeKind::TopicCreated(record) => {
                 if let Some(remote) = &record.remote {
                     self.forget_remote_deletion(&remote.directory);
@@ -93,13 +94,8 @@ impl MetadataImage {
             ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
             ChangeKind::ReplicasCreated(record) => self.mark_created(index, record)?,
             ChangeKind::ReplicasReplaced(record) => self.replace(index, record)?,
-            ChangeKind::PartitionReassigned(record) => {
-                self.assign(index, record, |before, next| {
-                    next.created.clone_from(&before.created);
-                    next.created.retain(|broker| next.replicas.contains(broker));
-                })?
-            }
-            ChangeKind::UncleanLeaderElected(record) => self.assign(index, record, |_, _| ())?,
+            ChangeKind::PartitionReassigned(record) => self.reassign(index, record)?,
+            ChangeKind::UncleanLeaderElected(record) => self.elect(index, record)?,
             ChangeKind::BrokerStatesChanged(record) => {
                 self.change_broker_states(&record.brokers)?
             }
@@ -111,7 +107,7 @@ impl MetadataImage {
             ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
             ChangeKind::BrokerUnregistered(record) => {
                 if let Some(removed) = self.brokers.remove(&record.id) {
-                    self.replica_progress.remove(&removed.metadata_replica);
+                    self.replaced_replicas.remove(&record.id);
                     if record.is_decommissioned {
                         self.fenced_replicas.insert(removed.metadata_replica);
                         self.remove_configs(&ConfigResource::Broker(record.id));
@@ -126,12 +122,16 @@ impl MetadataImage {
         Ok(())
     }
 
-    pub(super) fn record_progress(&mut self, records: &[ProgressRecord]) {
-        let replica_progress = records
-            .iter()
-            .map(ObservedProgress::from)
-            .map(|progress| (progress.replica, progress));
-        self.replica_progress.extend(replica_progress);
+    fn note_replaced(&mut self, before: &Broker) {
+        let replaced = &mut self
+            .replaced_replicas
+            .entry(before.id)
+            .or_default()
+            .replicas;
+        replaced.push(before.metadata_replica.0);
+        if replaced.len() > MAX_REPLACED_REPLICAS {
+            replaced.remove(0);
+        }
     }
 
     #[cfg(any(test, feature = "test-util"))]
@@ -197,25 +197,36 @@ impl MetadataImage {
         })
     }
 
-    /// Replaces a partition's assignment. `carry_over` copies what is kept from the old one.
-    fn assign(
+    fn reassign(
         &mut self,
         index: Index,
         record: &PartitionReassigned,
-        carry_over: fn(&Partition, &mut Partition),
     ) -> Result<(), MetadataFault> {
-        let next = record
-            .assignment
-            .as_ref()
-            .map(Partition::from_record)
-            .transpose()?;
+        let assignment = record.assignment.as_ref();
+        let next = assignment.map(Partition::from_record).transpose()?;
         self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
             let partition = topic.partitions.get_mut(record.partition as usize);
             if let (Some(partition), Some(mut next)) = (partition, next) {
-                carry_over(partition, &mut next);
+                next.created.clone_from(&partition.created);
+                next.created.retain(|broker| next.replicas.contains(broker));
                 *partition = next;
             }
             topic.is_pinned |= record.is_manual;
+        });
+        Ok(())
+    }
+
+    fn elect(&mut self, index: Index, record: &PartitionElected) -> Result<(), MetadataFault> {
+        let assignment = record.assignment.as_ref();
+        let next = assignment.map(Partition::from_record).transpose()?;
+        self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
+            let partition = topic.partitions.get_mut(record.partition as usize);
+            if let (Some(partition), Some(next)) = (partition, next) {
+                *partition = next;
+            }
+            if let Some(source) = &record.bucket {
+                topic.restore_partition(record.partition, source);
+            }
         });
         Ok(())
     }

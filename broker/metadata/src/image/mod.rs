@@ -17,7 +17,7 @@ pub use partition::Partition;
 pub use topic::{INTERNAL_TOPICS, Topic, is_internal};
 
 use crate::acls::Acls;
-use crate::change::{BrokerStateRecord, ObservedProgress};
+use crate::change::{BrokerStateRecord, ReplacedReplicas};
 use crate::remote::RemoteStorageState;
 use crate::tokens::DelegationTokens;
 use crate::{
@@ -85,9 +85,7 @@ pub struct MetadataImage {
     /// Brokers that an operator removed from the metadata voters. They only vote again when an
     /// operator adds them back.
     pub excluded_from_voting: BTreeSet<BrokerId>,
-    /// How much of the metadata log each replica was observed to have. A replica that restarts with
-    /// less has a stale (rolled-back) disk.
-    pub replica_progress: BTreeMap<PeerId, ObservedProgress>,
+    replaced_replicas: BTreeMap<BrokerId, ReplacedReplicas>,
     pub last_rewind: Rewind,
     pub remote: Arc<RemoteStorageState>,
 }
@@ -112,7 +110,7 @@ impl Default for MetadataImage {
             owners: Owners::default(),
             fenced_replicas: BTreeSet::new(),
             excluded_from_voting: BTreeSet::new(),
-            replica_progress: BTreeMap::new(),
+            replaced_replicas: BTreeMap::new(),
             last_rewind: Rewind::default(),
             remote: Arc::default(),
         }
@@ -136,6 +134,19 @@ impl MetadataImage {
     pub fn locate_group(&self, group: RaftGroupId) -> Option<(Uuid, u32, &Partition)> {
         let (topic, index) = self.topics.locate(group)?;
         Some((topic.id, index as u32, &topic.partitions[index]))
+    }
+
+    /// Returns how often another directory has recently taken the place of a broker's metadata
+    /// replica.
+    pub fn times_replaced(&self, broker: BrokerId, replica: PeerId) -> usize {
+        let replaced = self.replaced_replicas.get(&broker);
+        replaced.map_or(0, |replaced| {
+            replaced
+                .replicas
+                .iter()
+                .filter(|replaced| **replaced == replica.0)
+                .count()
+        })
     }
 
     /// Returns the configs set directly on `resource`.

@@ -24,7 +24,8 @@ pub struct Partition {
     pub is_original: bool,
     /// The brokers that have created their replica.
     pub created: Vec<BrokerId>,
-    pub unclean_election: Option<UncleanElection>,
+    /// The latest unclean elections, oldest first.
+    pub unclean_elections: Vec<UncleanElection>,
 }
 
 impl Partition {
@@ -44,7 +45,7 @@ impl Partition {
             removing: record.removing.clone(),
             is_original: record.is_original,
             created: record.created.clone(),
-            unclean_election: record.unclean_election.map(Into::into),
+            unclean_elections: record.unclean_elections.iter().map(Into::into).collect(),
         })
     }
 
@@ -171,7 +172,7 @@ impl Partition {
             adding: self.adding.clone(),
             removing: self.removing.clone(),
             is_original: self.is_original,
-            unclean_election: self.unclean_election.map(Into::into),
+            unclean_elections: self.unclean_elections.iter().map(Into::into).collect(),
         }
     }
 }

@@ -43,7 +43,7 @@ impl MetadataImage {
                 .collect(),
             fenced_replicas: self.fenced_replicas.iter().map(|peer| peer.0).collect(),
             excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
-            replica_progress: self.replica_progress.values().map(Into::into).collect(),
+            replaced_replicas: self.replaced_replicas.clone(),
             broker_states: self.broker_states.values().cloned().collect(),
             last_rewind: self.was_rewound().then_some(self.last_rewind.into()),
             remote: (!self.remote.directory.is_empty()).then(|| (*self.remote).clone()),
@@ -105,7 +105,7 @@ impl MetadataImage {
         image
             .excluded_from_voting
             .extend(&snapshot.excluded_from_voting);
-        image.record_progress(&snapshot.replica_progress);
+        image.replaced_replicas = snapshot.replaced_replicas.clone();
         image.restore_owners(&snapshot.owners)?;
         Ok(image)
     }

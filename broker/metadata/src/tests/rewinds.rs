@@ -1,7 +1,7 @@
 //! Rewinding the metadata, and adopting the replicas that it has forgotten.
 
 use super::*;
-use crate::{Adoption, RewindMode};
+use crate::{Adoption, ElectionRequest, ElectionSource, RewindMode};
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
@@ -37,15 +37,24 @@ fn assert_skips(earlier: &MetadataImage, later: &MetadataImage) {
 
 fn adoption(topic_id: Uuid, topic: &str, group: u64, groups: &[u64]) -> Adoption {
     Adoption {
-        broker: 2,
         group: RaftGroupId(group),
-        peer: PeerId(1),
-        last_peer: PeerId(1),
         topic_id,
         topic: topic.to_owned(),
         groups: groups.iter().copied().map(RaftGroupId).collect(),
         surveyed: None,
-        term: Term(50),
+        election: ElectionRequest {
+            broker: 2,
+            source: stray(PeerId(1)),
+            term: Term(50),
+            ..ElectionRequest::default()
+        },
+    }
+}
+
+fn stray(last_peer: PeerId) -> ElectionSource {
+    ElectionSource::Stray {
+        peer: PeerId(1),
+        last_peer,
     }
 }
 
@@ -124,9 +133,10 @@ fn adopted_topic_needs_a_free_name_and_has_no_retention() {
 fn adopted_stray_gets_a_higher_peer_id_than_any_that_it_knows() {
     let (mut controller, id) = cluster();
     let mut request = adoption(id, "t", 1, &[1]);
-    request.last_peer = PeerId(1 << 45);
+    let last_peer = PeerId(1 << 45);
+    request.election.source = stray(last_peer);
     request.surveyed = controller.restored().partition_of(RaftGroupId(1)).cloned();
     assert!(adopt(&mut controller, &request));
     let image = controller.restored();
-    assert!(image.partition_of(RaftGroupId(1)).unwrap().peer_of(2) > Some(request.last_peer));
+    assert!(image.partition_of(RaftGroupId(1)).unwrap().peer_of(2) > Some(last_peer));
 }

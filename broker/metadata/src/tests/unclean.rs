@@ -1,7 +1,7 @@
 //! The metadata of unclean leader elections.
 
 use super::*;
-use crate::UncleanElection;
+use crate::{ElectionRequest, ElectionSource, UncleanElection};
 
 const TOPIC: Uuid = Uuid::from_u128(1);
 
@@ -31,13 +31,23 @@ fn partition(image: &MetadataImage) -> Partition {
     image.topic("t").unwrap().partitions[0].clone()
 }
 
+/// Returns the command with which the replica on `survivor` continues at offset 100.
 fn elect(controller: &TestController, survivor: BrokerId) -> MetadataCommand {
-    MetadataCommand::ElectUncleanLeader {
-        id: TOPIC,
-        partition: 0,
-        surveyed: Box::new(partition(&controller.image())),
-        survivor,
+    let peer = partition(&controller.image()).peer_of(survivor).unwrap();
+    let election = ElectionRequest {
+        broker: survivor,
+        source: ElectionSource::Replica { peer },
         term: Term(500),
+        end_offset: 100,
+        ..ElectionRequest::default()
+    };
+    command(controller, election)
+}
+
+fn command(controller: &TestController, election: ElectionRequest) -> MetadataCommand {
+    MetadataCommand::ElectUncleanLeader {
+        surveyed: Box::new(partition(&controller.image())),
+        election: Box::new(election),
     }
 }
 
@@ -47,6 +57,7 @@ fn unclean_election_renumbers_every_replica_once() {
     let command = elect(&controller, 1);
     let rival = elect(&controller, 2);
     controller.submit(command.clone()).unwrap();
+    let version = controller.image().version;
     let entries = controller.log.len();
     controller.submit(command).unwrap();
     assert_eq!(controller.log.len(), entries, "a retry changes nothing");
@@ -69,12 +80,15 @@ fn unclean_election_renumbers_every_replica_once() {
     assert_eq!(after.peers, [6, 4, 5]);
     assert_eq!(after.created, [1]);
     assert_eq!(
-        after.unclean_election,
-        Some(UncleanElection {
+        after.unclean_elections,
+        [UncleanElection {
             peer: PeerId(4),
             term: Term(500),
-            previous_peer: PeerId(2)
-        })
+            previous_peer: Some(PeerId(2)),
+            version,
+            end_offset: Some(100),
+            ..UncleanElection::default()
+        }]
     );
 }
 
@@ -90,4 +104,23 @@ fn unclean_election_is_rejected_if_a_replica_changed_since_the_survey() {
         controller.submit(command).unwrap_err(),
         MetadataRejection::PartitionChanged
     );
+}
+
+#[test]
+fn forgotten_elections_still_lower_offsets_and_keep_replicas() {
+    let mut controller = cluster();
+    for round in 0..20 {
+        let election = ElectionRequest {
+            term: Term(500 + round),
+            end_offset: 100 + round.cast_signed(),
+            kept: Vec::from_iter((round == 0).then_some(2)),
+            ..ElectionRequest::default()
+        };
+        controller.submit(command(&controller, election)).unwrap();
+    }
+
+    let elections = partition(&controller.image()).unclean_elections;
+    assert_eq!(elections.len(), 8);
+    assert_eq!(elections[0].end_offset, Some(100));
+    assert_eq!(elections[0].kept, [2]);
 }

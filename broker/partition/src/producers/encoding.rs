@@ -14,7 +14,7 @@ use crc32c::crc32c;
 use millrace_common::ids::Offset;
 use millrace_common::varint;
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 const MIN_PRODUCER_BYTES: usize = 7;
 
 /// The stored end of the base, if there is none.
@@ -142,6 +142,7 @@ fn encode_producer(id: i64, producer: &Producer, previous: &mut Previous, out: &
     put(own.timestamp_ms, previous.timestamp_ms);
     put(producer.epoch.into(), 0);
     put(producer.coordinator_epoch.into(), 0);
+    put(producer.last_marker_ms, 0);
     put(transaction_start.map_or(NO_TRANSACTION, |start| start.0), 0);
 
     put(producer.recent.len() as i64, 0);
@@ -170,6 +171,7 @@ fn decode_producer(
         last_timestamp_ms: own.timestamp_ms,
         epoch: reader.relative("producer epoch", 0)?,
         coordinator_epoch: reader.relative("coordinator epoch", 0)?,
+        last_marker_ms: reader.relative("timestamp of the last marker", 0)?,
         transaction_start: match reader.relative("first offset of a transaction", 0)? {
             NO_TRANSACTION => None,
             start => Some(Offset(start)),

@@ -6,10 +6,11 @@
 //!
 //! `prepare.rs`, `mirror.rs`, `share.rs` and `tiered.rs` turn commands into entries, and
 //! `coalesce.rs` merges several appends into one entry. `checkpoint.rs` decides how much of the
-//! state a checkpoint writes.
+//! state a checkpoint writes, and `import.rs` continues after an interrupted snapshot transfer.
 
 mod checkpoint;
 mod coalesce;
+mod import;
 mod mirror;
 mod prepare;
 mod share;
@@ -21,8 +22,8 @@ use super::cleaner::LastProducerBatch;
 use super::command::{AppendOrigin, Command, Output, PartitionRejection};
 use super::committed::{CommittedState, PartitionFault};
 use super::config::TopicConfig;
-use super::epochs::{leader_epoch_of, term_of};
-use super::producer::{Producer, ProducerRejection};
+use super::epochs::{LeaderEpochs, leader_epoch_of, term_of};
+use super::producer::{OpenTransaction, Producer, ProducerRejection};
 use super::producers::active::{ACTIVE_PERIOD, PartitionProducers};
 use super::producers::idle::IdleProducers;
 use super::tail::{PendingEntry, UncommittedTail};
@@ -230,10 +231,23 @@ impl Partition {
         forgotten
     }
 
-    /// Records that an offline recovery continues this replica's log in `term`, so that the objects
-    /// of lost leaders are never deleted.
-    pub fn note_recovery(&mut self, term: Term) {
-        Arc::make_mut(self.committed.manifest.get_or_insert_default()).note_recovery(term);
+    /// Returns the committed leader epochs.
+    pub fn epochs(&self) -> &LeaderEpochs {
+        &self.committed.epochs
+    }
+
+    /// Returns the transactions that are open in the committed records. Those of a mirror belong to
+    /// its source, and are left out.
+    pub fn open_transactions(&self) -> Vec<OpenTransaction> {
+        let mirror = self.committed.mirror.as_ref();
+        if self.committed.producers.first_unstable().is_none()
+            || mirror.is_some_and(|mirror| !mirror.is_promoted())
+        {
+            return Vec::new();
+        }
+        self.producers()
+            .filter_map(|(id, producer)| producer.open_transaction(id))
+            .collect()
     }
 
     /// Rejects a command that a replica on an older release might be unable to apply.

@@ -301,6 +301,12 @@ impl Partition {
                     };
                     let producer =
                         self.producer_in(&mut producers, tail, pending, marker.producer_id);
+                    if let TransactionGuard::OpenTransaction { first_offset } = guard
+                        && producer.transaction_start() != Some(Offset(first_offset))
+                    {
+                        let producer_id = marker.producer_id;
+                        return Err(PartitionRejection::StaleMarker { producer_id });
+                    }
                     producer.check_marker(marker, version)?;
                     producer.end_transaction(marker);
                 }

@@ -1,6 +1,6 @@
 //! A violated invariant takes one replica offline, before its effect is acknowledged.
 
-use raft::eraftpb::{HardState, Message, MessageType};
+use raft::eraftpb::{Entry, HardState, Message, MessageType};
 
 use super::network::{Cluster, GROUP};
 use crate::invariants::check_hard_state;
@@ -70,4 +70,62 @@ fn hard_state_only_advances_and_a_vote_stands_for_its_term() {
         let result = check_hard_state(&old, &new);
         assert_eq!(result.is_ok(), is_valid, "{old:?} to {new:?}");
     }
+}
+
+#[test]
+fn follower_goes_offline_if_a_leader_lacks_its_committed_entry() {
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
+    cluster.elect(PeerId(1));
+    cluster.append(PeerId(1), "a", 2);
+    cluster.settle();
+    let follower = cluster.status(PeerId(2));
+    let (term, committed) = (follower.term.0, follower.commit.0);
+
+    // A later leader overwrites the last committed entry with one of `entry_term`.
+    let append = |entry_term| Message {
+        msg_type: MessageType::MsgAppend,
+        from: 3,
+        to: 2,
+        term: term + 1,
+        index: committed - 1,
+        log_term: term,
+        entries: vec![Entry {
+            index: committed,
+            term: entry_term,
+            ..Entry::default()
+        }]
+        .into(),
+        ..Message::default()
+    };
+
+    cluster.deliver(append(term));
+    assert_eq!(offline_reason(&cluster, PeerId(2)), None);
+
+    cluster.deliver(append(term + 1));
+    let reason = offline_reason(&cluster, PeerId(2)).unwrap();
+    assert!(reason.contains("has committed another entry"), "{reason}");
+}
+
+#[test]
+fn leader_ignores_an_acknowledgment_beyond_its_own_log() {
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
+    cluster.elect(PeerId(1));
+    cluster.settle();
+    let before = cluster.status(PeerId(1));
+
+    cluster.deliver(Message {
+        msg_type: MessageType::MsgAppendResponse,
+        from: 2,
+        to: 1,
+        term: before.term.0,
+        index: before.last_index.0 + 10,
+        ..Message::default()
+    });
+
+    let progress = cluster.status(PeerId(1)).progress;
+    assert!(
+        progress
+            .iter()
+            .all(|peer| peer.matched <= before.last_index)
+    );
 }

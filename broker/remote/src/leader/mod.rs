@@ -355,10 +355,9 @@ impl Pass {
 }
 
 /// Returns the first term after the last unclean election or rewind of the metadata, or 0.
-/// `millrace recover` records its recoveries in the manifest itself.
 fn recovery_term(image: &MetadataImage, handle: &PartitionHandle) -> Term {
     let partition = image.partition_of(handle.group());
-    let election = partition.and_then(|partition| partition.unclean_election);
+    let election = partition.and_then(|partition| partition.last_election());
     let election_term = election.map_or(Term::ZERO, |election| election.term);
     election_term.max(image.last_rewind.term)
 }

@@ -12,7 +12,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::{BrokerId, PeerAddress, PeerHandler, PeerSettings, Peers, RpcResponder, Secrets};
+use crate::{
+    BrokerId, PeerAddress, PeerHandler, PeerSettings, Peers, Refusal, RpcResponder, Secrets,
+};
 use millrace_common::ports::{PeerId, RaftGroupId};
 
 /// How long a test waits for an expected event. Generous, for busy machines.
@@ -86,16 +88,16 @@ impl Recorder {
 }
 
 impl PeerHandler for Recorder {
-    fn broker_info(&self) -> Bytes {
+    fn broker_info(&self, _: Option<BrokerId>) -> Bytes {
         self.broker_info.clone()
     }
     fn keepalive_payload(&self) -> Bytes {
         let payload = self.payload.lock().clone();
         payload.unwrap_or(Bytes::from_static(b"beat"))
     }
-    fn check_admission(&self, _: BrokerId, broker_info: &Bytes) -> Result<(), String> {
+    fn check_admission(&self, _: BrokerId, broker_info: &Bytes) -> Result<(), Refusal> {
         match &broker_info[..] {
-            b"unwanted" => Err("it is unwanted".to_owned()),
+            b"unwanted" => Err(Refusal::Other("it is unwanted".to_owned())),
             _ => Ok(()),
         }
     }

@@ -42,7 +42,7 @@ async fn dial_broker(
 async fn rejection_reason(hello: &Hello) -> String {
     let one = Broker::start(settings(1)).await;
     match dial_broker(&one, &secrets(&[1]), hello).await {
-        Err(HandshakeError::Rejected(reason)) => reason,
+        Err(HandshakeError::Rejected(refusal)) => refusal.to_string(),
         other => panic!("{:?}", other.map(|(_, hello, _)| hello)),
     }
 }

@@ -114,7 +114,7 @@ pub fn cluster(
         ),
         MetricFamily::single(
             &table::UNCLEAN_LEADER_ELECTIONS,
-            cluster.leadership().unclean_elections(),
+            broker.recovery.unclean_elections(),
         ),
     ]);
 
@@ -222,7 +222,7 @@ mod tests {
             adding: adding.to_vec(),
             removing: Vec::new(),
             is_original: adding.is_empty(),
-            unclean_election: None,
+            unclean_elections: Vec::new(),
             created: replicas.to_vec(),
         }
     }

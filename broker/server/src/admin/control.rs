@@ -1,6 +1,6 @@
 //! The control port, which changes a running broker's state. It has no authentication.
 
-use super::{Admin, HttpPort, restore, strays};
+use super::{Admin, HttpPort, recover, restore, strays};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
@@ -26,12 +26,13 @@ pub fn router(admin: Arc<Admin>, filter: Option<LogFilter>, port: &HttpPort) -> 
     };
     let router = Router::new()
         .route("/log-level", get(log_level).put(set_log_level))
+        .route("/recover", post(recover::handle).with_state(admin.clone()))
         .route("/restore", post(restore::handle).with_state(admin.clone()))
         .route("/strays", post(strays::handle).with_state(admin))
         .fallback(async || {
             (
                 StatusCode::NOT_FOUND,
-                "not found; the endpoints are /log-level, /restore and /strays\n",
+                "not found; the endpoints are /log-level, /recover, /restore and /strays\n",
             )
         })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))

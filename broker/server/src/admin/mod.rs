@@ -28,6 +28,7 @@ mod pools;
 mod probes;
 pub mod process;
 mod racks;
+pub mod recover;
 mod remote_storage;
 pub mod request_file;
 mod restart_impact;

@@ -47,7 +47,9 @@ async fn execute(broker: Arc<Broker>, request: StrayRequest) -> Outcome {
             name,
             is_forced,
         } => {
-            let adoption = replicas.adopt_stray(RaftGroupId(group), name, is_forced);
+            let adoption = broker
+                .recovery
+                .adopt_stray(RaftGroupId(group), name, is_forced);
             audited("/strays", change, adoption).await?
         }
         StrayRequest::Delete { group } => {

@@ -3,7 +3,7 @@
 use super::registration::CONTROLLER_TIMEOUT;
 use crate::admin;
 use crate::identity;
-use crate::recovery;
+use crate::pending_loss::PendingLoss;
 use millrace_cluster as cluster;
 use millrace_metadata as metadata;
 use millrace_replica as replica;
@@ -15,7 +15,7 @@ pub enum ServerError {
     #[error(transparent)]
     Identity(#[from] identity::IdentityError),
     #[error(transparent)]
-    Recovery(#[from] recovery::RecoveryFileError),
+    PendingLoss(#[from] PendingLoss),
     #[error(transparent)]
     Engine(#[from] replica::Error),
     #[error("listener {listener}: {error}")]

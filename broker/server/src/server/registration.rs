@@ -1,9 +1,8 @@
 //! The metadata that a broker writes while it starts: the feature levels and first users of a new
-//! cluster, its own registration, and the result of an offline recovery.
+//! cluster, and its own registration.
 
 use super::ServerError;
 use crate::identity::BrokerIdentity;
-use crate::recovery::{self, Recovery, RecoveryStage};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{self as metadata, MetadataCommand, MetadataRejection, features};
 use millrace_sasl::scram::bootstrap;
@@ -54,38 +53,6 @@ fn initial_users(directory: &Path) -> Result<Vec<metadata::ScramRecord>, ServerE
         millrace_security::scram::to_record(&user.name, user.mechanism, user.credential)
     };
     Ok(users.into_iter().map(record).collect())
-}
-
-/// Loads, checks and logs any offline recovery that was applied to the log directories.
-pub(super) fn load_recovery(
-    config: &BrokerConfig,
-    identity: &BrokerIdentity,
-) -> Result<Option<Recovery>, ServerError> {
-    recovery::ensure_no_pending_loss(&config.log_dirs)?;
-    let directory = &config.log_dirs[0];
-    let Some(recovery) = Recovery::read(directory)? else {
-        return Ok(None);
-    };
-    recovery.check(directory, identity.node_id, &identity.cluster_id)?;
-    recovery.announce();
-    Ok(Some(recovery))
-}
-
-/// Records the lost replicas in the metadata, so that a broker that returns with their old data is
-/// not taken for them.
-pub(super) async fn record_recovery(
-    mut recovery: Recovery,
-    metadata: &metadata::MetadataHandle,
-    config: &BrokerConfig,
-) -> Result<(), ServerError> {
-    if recovery.stage == RecoveryStage::Recorded {
-        return Ok(());
-    }
-    for command in recovery.commands(&metadata.image()) {
-        submit_with_retry(metadata, command).await?;
-    }
-    recovery.stage = RecoveryStage::Recorded;
-    Ok(recovery.write(&config.log_dirs[0])?)
 }
 
 /// Submits a command, retrying while the metadata quorum elects a leader.

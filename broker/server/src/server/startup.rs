@@ -10,12 +10,13 @@
 use super::client_listeners::{connection_limits, endpoints, reserve_all, serve_clients};
 use super::engine::{follow_maintenance_settings, open_engine};
 use super::peers::start_cluster;
-use super::registration::{load_recovery, record_recovery, register};
+use super::registration::register;
 use super::{Server, ServerError};
 use crate::admin::{Admin, AdminPorts};
 use crate::identity;
 use crate::memory;
 use crate::peer_listener;
+use crate::pending_loss;
 use millrace_api::MemoryPools;
 use millrace_api::{self as api, Broker, BrokerParts};
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
@@ -24,6 +25,7 @@ use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, ControllerSettings, features};
 use millrace_process::log_filter::LogFilter;
+use millrace_recovery::Recovery;
 use millrace_remote::{RemoteStorage, RemoteStorageParts};
 use millrace_security::ListenerSecurity;
 use millrace_wire::uuid;
@@ -69,7 +71,7 @@ impl Server {
         let identity = identity::establish(&config, new_cluster_id)?;
         let peer_listener = peer_listener::bind(&config, &identity).await?;
         let peer_address = peer_listener.as_ref().map(|listener| listener.address);
-        let recovery = load_recovery(&config, &identity)?;
+        pending_loss::ensure_none(&config.log_dirs)?;
 
         let mut controller_address = None;
         if let Some(peer) = &peer_listener
@@ -134,9 +136,6 @@ impl Server {
         // The settings of a cluster's first broker need not name the brokers that joined it.
         let has_other_brokers = metadata.image().brokers.len() > 1;
         peer_listener::check_security(&config, peer_address, has_other_brokers)?;
-        if let Some(recovery) = recovery {
-            record_recovery(recovery, &metadata, &config).await?;
-        }
 
         cluster.spawn_tasks(&metadata);
 
@@ -151,6 +150,7 @@ impl Server {
             &tasks,
         )
         .await;
+        let recovery = Recovery::start(replicas.clone(), metadata.clone(), config.clone());
         replicas
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
@@ -208,6 +208,7 @@ impl Server {
             replicas,
             groups,
             transactions,
+            recovery,
             remote_storage,
             listeners,
             metrics,

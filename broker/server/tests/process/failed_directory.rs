@@ -205,7 +205,7 @@ fn broker_survives_directory_failure_unless_it_holds_metadata() {
 
     client.send(7, &new_topic("u"));
     assert_eq!(broker.wait_for_exit().code(), Some(1));
-    let find_errors = || broker.lines_with("metadata directory");
+    let find_errors = || broker.lines_with("cannot continue with the metadata");
     wait_until("the final log lines", || !find_errors().is_empty());
     let errors = find_errors();
     assert_eq!(errors.len(), 1, "{errors:?}");

@@ -127,7 +127,10 @@ fn earlier(a_ms: Option<i64>, b_ms: Option<i64>) -> Option<i64> {
 }
 
 fn is_importing(log_dir: &LogDir, id: RaftGroupId) -> bool {
-    import::is_unfinished(log_dir, id).unwrap_or(false)
+    log_dir
+        .groups
+        .get(id)
+        .is_ok_and(|group| import::is_ahead_of_commit(&group))
 }
 
 /// Counts the running replicas with an unfinished import, and forgets the finished imports.

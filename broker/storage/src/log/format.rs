@@ -2,13 +2,12 @@
 //!
 //! ```text
 //! segment  header area of 4096 bytes, then blocks, each at a multiple of 8
-//! header   magic 8 | version 4 | crc 4 | number 8 | salt 8 | previous_end 4 | zero 4          the rest is zero
-//! block    magic 4 | crc 4 | salt 8 | number 8 | offset 4 | synced 4 | records 4 | body 4     then `body` bytes of records
-//! record   crc 4 | length 4 | kind 1 | group v | then by kind, `length` bytes in total
-//! entry        index v | term v | context length v | context bytes | data bytes
-//! hard state   term v | vote v | commit v
-//! run index    data bytes
-//! ```
+//! header   magic 8 | version 4 | crc 4 | number 8 | salt 8 | previous_end 4 | zero 4          the
+//! rest is zero block    magic 4 | crc 4 | salt 8 | number 8 | offset 4 | synced 4 | records 4 |
+//! body 4     then `body` bytes of records record   crc 4 | length 4 | kind 1 | group v | then by
+//! kind, `length` bytes in total entry        index v | term v | context length v | context bytes |
+//! data bytes hard state   term v | vote v | commit v run index    data bytes peer positions   data
+//! bytes, without the group ```
 //!
 //! `v` is a [`varint`] of one to ten bytes, which keeps the overhead low for small batches. An
 //! entry's kind also encodes its raft entry type.
@@ -47,6 +46,7 @@ const KIND_HARD_STATE: u8 = 2;
 const KIND_CONF_CHANGE: u8 = 3;
 const KIND_CONF_CHANGE_V2: u8 = 4;
 const KIND_RUN_INDEX: u8 = 5;
+const KIND_PEER_POSITIONS: u8 = 6;
 
 pub(super) fn align(offset: u64) -> u64 {
     offset.next_multiple_of(ALIGNMENT)
@@ -203,6 +203,7 @@ pub(super) fn record_len(record: RecordRef<'_>) -> u64 {
         RecordRef::RunIndex { group, data } => {
             return (RECORD_PREFIX_LEN + 1 + varint::len(group.0) + data.len()) as u64;
         }
+        RecordRef::PeerPositions { data } => return (RECORD_PREFIX_LEN + 1 + data.len()) as u64,
     };
     let numbers: usize = numbers.into_iter().map(varint::len).sum();
     (RECORD_PREFIX_LEN + 1 + numbers) as u64 + bytes
@@ -233,6 +234,10 @@ pub(super) fn encode_record(record: RecordRef<'_>, len: u32, seed: u32, out: &mu
         RecordRef::RunIndex { group, data } => {
             out.put_u8(KIND_RUN_INDEX);
             varint::put(out, group.0);
+            out.put_slice(data);
+        }
+        RecordRef::PeerPositions { data } => {
+            out.put_u8(KIND_PEER_POSITIONS);
             out.put_slice(data);
         }
     }
@@ -279,6 +284,10 @@ pub(super) fn decode_checked(bytes: &Bytes) -> Result<Record, RecordError> {
             let group = RaftGroupId(varint::get(&mut rest).ok_or(truncated)?);
             let data = bytes.slice(bytes.len() - rest.len()..);
             return Ok(Record::RunIndex { group, data });
+        }
+        KIND_PEER_POSITIONS => {
+            let data = bytes.slice(bytes.len() - rest.len()..);
+            return Ok(Record::PeerPositions { data });
         }
         kind => return Err(RecordError::UnknownKind(kind)),
     };

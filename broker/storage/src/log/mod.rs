@@ -137,6 +137,8 @@ pub enum Record {
     },
     /// The locations of the entries of an [indexed run](crate::indexed). Replay ignores it.
     RunIndex { group: RaftGroupId, data: Bytes },
+    /// How far other brokers had synced their logs; see [`crate::log_dir::SyncedPosition`].
+    PeerPositions { data: Bytes },
 }
 
 /// A borrowed [`Record`], so that appending does not need to copy it.
@@ -154,14 +156,18 @@ pub enum RecordRef<'a> {
         group: RaftGroupId,
         data: &'a [u8],
     },
+    PeerPositions {
+        data: &'a [u8],
+    },
 }
 
 impl Record {
-    pub fn group(&self) -> RaftGroupId {
+    pub fn group(&self) -> Option<RaftGroupId> {
         match self {
             Record::Entry { group, .. }
             | Record::HardState { group, .. }
-            | Record::RunIndex { group, .. } => *group,
+            | Record::RunIndex { group, .. } => Some(*group),
+            Record::PeerPositions { .. } => None,
         }
     }
 
@@ -179,6 +185,7 @@ impl Record {
                 group: *group,
                 data,
             },
+            Record::PeerPositions { data } => RecordRef::PeerPositions { data },
         }
     }
 }

@@ -39,6 +39,7 @@ pub struct SharedLog {
     end_marker: Option<Arc<EndMarker>>,
     buffer: Vec<u8>,
     poisoned: bool,
+    recovered_end: Position,
 }
 
 struct ActiveSegment {
@@ -55,6 +56,14 @@ pub struct PendingSync {
 }
 
 impl PendingSync {
+    /// Returns the end of the last block that the sync makes durable.
+    pub fn end(&self) -> Position {
+        Position {
+            segment: self.segment.header.number,
+            offset: self.end as u32,
+        }
+    }
+
     /// Syncs the segment. The result must be passed to [`SharedLog::complete_sync`], even on
     /// failure.
     pub fn sync(&self) -> Result<(), Error> {
@@ -117,7 +126,12 @@ impl SharedLog {
             previous_end,
             accepts_loss,
         } = recover(&disk, &options, referenced, replay_start, replay)?;
+        let recovered_end = Position {
+            segment: next_number.saturating_sub(1),
+            offset: previous_end,
+        };
         let mut log = SharedLog {
+            recovered_end,
             options,
             salt_seed,
             live,
@@ -256,6 +270,11 @@ impl SharedLog {
             segment: self.active_segment(),
             offset,
         }
+    }
+
+    /// Returns the end of the valid blocks that the log had when it was opened.
+    pub fn recovered_end(&self) -> Position {
+        self.recovered_end
     }
 
     /// Returns the position before which every record is durable.

@@ -5,9 +5,10 @@
 //! *replayed log*. The earlier, *indexed* segments are kept only for indexed runs. Without such
 //! runs, the replay start is the oldest segment.
 
+use super::positions::PeerPositions;
 use super::{GroupStorage, LogDirOptions};
 use crate::error::Error;
-use crate::log::{LogReader, RecordLocation, RecordRef, SharedLog};
+use crate::log::{LogReader, Position, RecordLocation, RecordRef, SharedLog};
 use crate::stats::Counters;
 use millrace_common::ports::GroupWrite;
 use parking_lot::{Mutex, MutexGuard};
@@ -32,6 +33,9 @@ pub struct DirectoryLog {
     /// Set once the whole log has fit a fixed limit. It may be far larger after a restart with a
     /// lower limit, and writes must not stall until the excess has been copied out.
     has_fit_limit: AtomicBool,
+    /// Readable while a write holds the log's lock, which may be for long.
+    last_synced_block_end: Mutex<Option<Position>>,
+    pub(super) peer_positions: PeerPositions,
     options: LogDirOptions,
     counters: Arc<Counters>,
 }
@@ -48,6 +52,7 @@ impl DirectoryLog {
         log: SharedLog,
         reader: Arc<OnceLock<LogReader>>,
         stored_replay_start: u64,
+        peer_positions: PeerPositions,
         options: &LogDirOptions,
         counters: Arc<Counters>,
     ) -> Self {
@@ -58,6 +63,8 @@ impl DirectoryLog {
             relocated: Mutex::default(),
             stored_replay_start: stored_replay_start.into(),
             is_limit_lowered: false.into(),
+            last_synced_block_end: Mutex::default(),
+            peer_positions,
             options: options.clone(),
             counters,
         }
@@ -77,7 +84,16 @@ impl DirectoryLog {
         log: &mut SharedLog,
         writes: &[(&GroupStorage, &GroupWrite)],
     ) -> Result<(), Error> {
-        let mut records = Vec::with_capacity(writes.len());
+        // The writes may depend on what the peers had synced, so those positions go first.
+        let peer_positions = self.peer_positions.take_changes(log.active_segment());
+        let mut records = Vec::with_capacity(writes.len() + 1);
+        records.extend(
+            peer_positions
+                .iter()
+                .map(|data| RecordRef::PeerPositions { data }),
+        );
+        let first_write = records.len();
+
         for (group, write) in writes {
             let group = group.id();
             let entries = write.entries.iter();
@@ -88,10 +104,13 @@ impl DirectoryLog {
             let state = write.hard_state.iter();
             records.extend(state.map(|state| RecordRef::HardState { group, state }));
         }
-        let locations = self.append_records(log, &records)?;
+        let locations = self
+            .append_records(log, &records)
+            .inspect_err(|_| self.peer_positions.repeat_all())?;
+
         // Record the locations under the log's lock, so that any holder of that lock sees a
         // location for every written entry.
-        let mut locations = &locations[..];
+        let mut locations = &locations[first_write..];
         for (group, write) in writes {
             let has_state = write.hard_state.is_some();
             let (own, rest) = locations.split_at(write.entries.len() + usize::from(has_state));
@@ -118,9 +137,15 @@ impl DirectoryLog {
         if let Some(pending_sync) = pending_sync {
             let result = pending_sync.sync();
             self.lock().complete_sync(&pending_sync, result)?;
+            let mut block_end = self.last_synced_block_end.lock();
+            *block_end = block_end.max(Some(pending_sync.end()));
         }
         self.counters.synced();
         Ok(())
+    }
+
+    pub(super) fn last_synced_block_end(&self) -> Option<Position> {
+        *self.last_synced_block_end.lock()
     }
 
     /// Makes the log's end marker durable. Appends and syncs can continue concurrently.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use millrace_common::entry::StateBase;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, Index, PeerId, RaftGroupId, Term};
-use parking_lot::{Mutex, MutexGuard, ReentrantMutex};
+use parking_lot::{Mutex, MutexGuard, ReentrantMutex, ReentrantMutexGuard};
 use raft::eraftpb::{ConfState, HardState};
 
 /// A group's log and its sealed state.
@@ -55,6 +55,18 @@ impl GroupStorage {
     /// Applies the limits of the group's topic to its later runs. Never waits for the disk.
     pub fn set_limits(&self, limits: RunLimits) {
         *self.limits.lock() = limits;
+    }
+
+    /// Keeps the group's runs and its stored checkpoint from changing until the guard is dropped.
+    pub fn lock_runs(&self) -> ReentrantMutexGuard<'_, ()> {
+        self.run_lock.lock()
+    }
+
+    /// Returns the last entry that this replica knows to be committed.
+    pub fn committed_index(&self) -> Index {
+        let applied = self.sealed.lock().row.applied.index();
+        let committed = Index(self.log.hard_state().commit).max(applied);
+        committed.min(self.log.last_index())
     }
 
     /// Returns the current runs. Later changes do not affect the result.

@@ -12,6 +12,7 @@
 //! - [`RunStore`]: the records of sealed runs.
 //! - [`DiskSpace`]: detecting a full disk, and using the space reserve.
 //! - `SalvageFiles`: the records of corrupt groups, preserved outside the log.
+//! - `Openings`: the evidence by which an old copy of the directory is recognized (`positions.rs`).
 //!
 //! `LogDir` itself opens the parts, appends raft's writes (`append.rs`), creates and deletes groups
 //! (`lifecycle.rs`), and releases segments (`release.rs`). The other procedures have no state of
@@ -29,6 +30,7 @@ mod group_table;
 mod labels;
 mod lifecycle;
 mod opening;
+mod positions;
 mod release;
 pub mod relocate;
 pub mod rewrite;
@@ -40,6 +42,7 @@ pub use free_space::DiskSpace;
 pub use group::{GroupStartState, GroupStorage};
 pub use group_table::GroupTable;
 pub use labels::{GroupRange, ReplicaLabel, ReplicaOrigin};
+pub use positions::SyncedPosition;
 pub use release::NeededSegments;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
@@ -58,6 +61,7 @@ use super::runs::{RunStore, sweep};
 use super::stats::{Counters, LogDirStats};
 use millrace_common::ports::{Index, RaftGroupId};
 use opening::{check_format, check_indexed_runs, read_replay_start, read_rows, read_runs};
+use positions::{Openings, PeerPositions};
 use salvage::SalvageFiles;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -122,6 +126,7 @@ pub struct LogDir {
     pub space: Arc<DiskSpace>,
     pub(crate) salvage: SalvageFiles,
     pub erasure: Arc<ErasureSignals>,
+    openings: Openings,
     cache: TailCache,
     pub(crate) counters: Arc<Counters>,
     pub(crate) options: LogDirOptions,
@@ -171,6 +176,7 @@ impl LogDir {
             groups.insert(id, Arc::new(GroupStorage::new(log, row, runs)));
         }
 
+        let peer_positions = PeerPositions::load(&*column_families)?;
         // The entries of corrupt groups that their logs have not accepted.
         let mut rejected: BTreeMap<RaftGroupId, Vec<(Index, RecordLocation)>> = BTreeMap::new();
         let log_options = LogOptions {
@@ -188,12 +194,14 @@ impl LogDir {
             referenced,
             replay_start,
             &mut |located, record| {
-                if let Record::Entry { group, entry } = &record
+                if let Record::PeerPositions { data } = &record {
+                    peer_positions.replay(data, located.position.segment);
+                } else if let Record::Entry { group, entry } = &record
                     && corrupt_groups.contains_key(group)
                 {
                     let entries = rejected.entry(*group).or_default();
                     entries.push((Index(entry.index), located));
-                } else if let Some(group) = groups.get(&record.group())
+                } else if let Some(group) = record.group().and_then(|id| groups.get(&id))
                     && let Err(reason) = group.replay(located, record)
                 {
                     corrupt_groups.entry(group.id()).or_insert(Error::Group {
@@ -217,7 +225,8 @@ impl LogDir {
             }
         }
 
-        // Remove what a crash left of an append, and set aside the groups that lack a part of a run.
+        // Remove what a crash left of an append, and set aside the groups that lack a part of a
+        // run.
         for (id, group) in &groups {
             if corrupt_groups.contains_key(id) {
                 continue;
@@ -242,10 +251,18 @@ impl LogDir {
             erasure.note_removal();
         }
         let space = Arc::new(DiskSpace::new(disk.clone(), &options, counters.clone()));
-        let log_dir = LogDir {
+        let mut log_dir = LogDir {
+            openings: Openings::load(&*column_families, salt_seed, log.recovered_end())?,
             groups: GroupTable::new(groups, corrupt_groups, labels),
             salvage: SalvageFiles::new(disk, log.reader()),
-            log: DirectoryLog::new(log, reader, replay_start, &options, counters.clone()),
+            log: DirectoryLog::new(
+                log,
+                reader,
+                replay_start,
+                peer_positions,
+                &options,
+                counters.clone(),
+            ),
             rows: RowStore::new(column_families, space.clone(), erasure.clone()),
             runs: run_store,
             cache: TailCache::new(options.cache_bytes),
@@ -255,6 +272,7 @@ impl LogDir {
             options,
         };
 
+        log_dir.store_opening();
         for (id, entries) in rejected {
             log_dir.salvage.write_once(id, &entries);
         }

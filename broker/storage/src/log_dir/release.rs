@@ -85,6 +85,7 @@ impl LogDir {
     pub fn release_next(&self, needed: NeededSegments) -> Result<bool, Error> {
         let has_indexed_runs = needed.by_any < needed.by_raft_logs;
         self.update_retained_bytes();
+        self.store_peer_positions(needed.by_raft_logs);
         if self.log.release_before(needed.by_any)? {
             return Ok(true);
         }

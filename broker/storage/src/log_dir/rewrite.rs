@@ -10,69 +10,57 @@ use bytes::Bytes;
 use millrace_common::ports::{EntryId, Index, RaftGroupId, Term};
 use raft::eraftpb::{ConfState, HardState};
 
-/// A forced reconfiguration: the group's whole log becomes committed, with a later term and a new
-/// membership.
+/// A forced reconfiguration: a new state replaces the group's log, with a later term and a new
+/// membership. It is allowed only if no entry holds records.
 pub struct GroupRewrite {
     pub group: RaftGroupId,
     pub term: Term,
-    /// The index of the last log entry. `state_machine` is the state as of this index. With
-    /// `discard_entries`, it may be higher, and the log then skips to it.
+    /// The index as of which `state_machine` holds. The log skips to it.
     pub applied: Index,
     pub conf_state: ConfState,
     pub state_machine: Bytes,
-    /// Discards the log entries, because applying them would not produce `state_machine`. Allowed
-    /// only if no entry holds records.
-    pub discard_entries: bool,
 }
 
-/// Applies all `changes` in one durable update. The in-memory state is not updated, so the
-/// directory must be reopened afterward.
-pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Error> {
-    let position = log_dir.log.lock().position();
-    let _rows = log_dir.rows.lock()?;
-    let mut rows = Vec::with_capacity(changes.len());
-    for change in changes {
-        let group = log_dir.groups.get(change.group)?;
-        let group_error = |reason: String| Error::Group {
-            group: change.group,
-            reason,
-        };
-        let last = group.log.last_index();
-        let applied = change.applied;
-        if applied < last || (applied > last && !change.discard_entries) {
-            let reason =
-                format!("its log ends at index {last}, but the new state is as of index {applied}");
-            return Err(group_error(reason));
-        }
-
-        let mut row = GroupRow {
-            hard_state: HardState {
-                term: change.term.0,
-                commit: applied.0,
-                ..HardState::default()
-            },
-            // Supersede all hard states in the log.
-            hard_state_from: position,
-            conf_state: change.conf_state.clone(),
-            applied: Applied::from_index(applied),
-            state_machine: change.state_machine.clone(),
-            base_end: None,
-            ..group.sealed.lock().row.clone()
-        };
-        if change.discard_entries {
-            row.next_offset = group.log.next_offset_at(last);
-            row.truncated_term = group
-                .log
-                .term_of(last)
-                .map_err(|error| group_error(error.to_string()))?;
-            row.truncated_index = applied;
-            row.entries_from = position;
-        }
-        rows.push((keys::group(change.group), Some(row.encode())));
+/// Applies `change` in one durable update. The in-memory state is not updated, so the directory
+/// must be reopened afterward.
+pub fn reconfigure(log_dir: &LogDir, change: &GroupRewrite) -> Result<(), Error> {
+    let group = log_dir.groups.get(change.group)?;
+    let group_error = |reason: String| Error::Group {
+        group: change.group,
+        reason,
+    };
+    let last = group.log.last_index();
+    let applied = change.applied;
+    if applied < last {
+        let reason =
+            format!("its log ends at index {last}, but the new state is as of index {applied}");
+        return Err(group_error(reason));
     }
 
-    log_dir.rows.put(&rows)?;
-    Ok(log_dir.rows.flush()?)
+    // The row supersedes all entries and hard states in the log.
+    let position = log_dir.log.lock().position();
+    let row = GroupRow {
+        hard_state: HardState {
+            term: change.term.0,
+            commit: applied.0,
+            ..HardState::default()
+        },
+        hard_state_from: position,
+        truncated_index: applied,
+        truncated_term: group
+            .log
+            .term_of(last)
+            .map_err(|error| group_error(error.to_string()))?,
+        next_offset: group.log.next_offset_at(last),
+        entries_from: position,
+        conf_state: change.conf_state.clone(),
+        applied: Applied::from_index(applied),
+        state_machine: change.state_machine.clone(),
+        base_end: None,
+        cleanup: group.sealed.lock().row.cleanup,
+    };
+    let changes = [(keys::group(change.group), Some(row.encode()))];
+    log_dir.rows.lock()?.commit(&changes)
 }
 
 /// Durably resets a group to an empty replica that waits for a leader to add it. Fails if the

@@ -12,6 +12,7 @@ mod log_dir;
 mod many_groups;
 mod moving;
 mod planned_read;
+mod positions;
 mod relocation;
 mod replicas;
 mod runs;

@@ -9,6 +9,8 @@ use crate::wire::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, UnregisterBrokerRequest,
 };
 use crate::{Error, TopicPartition, Versions};
+use bytes::Bytes;
+use millrace_wire::next_steps_tag::NEXT_STEPS_TAG;
 use millrace_wire::{ErrorCode, remote_size_tag};
 
 /// A registered broker. Unlike [`crate::Broker`], it may be fenced, and so not serve clients.
@@ -60,6 +62,21 @@ impl Client {
     ) -> Result<ClusterDescription, Error> {
         self.describe_nodes(ENDPOINT_TYPE_BROKER, include_fenced)
             .await
+    }
+
+    /// Returns the recovery commands that a Millrace cluster needs, as JSON. Kafka returns `None`.
+    pub async fn describe_next_steps(&self) -> Result<Option<Bytes>, Error> {
+        let mut request = DescribeClusterRequest::default();
+        request
+            .unknown_tagged_fields
+            .insert(NEXT_STEPS_TAG, Bytes::new());
+
+        self.retry("describeCluster", || async {
+            let mut response = self.any_broker().await?.send(&request).await?;
+            Error::check(response.error_code, response.error_message.as_deref())?;
+            Ok(response.unknown_tagged_fields.remove(&NEXT_STEPS_TAG))
+        })
+        .await
     }
 
     /// Lists the controllers in place of the brokers. See [`Client::uses_controllers`].

@@ -3,12 +3,15 @@
 
 use crate::handlers::topics::metadata::registered_brokers;
 use crate::{Reply, RequestContext, code, text};
+use bytes::Bytes;
 use millrace_metadata::acls::Operation;
 use millrace_serving::ApiError;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
+use millrace_wire::next_steps_tag::NEXT_STEPS_TAG;
+use tokio::time::Instant;
 
 /// Endpoint types (KIP-919).
 const ENDPOINT_TYPE_BROKER: i8 = 1;
@@ -55,10 +58,32 @@ pub async fn handle(
         response.brokers.sort_by_key(|broker| broker.broker_id);
     }
 
+    if request.unknown_tagged_fields.contains_key(&NEXT_STEPS_TAG) {
+        match next_steps(ctx).await {
+            Ok(steps) => _ = response.unknown_tagged_fields.insert(NEXT_STEPS_TAG, steps),
+            Err(error) => response.error_code = code(error),
+        }
+    }
+
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = ctx.cluster_operations();
     }
     Reply::Response(response)
+}
+
+/// Returns the recovery commands that the cluster needs, as JSON.
+async fn next_steps(ctx: &RequestContext) -> Result<Bytes, ErrorCode> {
+    ctx.authorize_cluster(Operation::Describe)?;
+    let impact = ctx.broker.replicas.cluster().impact();
+    let report = impact.reports_since(Instant::now()).await;
+
+    // This visits every partition.
+    let image = ctx.broker.metadata.image();
+    let encode = move || serde_json::to_vec(&report.next_steps(&image)).unwrap_or_default();
+    let encoded = tokio::task::spawn_blocking(encode).await;
+    encoded
+        .map(Bytes::from)
+        .or(Err(ErrorCode::UnknownServerError))
 }
 
 fn describe_broker(broker: MetadataResponseBroker, is_fenced: bool) -> DescribeClusterBroker {

@@ -190,7 +190,7 @@ mod tests {
             adding: Vec::new(),
             removing: Vec::new(),
             is_original: true,
-            unclean_election: None,
+            unclean_elections: Vec::new(),
             group: RaftGroupId(1),
             replicas: vec![1],
             created: vec![1],

@@ -4,6 +4,7 @@
 use super::helpers;
 use crate::{Reply, RequestContext, code};
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_partition::TransactionGuard;
 use millrace_transaction::{Marker, Protocol};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::write_txn_markers_response::{
@@ -28,6 +29,7 @@ pub async fn handle(
             is_commit: requested.transaction_result,
             protocol: Protocol::of(requested.transaction_version.into(), Protocol::V2 as i16),
             prepared_at: None,
+            decided_ms: None,
         };
 
         let mut result = WritableTxnMarkerResult::default().with_producer_id(requested.producer_id);
@@ -77,10 +79,14 @@ async fn write(
         return Err(error);
     }
     let started = ctx.start_change(ResourceType::Topic, topic, &change);
-    let write =
-        ctx.broker
-            .transactions
-            .write_marker(topic, index, -1, marker, coordinator_epoch, async { None });
+    let write = ctx.broker.transactions.write_marker(
+        topic,
+        index,
+        marker,
+        coordinator_epoch,
+        TransactionGuard::None,
+        async { None },
+    );
     let written = tokio::time::timeout_at(ctx.deadline(0), write)
         .await
         .unwrap_or(Err(ErrorCode::RequestTimedOut));

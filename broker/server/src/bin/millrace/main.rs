@@ -41,8 +41,8 @@ enum Command {
     Features(features::FeaturesOptions),
     /// Back up the cluster metadata, or bootstrap a cluster from a backup
     Metadata(backup::MetadataOptions),
-    /// Recover a cluster from its surviving brokers after a majority is permanently lost; all
-    /// brokers must be stopped
+    /// Continue the partitions that have permanently lost their majority; if the metadata has too,
+    /// the surviving brokers must be stopped
     Recover(recover::RecoverOptions),
     /// Restore a topic or a whole cluster from tiered storage into a running broker's cluster
     Restore(restore::RestoreOptions),

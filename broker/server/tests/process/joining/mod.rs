@@ -241,40 +241,13 @@ async fn stale_disk_is_rejected_and_fresh_disk_is_accepted() {
     nodes.copy(2, "data", "copy");
     running[2] = Some(tokio::task::block_in_place(|| nodes.start(2)));
     create_topic(&client, "after", &[0, 1, 2]).await;
-    // Broker 2 must be a follower, because no other broker can record a leader's progress in time.
-    while client
-        .describe_quorum()
-        .await
-        .is_ok_and(|quorum| quorum.leader == 2)
-    {
-        let broker = running[2].take().expect("the broker is running");
-        assert!(tokio::task::block_in_place(|| broker.terminate()).success());
-        running[2] = Some(tokio::task::block_in_place(|| nodes.start(2)));
-    }
-    // A newly elected leader does not know its followers' progress yet.
-    wait_until(
-        "the leader to learn broker 2's log end offset",
-        async || {
-            let quorum = client.describe_quorum().await.unwrap_or_default();
-            quorum
-                .voters
-                .iter()
-                .any(|voter| voter.id == 2 && voter.log_end_offset >= quorum.high_watermark)
-        },
-    )
-    .await;
     drop(running[2].take());
-    // The leader records the follower's last known progress within a second.
-    tokio::time::sleep(Duration::from_secs(5)).await;
 
     nodes.replace_disk(2);
     nodes.copy(2, "copy", "data");
     let stale = nodes.spawn(2);
     wait_until("the broker to log why it stops", async || {
-        // Either another broker's notice or the leader's heartbeat reveals the stale disk.
-        let log = stale.log();
-        log.contains("has failed: its log directories are an old copy")
-            || log.contains("has failed: the log directories are stale")
+        stale.log().contains("of broker 2 is an old copy")
     })
     .await;
     assert!(!stale.log().contains("\"message\":\"serving\""));

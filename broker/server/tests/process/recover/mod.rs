@@ -63,7 +63,7 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
         tokio::task::block_in_place(|| brokers.tool(SURVIVOR, &["recover"], extra_args, stdin))
     };
     let rejected = expect_failure(&recover(&["--lost", "0,2", "--yes"], ""));
-    assert!(rejected.contains("a broker is running on"), "{rejected}");
+    assert!(rejected.contains("stop it first"), "{rejected}");
     drop(running[SURVIVOR].take());
     let alone = brokers.spawn(SURVIVOR);
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -78,11 +78,9 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     let output = expect_success(&recover(&["--lost", "0,2", "--dry-run", "--verbose"], ""));
     println!("{output}");
     for expected in [
-        "metadata: voters broker",
-        "the majority is lost",
-        "topic kept: 3 partitions have lost their majority: kept-0, kept-1, kept-2",
-        "keeps its 900 records",
-        "4 replicas become sole voters",
+        "The metadata continues from broker 1, because its majority is lost",
+        "kept-0: continues from the replica on broker 1 at offset 300",
+        "kept-2: continues from the replica on broker 1 at offset 300",
         "Nothing was changed",
     ] {
         assert!(output.contains(expected), "{expected}: {output}");
@@ -93,7 +91,10 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     // majority.
     for args in [&["--lost", "0"][..], &[]] {
         let output = expect_success(&recover(args, ""));
-        assert!(output.contains("Nothing to do on this broker"), "{output}");
+        assert!(
+            output.contains("Nothing to do on a stopped broker"),
+            "{output}"
+        );
     }
     assert_eq!(
         recovery_report(&brokers, SURVIVOR),
@@ -104,30 +105,10 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     let stdin = format!("{}\n", brokers.cluster_id);
     let done = expect_success(&recover(&["--lost", "0,2"], &stdin));
     assert!(done.contains("Done. Start this broker"), "{done}");
-    // Simulate an interruption just before the recovery completed.
-    let state_file = brokers.data(SURVIVOR).join("recovery.json");
-    let text = std::fs::read_to_string(&state_file).expect("read recovery.json");
-    let interrupted = text.replace("\"stage\": \"applied\"", "\"stage\": \"started\"");
-    assert_ne!(text, interrupted);
-    std::fs::write(&state_file, interrupted).expect("write recovery.json");
-    let early = brokers.spawn(SURVIVOR);
-    tokio::task::block_in_place(|| {
-        wait_for("the broker to log why it cannot start", || {
-            early
-                .log()
-                .contains("a recovery was started but not finished")
-        });
-    });
-    drop(early);
-    let done = expect_success(&recover(&["--yes"], ""));
-    assert!(
-        done.contains("will be completed with its original plan"),
-        "{done}"
-    );
+    let repeated = expect_success(&recover(&["--lost", "0,2", "--yes"], ""));
+    assert!(repeated.contains("Nothing to do"), "{repeated}");
 
     let survivor = tokio::task::block_in_place(|| brokers.start(SURVIVOR));
-    let log = survivor.log();
-    assert!(log.contains("RECOVERED by `millrace recover`"), "{log}");
     let client = brokers.client_for(&[SURVIVOR]);
     for partition in 0..3 {
         assert_contains_numbers(&client, TOPIC, partition, RECORDS).await;
@@ -222,20 +203,16 @@ async fn two_survivors_of_five_agree_on_recovery() {
         let output = expect_success(&recover(n, &["--reports", &reports, "--yes"]));
         println!("{output}");
         assert!(
-            output.contains("GONE: 1 partitions have no surviving replica: kept-2"),
+            output.contains("kept-2: no surviving broker has a copy"),
             "{output}"
         );
         assert!(
-            output.contains("1 groups"),
+            output.contains("have a majority, and stay as they are: 1"),
             "kept-0 has a majority: {output}"
         );
     }
-    // The reports are stale now, because the recovery changed the directories.
-    let stale = expect_failure(&recover(0, &["--reports", &reports, "--yes"]));
-    assert!(
-        stale.contains("this broker has run since it was written"),
-        "{stale}"
-    );
+    let repeated = expect_success(&recover(0, &["--reports", &reports, "--yes"]));
+    assert!(repeated.contains("has been recovered since"), "{repeated}");
 
     let _running = tokio::task::block_in_place(|| brokers.start_all(&[0, 1]));
     let client = brokers.client_for(&[0, 1]);

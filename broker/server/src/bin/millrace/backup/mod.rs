@@ -41,8 +41,8 @@ enum MetadataCommand {
         #[arg(long)]
         without_records: bool,
     },
-    /// Let a stopped broker whose first log directory was lost and reformatted fetch the metadata
-    /// from the other brokers, keeping the partitions in its other directories
+    /// Let a stopped broker fetch the metadata from the other brokers as a new member, and keep its
+    /// partitions: after its first log directory was reformatted, or after the cluster refused it
     Join {
         #[command(flatten)]
         broker: BrokerArgs,

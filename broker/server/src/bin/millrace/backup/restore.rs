@@ -4,7 +4,7 @@
 //! [`MetadataImage::rewind`] skips the IDs that were allocated after the backup was taken. The
 //! brokers keep the replicas that the backup does not account for as strays.
 
-use crate::recover::OfflineLogDirs;
+use crate::recover::{OfflineLogDirs, metadata_copy};
 use millrace_common::ports::{EntryId, PeerId, RaftGroupId, StateMachine as _};
 use millrace_metadata::backup::Backup;
 use millrace_metadata::{GROUP, MetadataImage, RewindMode};
@@ -72,6 +72,7 @@ pub fn restore(
         index: image.last_rewind.index,
     };
 
+    log_dirs.reset_positions()?;
     if has_empty_replica {
         let deleted = first.delete(GROUP);
         deleted.map_err(|error| format!("{}: {error}", path.display()))?;
@@ -99,13 +100,29 @@ pub fn restore(
     ))
 }
 
-/// Creates an empty metadata replica on a broker that lost its own, to be filled from the other
-/// brokers.
+/// Lets a broker join as a new member of the metadata quorum, and keep its partitions. Its metadata
+/// replica is created if it was lost, and otherwise gets a new peer ID.
 pub fn join(log_dirs: &OfflineLogDirs) -> Result<String, String> {
     let (path, first) = log_dirs.first()?;
-    ensure_no_metadata(log_dirs)?;
-    let created = first.create(&[(GROUP, Vec::new())]);
-    created.map_err(|error| format!("{}: {error}", path.display()))?;
+    if log_dirs.find(GROUP).is_none() {
+        let created = first.create(&[(GROUP, Vec::new())]);
+        created.map_err(|error| format!("{}: {error}", path.display()))?;
+    } else if let Some(copy) = metadata_copy(log_dirs)? {
+        let own_replica = BTreeSet::from([PeerId(log_dirs.meta.metadata_replica)]);
+        if copy
+            .memberships
+            .iter()
+            .any(|membership| membership.voters == own_replica)
+        {
+            return Err(format!(
+                "{} already has metadata and is its only voter, so there is no quorum to join; \
+                 just start the broker",
+                path.display()
+            ));
+        }
+        log_dirs.renew_metadata_replica()?;
+    }
+
     Ok(format!(
         "{} is ready to join. The broker will fetch the metadata from the other brokers when it \
          starts.",

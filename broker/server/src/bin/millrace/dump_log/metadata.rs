@@ -4,7 +4,7 @@ use millrace_common::entry::SnapshotHeader;
 use millrace_metadata::acls::AclRecord;
 use millrace_metadata::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
-    PartitionReassigned, PartitionRecord, ResourceRecord, TopicReplicas,
+    PartitionElected, PartitionRecord, ResourceRecord, TopicReplicas,
 };
 use millrace_metadata::{EntityQuotas, QuotaNameRecord, ScramRecord};
 use millrace_wire::uuid::{self, Uuid};
@@ -126,9 +126,6 @@ pub fn to_json(change: &MetadataChange) -> Value {
             "VotingExclusionChanged",
             json!({ "brokerId": record.broker, "isExcluded": record.is_excluded }),
         ),
-        ChangeKind::ProgressRecorded(record) => {
-            ("ProgressRecorded", json!({ "progress": record.progress }))
-        }
         ChangeKind::BrokerUnregistered(record) => {
             ("BrokerUnregistered", json!({ "brokerId": record.id }))
         }
@@ -171,8 +168,8 @@ fn partitions(records: &[PartitionRecord]) -> Vec<Value> {
     records.iter().map(partition).collect()
 }
 
-fn election_term(record: &PartitionReassigned) -> Option<u64> {
-    Some(record.assignment.as_ref()?.unclean_election?.term)
+fn election_term(record: &PartitionElected) -> Option<u64> {
+    Some(record.assignment.as_ref()?.unclean_elections.last()?.term)
 }
 
 fn configs(record: &ConfigsChanged) -> Value {

@@ -189,6 +189,8 @@ impl<'a, W: Write> Printer<'a, W> {
             LogRecord::RunIndex { .. } => {
                 return self.raft(format!("position: {position} size: {len} kind: runIndex"));
             }
+            // It belongs to no group, so it is never listed.
+            LogRecord::PeerPositions { .. } => return Ok(()),
         };
 
         let header = EntryHeader::decode(&entry.context);

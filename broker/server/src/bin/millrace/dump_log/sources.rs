@@ -80,7 +80,9 @@ fn dump_segment<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(
     let mut locations = RecordLocations::new();
     let findings = file.visit(&mut |located, record| {
         names.load_record(&record);
-        locations.entry(record.group()).or_default().push(located);
+        if let Some(group) = record.group() {
+            locations.entry(group).or_default().push(located);
+        }
     })?;
     let mut groups: Vec<RaftGroupId> = locations.keys().copied().collect();
     groups.sort_by(|a, b| names.sort_key(*a).cmp(&names.sort_key(*b)));

@@ -4,19 +4,21 @@
 //! Opening a log truncates it and removes the mark, so [`LOSS_PENDING_FILE`] is written first and
 //! removed last. Every step in between can be repeated.
 
-use super::execute::{rewound_metadata, single_voter};
+use super::log_dirs::{OfflineLogDirs, reject_root_unless_owner};
+use super::quorum::{self, QuorumDecision};
 use super::report::BrokerReport;
-use super::survey::{OfflineLogDirs, reject_root_unless_owner};
+use super::stopped::{continue_metadata, plan_partitions};
 use crate::backup::BrokerArgs;
 use millrace_common::ports::{EntryId, StateMachine as _, Term};
 use millrace_config::BrokerConfig;
 use millrace_metadata::GROUP;
 use millrace_metadata::backup::{Backup, BackupHeader, write_atomically};
 use millrace_process::clock;
-use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
+use millrace_recovery::plan::Mode;
+use millrace_server::pending_loss::{self, LOSS_PENDING_FILE};
+use millrace_storage::log_dir::LogDir;
 use millrace_storage::log_dir::rewrite;
-use millrace_storage::log_dir::{GroupRewrite, LogDir};
-use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
+use millrace_wire::meta_properties::MetaProperties;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -44,7 +46,7 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
     }
 
     let mut marked = config.log_dirs.clone();
-    marked.retain(|path| has_pending_loss(path));
+    marked.retain(|path| pending_loss::is_marked(path));
     if marked.is_empty() {
         return Err("no log directory contains the file log/accept-data-loss".to_owned());
     }
@@ -58,8 +60,8 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
 
     let log_dirs = OfflineLogDirs::open_accepting_loss(config)?;
     if options.nodes.get() == 1 {
-        rewind_single_node(&log_dirs)?;
-    } else if log_dirs.report().is_ok_and(|report| is_alone(&report)) {
+        rewind_single_node(&log_dirs, config)?;
+    } else if BrokerReport::take(&log_dirs, config).is_ok_and(|report| report.is_alone()) {
         return Err(
             "the metadata lists no other node, so this may be its only copy; run again with \
              --nodes 1, or see \"Replace a broker's first log directory\" in \
@@ -78,6 +80,8 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
         }
     }
 
+    // The other brokers remember positions in the part of the log that was discarded.
+    log_dirs.reset_positions()?;
     for path in &marked {
         fs::remove_file(path.join(LOSS_PENDING_FILE))
             .and_then(|()| File::open(path)?.sync_all())
@@ -87,35 +91,23 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
     Ok(())
 }
 
-/// Returns whether this node's metadata is readable and knows no other node.
-fn is_alone(report: &BrokerReport) -> bool {
-    let is_only_member = report.metadata.as_ref().is_some_and(|replica| {
-        let membership = replica.memberships.last();
-        membership.is_some_and(|members| members.all().eq([replica.peer]))
-    });
-    is_only_member && report.brokers.keys().all(|id| *id == report.broker)
-}
-
-/// Skips the IDs and the leader epochs that the discarded entries may have used.
-fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
-    let (path, first) = log_dirs.first()?;
-    let report = log_dirs.report()?;
-    let replica = report.metadata.as_ref().ok_or(
-        "the metadata is unreadable; see \"Restore the metadata\" in docs/operations/recover.md",
-    )?;
-    if !is_alone(&report) {
+/// Skips the IDs and the leader epochs that the discarded entries may have used, and continues
+/// every partition from what is left of its log.
+fn rewind_single_node(log_dirs: &OfflineLogDirs, config: &BrokerConfig) -> Result<(), String> {
+    let report = BrokerReport::take(log_dirs, config)?;
+    if report.metadata.is_some() && !report.is_alone() {
         return Err("the cluster has other nodes; run again with the correct --nodes".to_owned());
     }
-    let (state_machine, rewind) = rewound_metadata(log_dirs, &BTreeSet::new(), replica.last_index)?;
-    let rewrite = GroupRewrite {
-        group: GROUP,
-        term: rewind.term.max(replica.term),
-        applied: rewind.index,
-        conf_state: single_voter(replica.peer),
-        state_machine,
-        discard_entries: true,
-    };
-    rewrite::reconfigure(first, &[rewrite]).map_err(|error| failed(path, error))
+
+    let reports = [report];
+    let none_lost = BTreeSet::new();
+    if let QuorumDecision::Continue(survivor) =
+        quorum::decide(&reports, &none_lost, Mode::OldCopies)?
+    {
+        let plan = plan_partitions(&survivor, &reports, &none_lost, Mode::OldCopies, config)?;
+        continue_metadata(log_dirs, &survivor, &plan)?;
+    }
+    Ok(())
 }
 
 /// Marks every partition replica. Even a sole voter may have gained peers in the discarded entries.
@@ -177,13 +169,11 @@ fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
 fn replace_metadata_replica(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let (path, first) = log_dirs.first()?;
     rewrite::reset(first, GROUP).map_err(|error| failed(path, error))?;
-    let mut meta = log_dirs.meta.clone();
-    meta.metadata_replica = random_replica_id();
-    meta.write(path).map_err(|error| error.to_string())?;
+    log_dirs.renew_metadata_replica()?;
     println!(
         "This broker will fetch the metadata from the other nodes. If they lack a majority of the \
          voters, first run `millrace recover --lost {}` on them.",
-        meta.node_id
+        log_dirs.meta.node_id
     );
     Ok(())
 }
