@@ -53,6 +53,9 @@ MOVE_INTERRUPTED = (
 # A move is cancelled or redirected while its target receives the records.
 MOVE_CANCELLED = ("snapshot transfer to a follower failed",)
 
+# A partition continues from one replica after a recovery, an unclean election or an adoption.
+SOLE_VOTER = ("continuing as the only voter after an unclean election",)
+
 # A running broker is removed from the cluster, and exits.
 BROKER_DECOMMISSIONED = (*BROKER_DOWN, "was decommissioned")
 

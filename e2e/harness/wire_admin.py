@@ -50,9 +50,15 @@ class WireAdmin:
             raise TimeoutError(f"{error}: {self.sync_problem(topics)}") from None
 
     def active_controller(self):
+        return self._describe_quorum()["LeaderId"]
+
+    def voters(self):
+        return [voter["ReplicaId"] for voter in self._describe_quorum()["CurrentVoters"]]
+
+    def _describe_quorum(self):
         topic = {"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}
         response = self._send("DescribeQuorum", 0, {"Topics": [topic]})
-        return only_partition(response, "the metadata quorum")["LeaderId"]
+        return only_partition(response, "the metadata quorum")
 
     def coordinator(self, group):
         return self._send("FindCoordinator", 3, {"Key": group, "KeyType": GROUP_KEY})["NodeId"]

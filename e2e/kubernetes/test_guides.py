@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness.faults import BROKER_DOWN, DISK_REPLACED
+from harness.faults import BROKER_DOWN, DISK_REPLACED, SOLE_VOTER
 from harness.installed import REPOSITORY
 from harness.markdown import code
 
@@ -100,7 +100,7 @@ def test_volumes_are_replaced_in_turn(kafka, follow, is_long):
     assert before.isdisjoint(kafka.namespace.uids("persistentvolumeclaims").values())
 
 
-@pytest.mark.expect_warnings(*DISK_REPLACED, "RECOVERED", "forced to be authoritative")
+@pytest.mark.expect_warnings(*DISK_REPLACED, *SOLE_VOTER)
 def test_cluster_is_recovered_from_one_volume(kafka, follow):
     lost = [kafka.pod_name(0), kafka.pod_name(2)]
     kafka.namespace.kubectl("delete", "pvc", *(f"data-{pod}" for pod in lost), "--wait=false")
@@ -108,6 +108,9 @@ def test_cluster_is_recovered_from_one_volume(kafka, follow):
     assert "millrace recover" in kafka.wait_until_not_ready("PartitionsOffline")
     assert "this was a dry run" in follow("operations/recover.md", "Recover on Kubernetes")
     assert_intact(kafka)
+
+    preview = follow("operations/recover.md", "Continue partitions in a running cluster")
+    assert "have a majority" in preview and "continues" not in preview
 
 
 # The remaining tests apply the example, which lacks SLOW_REBUILD.

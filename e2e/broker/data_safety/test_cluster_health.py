@@ -172,7 +172,7 @@ def test_lagging_replica_stays_out_of_the_isr_of_a_new_leader(start_cluster):
 )
 def test_unclean_election_continues_after_two_lost_replicas(start_cluster):
     cluster, admin = start_throttled(start_cluster, [1, 2, 3])
-    assert "unclean election" in lose_replicas(cluster, admin, [3, 2])
+    assert "millrace recover" in lose_replicas(cluster, admin, [3, 2])
     lift_throttle(cluster)
     arguments = ("--election-type", "unclean", "--topic", "t", "--partition", "0")
     admin.run("kafka-leader-election.sh", *arguments)

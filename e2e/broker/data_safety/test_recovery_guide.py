@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
-from harness.faults import DISK_REPLACED, MOVE_INTERRUPTED, TWO_REPLICAS
+from harness.faults import DISK_REPLACED, MOVE_INTERRUPTED, SOLE_VOTER, TWO_REPLICAS
 from harness.installed import REPOSITORY
 from harness.systems import Millrace
 from harness.wait import wait_until
@@ -24,14 +24,14 @@ RECOVERY = (
     "keeping replicas that the metadata does not account for",
     "replica is offline: its data is not in any directory that could be opened",
     "adopting a stray replica",
-    "continuing as the only voter after an unclean election",
+    *SOLE_VOTER,
+    "deleted the data of a replica that was replaced",
+    "ended a transaction that a recovery had left open",
     "deleting a stray replica at an administrator's request",
     "not creating a topic automatically, because a broker may have strays",
 )
 UNCLEAN_ELECTION = (
     "requesting an unclean election",
-    "deleted the data of a replica that was replaced",
-    "ended a transaction that a recovery had left open",
     "aborting a transaction that may have lost records in an unclean election",
 )
 pytestmark = [

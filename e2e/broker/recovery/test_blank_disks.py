@@ -1,6 +1,6 @@
-"""A broker can return to its own volume after a blank one, or a twin, has taken its place.
+"""A broker can return to its own volume after a blank one, or a duplicate, has taken its place.
 
-A *twin* is a second process with the same node ID and a newly formatted directory.
+A *duplicate* is a second process with the same node ID and a newly formatted directory.
 """
 
 import re
@@ -50,30 +50,32 @@ def producer(cluster):
 
 
 @pytest.fixture
-def twin(cluster):
-    """A twin of broker 3 with its own ports, which has not been started."""
-    twin = Node(cluster.system, 3, cluster.directory / "twin", cluster.ports, cluster.network, ())
+def duplicate(cluster):
+    """A duplicate of broker 3 with its own ports, which has not been started."""
+    duplicate = Node(
+        cluster.system, 3, cluster.directory / "duplicate", cluster.ports, cluster.network, ()
+    )
     controllers = [cluster.nodes[node_id].controller_address for node_id in (1, 2)]
-    own_settings = twin.settings | {
-        "listeners": f"PLAINTEXT://{twin.address},CONTROLLER://{twin.controller_address}",
-        "advertised.listeners": f"PLAINTEXT://{twin.address}",
+    own_settings = duplicate.settings | {
+        "listeners": f"PLAINTEXT://{duplicate.address},CONTROLLER://{duplicate.controller_address}",
+        "advertised.listeners": f"PLAINTEXT://{duplicate.address}",
         "controller.quorum.voters": None,
         "controller.quorum.bootstrap.servers": ",".join(controllers),
-        "log.dirs": twin.directory / "data",
+        "log.dirs": duplicate.directory / "data",
     }
-    twin.settings = cluster.nodes[3].settings | own_settings
-    twin.format(cluster.id, "--no-initial-controllers")
+    duplicate.settings = cluster.nodes[3].settings | own_settings
+    duplicate.format(cluster.id, "--no-initial-controllers")
 
-    yield twin
+    yield duplicate
 
-    logs.unwatch(twin.checked_log)
-    twin.kill()
-    shutil.rmtree(twin.directory / "data")
-    print(f"--- {twin.log_path}\n{twin.log_tail()}")
+    logs.unwatch(duplicate.checked_log)
+    duplicate.kill()
+    shutil.rmtree(duplicate.directory / "data")
+    print(f"--- {duplicate.log_path}\n{duplicate.log_tail()}")
 
 
 def wait_for_three_voters(cluster):
-    # The tool must not ask broker 3, whose twin may have replaced it.
+    # The tool must not ask broker 3, whose duplicate may have replaced it.
     admin = Admin(cluster, {"bootstrap.servers": cluster.nodes[1].address})
     admin.wait_until("the metadata has three voters", lambda: admin.voters() == {1, 2, 3})
 
@@ -154,12 +156,14 @@ def test_volume_that_was_replaced_twice_needs_an_administrator(cluster, producer
 
 
 @pytest.mark.expect_warnings(*DUPLICATE_ID, "is in use by another process")
-def test_twin_of_a_running_broker_exits_and_is_reported(cluster, producer, twin):
-    twin.start(wait=False)
+def test_duplicate_of_a_running_broker_exits_and_is_reported(cluster, producer, duplicate):
+    duplicate.start(wait=False)
 
-    step, *_ = wait_until("health names the twin", lambda: next_steps(cluster, "duplicate|in use"))
+    step, *_ = wait_until(
+        "health names the duplicate", lambda: next_steps(cluster, "duplicate|in use")
+    )
     assert re.search(r"\b3\b", step["problem"]), "the step does not name the broker"
-    assert "in use" in twin.wait_for_error()
+    assert "in use" in duplicate.wait_for_error()
 
     # The real broker has lost nothing.
     assert strays(cluster.nodes[3]) == []
@@ -169,26 +173,29 @@ def test_twin_of_a_running_broker_exits_and_is_reported(cluster, producer, twin)
 
 
 @pytest.mark.expect_warnings(*DUPLICATE_ID, "has taken this one's place", "because of a failure")
-def test_broker_returns_after_its_twin_took_over_during_a_pause(cluster, producer, twin):
+def test_broker_returns_after_its_duplicate_took_over_during_a_pause(cluster, producer, duplicate):
     node = cluster.nodes[3]
     with node.hanging():
         wait_until(
             "both peers count broker 3 as down",
             lambda: all("broker disconnected" in cluster.nodes[peer].log() for peer in (1, 2)),
         )
-        twin.start(wait=False)
-        wait_until("the twin finds both peers", lambda: twin.log().count("discovered a broker") > 1)
-        # No log shows the twin's connections, because the peers dial it only after the pause.
-        assert_stays("the twin waits to join", twin.is_running, 2)
-    twin.wait_until_serving()
-    wait_until_replaced(cluster, twin)
+        duplicate.start(wait=False)
+        wait_until(
+            "the duplicate finds both peers",
+            lambda: duplicate.log().count("discovered a broker") > 1,
+        )
+        # No log shows the duplicate's connections, because the peers dial it only after the pause.
+        assert_stays("the duplicate waits to join", duplicate.is_running, 2)
+    duplicate.wait_until_serving()
+    wait_until_replaced(cluster, duplicate)
 
-    # The real broker does not evict the twin.
+    # The real broker does not evict the duplicate.
     wait_until("the real broker is refused", lambda: re.search(DUPLICATE_ID[0], node.log()))
     write(producer, range(4, 8))
-    assert twin.is_running()
+    assert duplicate.is_running()
 
-    twin.stop()
+    duplicate.stop()
     assert re.search("replaced|another process", node.wait_for_error())
 
     node.start()

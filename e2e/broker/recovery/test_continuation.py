@@ -1,7 +1,13 @@
 """A partition that lost its majority continues, and its groups and transactions follow it."""
 
 import pytest
-from broker.data_safety.test_recovery_guide import follow, lose_directory, strays, wait_in_sync
+from broker.data_safety.test_recovery_guide import (
+    ADOPT,
+    follow,
+    lose_directory,
+    strays,
+    wait_in_sync,
+)
 from harness import wait_until
 from harness.clients import TIMEOUT_S
 from harness.metrics import metric
@@ -208,4 +214,33 @@ def test_only_copy_that_returns_after_its_partition_continued_empty_is_a_stray(s
     wait_until("the old copy is a stray", lambda: metric(absent, "millrace_stray_replicas"))
     absent.stop()
     absent.start()
+    assert strays(absent) == [("orders", 0, len(KEPT))]
+
+
+def test_group_that_read_other_records_reads_all_of_a_stray_that_is_adopted_later(cluster):
+    absent, other = cluster.nodes[1], cluster.nodes[2]
+    partition = create_partition(cluster, "orders", [absent.id])
+    absent.kill()
+    wait_until_offline(cluster, "orders")
+    follow(other, RECOVER_LOST, {"0,2": "1 --yes"})
+    partition.write(NEW[:50])
+    commit(cluster, "reader", "orders", 50)
+
+    absent.start()
+    wait_until("the old copy is a stray", lambda: metric(absent, "millrace_stray_replicas"))
+    follow(absent, ADOPT, {"orders": "orders --force"})
+    wait_until("the offset is lowered", lambda: committed(cluster, "reader", "orders") == 0)
+    assert_group_reads(cluster, "reader", "orders", KEPT)
+
+
+def test_replica_of_a_broker_that_was_declared_lost_is_a_stray_when_it_returns(cluster):
+    absent, survivor = cluster.nodes[1], cluster.nodes[SURVIVOR]
+    partition = create_partition(cluster, "orders", [absent.id, survivor.id])
+    absent.kill()
+    wait_until_offline(cluster, "orders")
+    follow(survivor, RECOVER_LOST, {"0,2": "1 --yes"})
+    partition.write(NEW)
+
+    absent.start()
+    wait_until("the old copy is a stray", lambda: metric(absent, "millrace_stray_replicas"))
     assert strays(absent) == [("orders", 0, len(KEPT))]

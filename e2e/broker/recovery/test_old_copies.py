@@ -10,6 +10,7 @@ import shutil
 from contextlib import ExitStack, closing
 
 import pytest
+from broker.data_safety.test_cluster_health import get
 from broker.data_safety.test_recovery_guide import (
     RECOVERY,
     UNCLEAN_ELECTION,
@@ -43,6 +44,9 @@ SETTINGS = {"millrace.erase.delay.ms": 1500, "millrace.balancer.enabled": "false
 # Each broker leads one partition, so that each one sends frames to both of its peers.
 THREE_LEADERS = [[1, 2, 3], [2, 3, 1], [3, 1, 2]]
 RESTARTS = 3
+
+EXAMPLE_REPORTS = "broker-0.json,broker-1.json,broker-2.json"
+ACCEPT = f"millrace recover server.properties --old-copies --reports {EXAMPLE_REPORTS}"
 
 
 class Orders:
@@ -289,6 +293,70 @@ def test_newer_broker_that_returns_to_old_copies_exits_and_keeps_its_data(start_
     assert orders.read() == [history] * 3
 
 
+def write_reports(nodes):
+    """Returns the value for --reports."""
+    for node in nodes:
+        report = "millrace recover server.properties --json > broker-0.json"
+        follow(node, report, {"broker-0": f"../broker-{node.id}"})
+    return ",".join(f"../broker-{node.id}.json" for node in nodes)
+
+
+def accept_copies(nodes):
+    reports = write_reports(nodes)
+    for node in nodes:
+        follow(node, ACCEPT, {EXAMPLE_REPORTS: f"{reports} --yes"})
+
+
+@pytest.mark.expect_warnings(*OLD_COPY, *RECOVERY, *UNCLEAN_ELECTION)
+def test_old_copies_that_have_served_win_only_where_they_have_new_records(start_cluster):
+    cluster = start_cluster(nodes=3, settings=SETTINGS)
+    *old, newer = nodes = list(cluster.nodes.values())
+    orders, producer = Orders(cluster, THREE_LEADERS), new_producer(cluster)
+    history = [orders.write(producer)]
+    take_copies(*nodes)
+    create_topic(cluster, "later")
+    history += [orders.write(producer) for _ in range(5)]
+    orders.wait_until_stored(newer, orders.partitions)
+    kill(*nodes)
+
+    # In the old copies' metadata, `other` gets the raft group ID of `later`.
+    restore_copies(*old)
+    start(*old)
+    orders.end_offsets()
+    create_topic(cluster, "other", replica_assignment=[[1, 2, 3]])
+    kill(*old)
+
+    accept_copies(nodes)
+    start(*nodes)
+    assert orders.read() == [history] * 3
+
+    # The only copy of `later` must not be deleted as an outdated replica of `other`.
+    (step,) = wait_until(
+        "health names the stray", lambda: get(newer, "/cluster-health")["nextSteps"]
+    )
+    assert step["command"] == "millrace strays list server.properties"
+
+
+@pytest.mark.expect_warnings(*RECOVERY, *UNCLEAN_ELECTION)
+def test_dedicated_controllers_take_over_from_a_broker_with_the_newest_metadata(start_cluster):
+    cluster = start_cluster(nodes=1, controllers=3, settings=SETTINGS)
+    nodes = [*cluster.controllers.values(), cluster.nodes[1]]
+    take_copies(*cluster.controllers.values())
+    create_topic(cluster, "orders", replication_factor=1)
+    produce(cluster, "orders", [(b"key", b"value")])
+    kill(*nodes)
+    restore_copies(*cluster.controllers.values())
+
+    accept_copies(nodes)
+    for controller in cluster.controllers.values():
+        controller.start(wait=False)
+    cluster.nodes[1].start()
+
+    admin = WireAdmin(cluster)
+    wait_until("only controllers vote", lambda: set(admin.voters()) == set(cluster.controllers))
+    assert len(topic_data.messages(cluster, "orders", 0)) == 1
+
+
 def test_copies_of_frozen_brokers_start_by_themselves(start_cluster):
     cluster = start_cluster(nodes=3, settings=SETTINGS)
     nodes = cluster.nodes.values()
@@ -384,19 +452,14 @@ def test_guide_continues_all_partitions_from_copies_of_five_brokers(start_cluste
     restore_copies(*nodes)
 
     # The dry run chooses the newest copy of each partition, which is on its highest broker.
-    for node in nodes:
-        report = "millrace recover server.properties --json > broker-0.json"
-        follow(node, report, {"broker-0": f"../broker-{node.id}"})
-    example = "broker-0.json,broker-1.json,broker-2.json"
-    accept = f"millrace recover server.properties --old-copies --reports {example}"
-    reports = ",".join(f"../broker-{node.id}.json" for node in nodes)
-    plan = follow(cluster.nodes[1], accept, {example: f"{reports} --dry-run"})
+    reports = write_reports(nodes)
+    plan = follow(cluster.nodes[1], ACCEPT, {EXAMPLE_REPORTS: f"{reports} --dry-run"})
     for partition, replicas in enumerate(assignment):
         assert f"orders-{partition}: continues from the replica on broker {max(replicas)}" in plan
     assert plan.rstrip().endswith("Nothing was changed: this was a dry run.")
 
     for node in nodes:
-        follow(node, accept, {example: reports}, stdin=f"{cluster.id}\n")
+        follow(node, ACCEPT, {EXAMPLE_REPORTS: reports}, stdin=f"{cluster.id}\n")
     start(*nodes)
 
     # The transaction that was open in a copy is committed only if its coordinator can prove that.

@@ -6,7 +6,7 @@ import pytest
 from harness import wait_until
 from harness.admin import Admin
 from harness.clients import create_topic
-from harness.faults import DISK_REPLACED
+from harness.faults import DISK_REPLACED, SOLE_VOTER
 from harness.metrics import metric
 
 from .commands import INCOMPLETE_COPY, RESTORE_TOPIC, follow, millrace
@@ -14,9 +14,7 @@ from .support import Partition, replace_brokers, topic_keys, wait_for_backup
 
 pytestmark = [
     pytest.mark.millrace_only("Apache Kafka cannot restore from tiered storage"),
-    pytest.mark.expect_warnings(
-        *DISK_REPLACED, '"target":"millrace_server::recovery"', "orders-0: .* before a recovery"
-    ),
+    pytest.mark.expect_warnings(*DISK_REPLACED, *SOLE_VOTER, "orders-0: .* before a recovery"),
 ]
 RESTORE_LOST = (
     "millrace restore server.properties --topic orders --as orders-lost --before-recovery=1"
@@ -44,11 +42,15 @@ def stop_survivor(cluster):
 
 
 def recover(cluster):
-    """Loses brokers 2 and 3, and continues from the stopped broker 1. Returns the tool's output."""
+    """Loses brokers 2 and 3, and continues from the stopped broker 1. Returns the tool's output.
+
+    The tool cannot read the bucket, from which it would otherwise continue.
+    """
     survivor, *lost = cluster.nodes.values()
     for node in lost:
         node.kill()
-    output = millrace(survivor, "recover server.properties --lost 2,3 --yes")
+    no_bucket = "--override millrace.remote.storage.url=file:///proc/unreadable"
+    output = millrace(survivor, f"recover server.properties --lost 2,3 --yes {no_bucket}")
     survivor.start()
     replace_brokers(cluster, lost)
     return output
@@ -188,16 +190,14 @@ def test_topic_and_partition_that_the_survivor_never_saw_are_restored(cluster, b
     assert follow_hint(cluster, report) == unseen
 
 
-@pytest.mark.expect_warnings("its data is not in any directory")
-def test_partition_without_a_replica_is_restored_before_its_topic_is_deleted(cluster, bucket):
+@pytest.mark.expect_warnings("its data is not in any directory", "requesting an unclean election")
+def test_partition_without_a_replica_continues_from_the_bucket_after_a_recovery(cluster):
     Partition.create(cluster, "orders", partitions=2, replica_assignment=[[2], [1]])
     written = [Partition(cluster, "orders", index).write_objects(1, seed=index) for index in (0, 1)]
-    objects = topic_keys(bucket)
     cluster.nodes[1].stop()
-    assert "first save them with `millrace restore`" in recover(cluster)
+    assert "orders-0: no surviving broker has a copy" in recover(cluster)
 
-    follow(cluster.nodes[1], RESTORE_TOPIC, guide="recover.md")
-    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
-    wait_until("the old objects are deleted", lambda: not objects & topic_keys(bucket))
+    report = millrace(cluster.nodes[1], "recover server.properties --yes")
+    assert "orders-0: continues from the bucket" in report
     for index, expected in enumerate(written):
-        assert Partition(cluster, "orders-restored", index).read_values() == expected
+        assert Partition(cluster, "orders", index).read_values() == expected

@@ -7,7 +7,7 @@ import pytest
 from harness import assert_stays, wait_until
 from harness.admin import Admin
 from harness.clients import create_topic
-from harness.faults import DISK_REPLACED
+from harness.faults import DISK_REPLACED, SOLE_VOTER
 
 from .commands import millrace
 from .support import (
@@ -29,7 +29,7 @@ pytestmark = [
 ]
 # Many passes of the leader run in this time.
 OBSERVATION_S = 2
-ADOPTION = "adopting a stray replica", "continuing as the only voter after an unclean election"
+ADOPTION = "adopting a stray replica", *SOLE_VOTER
 
 
 @pytest.fixture
@@ -172,7 +172,7 @@ def test_adopting_the_stray_of_a_deleted_topic_saves_its_objects(cluster, bucket
     assert recovered.read_values() == written
 
 
-@pytest.mark.expect_warnings('"target":"millrace_server::recovery"')
+@pytest.mark.expect_warnings(*SOLE_VOTER)
 def test_backups_from_before_a_recovery_are_kept(start_tiered, bucket):
     def register(schema):
         Partition(cluster, "_schemas").write([{"key": schema, "value": schema}])
