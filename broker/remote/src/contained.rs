@@ -1,8 +1,8 @@
 //! Turns the panics of the `object_store` library into errors.
 //!
-//! The library panics on some credentials, such as a token file that ends in a newline, and on some
-//! malformed responses. A panic aborts the broker, and the same input reaches all brokers at once,
-//! so it would also take down the topics that are not tiered.
+//! The library panics on some malformed responses, such as the error for an object whose deletion
+//! was not requested. A panic aborts the broker, and the same input reaches all brokers at once, so
+//! it would also take down the topics that are not tiered.
 
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
@@ -111,5 +111,24 @@ impl MultipartUpload for Contained<Box<dyn MultipartUpload>> {
 
     async fn abort(&mut self) -> Result<()> {
         contain(self.0.abort()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::assert_matches;
+
+    #[tokio::test]
+    async fn panic_fails_a_request_and_ends_a_stream() {
+        let result: Result<()> = contain(async { panic!("malformed") }).await;
+        assert!(result.is_err());
+
+        let numbers = stream::iter(1..=3).map(|number| {
+            assert_ne!(number, 2, "malformed");
+            Ok(number)
+        });
+        let results: Vec<_> = contain_stream(numbers.boxed()).collect().await;
+        assert_matches!(results[..], [Ok(1), Err(_)]);
     }
 }

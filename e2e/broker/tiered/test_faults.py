@@ -182,9 +182,9 @@ def test_malformed_credentials_are_reported_and_other_topics_work(
     Partition(cluster, "local").write([b"local"])
 
 
-@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE, "a thread panicked")
-def test_panic_in_the_stores_client_is_reported_and_other_topics_work(start_tiered, tmp_path):
-    # The client makes a header from this file, and panics because of the newline.
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE)
+def test_malformed_token_file_is_reported_and_other_topics_work(start_tiered, tmp_path):
+    # The client makes a header from this file, which cannot contain the newline.
     (tmp_path / "token").write_text("SECRET\n")
     environment = {
         "AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:1/credentials",
@@ -192,7 +192,7 @@ def test_panic_in_the_stores_client_is_reported_and_other_topics_work(start_tier
     }
     cluster = start_tiered({"millrace.remote.storage.url": "s3://records"}, environment)
     node = cluster.nodes[1]
-    wait_until("the status has the reason", lambda: "are malformed" in problems(node))
+    wait_until("the status has the reason", lambda: "Invalid Header Value" in problems(node))
     assert "SECRET" not in node.log()
     create_topic(cluster, "local")
     Partition(cluster, "local").write([b"local"])
@@ -236,8 +236,8 @@ def interrupting_store(tmp_path):
         server.shutdown()
 
 
-@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE, "a thread panicked")
-def test_panic_in_the_middle_of_a_download_fails_only_that_fetch(start_tiered, interrupting_store):
+@pytest.mark.expect_warnings(*BUCKET_UNAVAILABLE)
+def test_error_in_the_middle_of_a_download_fails_only_that_fetch(start_tiered, interrupting_store):
     cluster = start_tiered()
     partition, node = Partition.create(cluster), cluster.nodes[1]
     partition.write_objects(1)
@@ -251,7 +251,7 @@ def test_panic_in_the_middle_of_a_download_fails_only_that_fetch(start_tiered, i
     }
     node.start()
     wait_until("the fetch fails", lambda: partition.fetch(0)["ErrorCode"] == KAFKA_STORAGE_ERROR)
-    assert re.search("cannot read offsets.*are malformed", node.log())
+    assert re.search("cannot read offsets.*Invalid Header Value", node.log())
     partition.write([b"local"])
     assert partition.read_values(start=3) == [b"local"]
 
