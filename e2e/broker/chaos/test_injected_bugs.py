@@ -44,8 +44,7 @@ BROKEN_INVARIANT = (
     "replica is corrupt; rebuilding it",
     "cannot rebuild a corrupt replica",
     "deleted the data of a replica that was replaced",
-    "broker has a stale disk",
-    "its log directories are an old copy",
+    "is an old copy",
     '"message":"stopping( this broker)?: ',
 )
 

@@ -97,7 +97,7 @@ async fn lasting_problems_end_ready_although_no_pod_changes() {
         "orders-3 (a fault), orders-7",
     )
     .await;
-    assert_status(&harness, "PartitionsOffline", "kafka-leader-election.sh").await;
+    assert_status(&harness, "PartitionsOffline", "in a broker's pod").await;
     harness.admin.set("/cluster-health", Err(503));
     assert_status(&harness, "HealthUnknown", "HTTP status 503").await;
     harness.admin.set_partitions("underReplicated", &[1]);

@@ -145,7 +145,7 @@ async fn missing_image_reaches_one_node_and_no_unclean_election_is_suggested() {
     let message = harness.wait_for_reason(CLUSTER, "PartitionsOffline").await;
     assert!(message.contains("ErrImagePull"), "{message}");
     assert!(message.contains("revert"), "{message}");
-    assert!(!message.contains("unclean"), "{message}");
+    assert!(!message.contains("millrace recover"), "{message}");
     assert!(deleted(&harness).is_empty());
 
     approve(&harness, &[]);
