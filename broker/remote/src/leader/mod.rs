@@ -255,8 +255,14 @@ impl Pass {
 
     /// Logs a failure, and updates the partition's problem in the cluster's status.
     fn report(&self, result: Result<(), TaskError>) {
-        // Reading from a replica fails in many ways once it has been deleted.
-        let failure = result.err().filter(|_| self.positions().is_ok());
+        // A pass fails in many ways once its topic, and a little later its replica, has been
+        // deleted.
+        let exists = || {
+            let image = self.storage.metadata.image();
+            image.topic_by_id(&self.topic.topic.id).is_some() && self.positions().is_ok()
+        };
+        let failure = result.err().filter(|_| exists());
+
         let subject = || format!("partition {}-{}", self.topic.topic.name, self.index);
         let problem = failure.and_then(|error| self.storage.report(&subject(), &error));
         self.state.lock().problem = problem;
