@@ -47,8 +47,8 @@ pub struct UncleanElection {
     pub end_offset: Option<i64>,
     /// The term of the last entry of the log that continues. See [`shared_end`].
     pub source_term: Term,
-    /// Whether the election added the partition to the metadata, possibly under a new name.
-    pub added_partition: bool,
+    /// Whether a stray has won, which may have belonged to a topic with another name.
+    pub is_from_stray: bool,
     /// The brokers whose old replicas may have records that the new log lacks, and become strays.
     pub kept: Vec<BrokerId>,
     /// The old replicas that were found to have nothing that the new log lacks. They may be deleted
@@ -78,7 +78,7 @@ pub struct UncleanElectionRecord {
     #[prost(uint64, tag = "9")]
     pub source_term: u64,
     #[prost(bool, tag = "10")]
-    pub added_partition: bool,
+    pub is_from_stray: bool,
 }
 
 impl From<&UncleanElection> for UncleanElectionRecord {
@@ -91,7 +91,7 @@ impl From<&UncleanElection> for UncleanElectionRecord {
             at_ms: election.at_ms,
             end_offset: election.end_offset,
             source_term: election.source_term.0,
-            added_partition: election.added_partition,
+            is_from_stray: election.is_from_stray,
             kept: election.kept.clone(),
             superseded: election.superseded.iter().map(|peer| peer.0).collect(),
         }
@@ -108,7 +108,7 @@ impl From<&UncleanElectionRecord> for UncleanElection {
             at_ms: record.at_ms,
             end_offset: record.end_offset,
             source_term: Term(record.source_term),
-            added_partition: record.added_partition,
+            is_from_stray: record.is_from_stray,
             kept: record.kept.clone(),
             superseded: record.superseded.iter().copied().map(PeerId).collect(),
         }
@@ -186,6 +186,12 @@ impl Partition {
             .rfind(|election| election.end_offset.is_some())
     }
 
+    /// Returns true if the partition's records may have been written under another topic's name.
+    pub fn has_adopted_stray(&self) -> bool {
+        let mut elections = self.unclean_elections.iter();
+        elections.any(|election| election.is_from_stray)
+    }
+
     /// Returns true if the partition may have lost records since the metadata had `version`.
     pub fn has_loss_after(&self, version: Index) -> bool {
         self.last_loss().is_some_and(|loss| loss.version > version)
@@ -208,6 +214,7 @@ impl Partition {
             let oldest = elections.remove(0);
             let merged = &mut elections[0];
             merged.end_offset = merged.end_offset.into_iter().chain(oldest.end_offset).min();
+            merged.is_from_stray |= oldest.is_from_stray;
             merged.kept.extend(oldest.kept);
             merged.kept.sort_unstable();
             merged.kept.dedup();
@@ -387,7 +394,7 @@ pub(super) fn elect(
         at_ms: request.at_ms,
         end_offset: Some(request.end_offset),
         source_term: request.source_term,
-        added_partition: image.partition_of(current.group).is_none(),
+        is_from_stray: matches!(request.source, ElectionSource::Stray { .. }),
         kept: request.kept.clone(),
         superseded: request.superseded.clone(),
     });

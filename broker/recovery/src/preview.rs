@@ -217,7 +217,7 @@ impl Plan {
                 .unwrap_or_default()
             {
                 let summary = summaries.get(&open.producer_id);
-                lines.insert(describe_outcome(partition, open, summary));
+                lines.insert(describe_outcome(partition, election, open, summary));
             }
         }
         lines
@@ -312,6 +312,7 @@ fn has_copy(election: &ElectionRequest) -> bool {
 
 fn describe_outcome(
     partition: &PartitionRef,
+    election: &ElectionRequest,
     open: &OpenTransaction,
     summary: Option<&TransactionSummary>,
 ) -> String {
@@ -322,7 +323,8 @@ fn describe_outcome(
         last_marker_ms: open.last_marker_ms,
         // The election comes after everything that the coordinator knows.
         elected_at: Some(u64::MAX),
-        may_be_renamed: false,
+        may_be_renamed: matches!(election.source, ElectionSource::Stray { .. })
+            || partition.partition().has_adopted_stray(),
     };
     let outcome = summary.map_or(Outcome::AbortWithoutProof, |summary| {
         summary.outcome(&unmarked)
@@ -338,10 +340,10 @@ fn describe_outcome(
             "transaction {id}: is aborted in {partition}, but may have committed in its other \
              partitions"
         ),
-        // The last two do not apply to a partition that is elected under its own name.
-        Outcome::Abort | Outcome::Pending | Outcome::Undecided => {
-            format!("transaction {id}: is aborted in {partition}")
-        }
+        Outcome::Abort => format!("transaction {id}: is aborted in {partition}"),
+        Outcome::Pending | Outcome::Undecided => format!(
+            "transaction {id}: gets the outcome of its producer's current transaction in {partition}"
+        ),
     }
 }
 

@@ -44,8 +44,14 @@ pub(crate) struct CompletedTransaction {
 
 impl CompletedTransaction {
     pub(crate) fn new(prepared: &Transaction) -> CompletedTransaction {
+        // If the clock went back, an abort must still count as later than the previous commit.
+        let previous_commit = prepared
+            .last_commit
+            .filter(|_| prepared.state == PrepareAbort);
+        let earliest_ms = previous_commit.map_or(i64::MIN, |commit| commit.decided_ms + 1);
+
         CompletedTransaction {
-            decided_ms: prepared.update_ms,
+            decided_ms: prepared.update_ms.max(earliest_ms),
             epoch: prepared.producer.epoch - i16::from(prepared.protocol == Protocol::V2),
         }
     }

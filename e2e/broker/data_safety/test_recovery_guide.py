@@ -14,7 +14,7 @@ from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from
 from harness.faults import DISK_REPLACED, MOVE_INTERRUPTED, SOLE_VOTER, TWO_REPLICAS
 from harness.installed import REPOSITORY
 from harness.systems import Millrace
-from harness.wait import wait_until
+from harness.wait import assert_stays, wait_until
 from harness.wire_admin import WireAdmin
 
 from .test_cluster_health import get
@@ -331,6 +331,25 @@ def test_transaction_that_ended_before_the_adoption_keeps_its_outcome(cluster, c
     write(producer, [4])
     producer.commit_transaction(TIMEOUT_S)
     assert_contains(cluster, [0, 1, 2, 3, 99, 4] if commits else range(5))
+
+
+def test_open_transaction_is_not_committed_in_a_topic_with_another_name(cluster):
+    producer = new_producer(cluster, {"transactional.id": "writer"})
+    producer.init_transactions(TIMEOUT_S)
+    back_up(cluster)
+    create_topic(cluster, "orders", 2, {"min.insync.replicas": "1"}, replica_assignment=[[1], [1]])
+    producer.begin_transaction()
+    for partition in range(2):
+        write(producer, [99], partition)
+        write(new_producer(cluster), [0], partition)
+
+    restore(cluster)
+    follow(cluster.nodes[1], f"{ADOPT} --as orders-recovered")
+    # The leader checks the transaction while it is still open.
+    assert_stays("nothing is committed", lambda: '"Commit"' not in cluster.nodes[1].log(), 2)
+    producer.abort_transaction(TIMEOUT_S)
+    for partition in range(2):
+        assert_contains(cluster, [0], "orders-recovered", partition)
 
 
 def wait_for_refused_creation(cluster):

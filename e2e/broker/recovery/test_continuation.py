@@ -1,6 +1,7 @@
 """A partition that lost its majority continues, and its groups and transactions follow it."""
 
 import pytest
+from broker.data_safety.test_cluster_health import get
 from broker.data_safety.test_recovery_guide import (
     ADOPT,
     follow,
@@ -244,3 +245,7 @@ def test_replica_of_a_broker_that_was_declared_lost_is_a_stray_when_it_returns(c
     absent.start()
     wait_until("the old copy is a stray", lambda: metric(absent, "millrace_stray_replicas"))
     assert strays(absent) == [("orders", 0, len(KEPT))]
+
+    # The cluster cannot know whether its records are still needed.
+    steps = wait_until("health names it", lambda: get(absent, "/cluster-health")["nextSteps"])
+    assert [step["command"] for step in steps] == ["millrace strays list server.properties"]

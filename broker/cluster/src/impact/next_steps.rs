@@ -182,6 +182,15 @@ impl ClusterReport {
         let mut deletable = strays.replaced.clone();
         deletable.retain(|group| self.leaders.contains_key(group));
 
+        // An election keeps a copy because it may have records that no other has.
+        deletable.retain(|group| {
+            let partition = image.partition_of(*group);
+            let mut elections = partition
+                .iter()
+                .flat_map(|partition| &partition.unclean_elections);
+            !elections.any(|election| election.kept.contains(&broker))
+        });
+
         if deletable.is_empty() {
             let mut problem = format!(
                 "Broker {broker} keeps {} replicas that the metadata does not account for",
@@ -193,7 +202,8 @@ impl ClusterReport {
                 problem += &format!(", in the way of its replicas of {blocked}");
                 effect = Effect::Degraded;
             }
-            problem += ". List these strays on that broker, and then adopt or delete them";
+            problem += ". They may hold the only copy of some records. List these strays on that \
+                        broker, and then adopt or delete them";
             return NextStep {
                 effect,
                 problem,

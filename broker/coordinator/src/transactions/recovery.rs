@@ -280,7 +280,8 @@ impl TransactionCoordinators {
         summary: Option<&TransactionSummary>,
     ) {
         let group = partition.handle.group();
-        let loss = image.partition_of(group).and_then(Partition::last_loss);
+        let assignment = image.partition_of(group);
+        let loss = assignment.and_then(Partition::last_loss);
         let inherited_from =
             loss.filter(|loss| loss.end_offset.is_some_and(|end| open.first_offset < end));
         let unmarked = UnmarkedTransaction {
@@ -289,7 +290,7 @@ impl TransactionCoordinators {
             epoch: open.epoch,
             last_marker_ms: open.last_marker_ms,
             elected_at: inherited_from.map(|loss| loss.version.0),
-            may_be_renamed: inherited_from.is_some_and(|loss| loss.added_partition),
+            may_be_renamed: assignment.is_some_and(Partition::has_adopted_stray),
         };
 
         let outcome = summary.map_or(Outcome::AbortWithoutProof, |summary| {

@@ -90,6 +90,16 @@ fn later_commit_does_not_commit_the_records_of_an_aborted_transaction() {
 }
 
 #[test]
+fn abort_is_not_missed_if_the_clock_went_back() {
+    let mut harness = Harness::at_epoch(0);
+    let committed_ms = harness.run(true, Protocol::V1);
+    harness.now_ms -= 1500;
+    harness.run(false, Protocol::V1);
+
+    assert_eq!(harness.outcome(0, committed_ms), Outcome::Abort);
+}
+
+#[test]
 fn abort_in_an_earlier_epoch_does_not_hide_a_commit() {
     let mut harness = Harness::at_epoch(0);
     harness.run(false, Protocol::V1);
