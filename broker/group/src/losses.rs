@@ -1,9 +1,11 @@
 //! Lowers the committed offsets that an unclean election has made too high.
 //!
 //! After an election, new records reuse the offsets from the surviving log's end on. A group that
-//! had committed a later offset would skip them. Each offset therefore stores the latest election
-//! that it has taken into account, and is lowered to the end of every later one. That is repeated
-//! whenever the offset is loaded, so it needs no record of its own.
+//! had committed a later offset would skip them. Each committed offset therefore stores the term of
+//! the latest election that preceded it, and is lowered to the log end of every later election.
+//!
+//! The lowered value is not written to `__consumer_offsets`. A coordinator computes it again from
+//! the metadata whenever it loads the offset.
 
 use crate::Name;
 use crate::offsets::CommittedOffset;

@@ -32,8 +32,8 @@ impl Engine {
         positions
     }
 
-    /// Returns a directory that does not reach one of the `remembered` positions, and that
-    /// position.
+    /// Looks for a local log directory that is an old copy: its log ends before a position that
+    /// another broker has `remembered` of it. Returns the directory's path and that position.
     pub fn find_old_copy(&self, remembered: &[SyncedPosition]) -> Option<(String, SyncedPosition)> {
         self.log_dirs.iter().find_map(|dir| {
             let log_dir = &dir.host.log_dir;

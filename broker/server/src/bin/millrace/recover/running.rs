@@ -1,4 +1,6 @@
-//! `millrace recover` beside a running broker, which plans and commits the elections.
+//! `millrace recover` on the machine of a running broker. The command sends its request to that
+//! broker's control port, and prints the plan. Once the administrator has confirmed it, the broker
+//! commits the unclean elections.
 
 use super::{DRY_RUN_NOTICE, RecoverOptions, confirm, print_preview};
 use crate::control;

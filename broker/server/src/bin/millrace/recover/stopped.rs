@@ -1,8 +1,9 @@
 //! `millrace recover` on a stopped broker, when the metadata quorum has lost its majority.
 //!
-//! The survivor with the best metadata replica makes it the only voter, and writes the unclean
-//! elections of the partitions into it. Every other survivor gives its replica a new peer ID. Each
-//! of these is one atomic change, and no partition's data is touched until the brokers start.
+//! The broker with the most up-to-date metadata replica makes that replica the only voter, and
+//! records the partitions' unclean elections in it. Every other surviving broker gives its metadata
+//! replica a new peer ID, so that it joins as a learner. The partitions' own data changes only when
+//! the brokers start and carry out the elections.
 
 use super::quorum::{self, QuorumDecision, Survivor};
 use super::report::BrokerReport;
