@@ -1,7 +1,7 @@
 //! DescribeTopicPartitions (KIP-966): describes topics and their partitions, paginated and ordered
 //! by name.
 
-use super::metadata::TopicMetadataBuilder;
+use super::metadata::{ELECTION_WAIT_TIMEOUT, TopicMetadataBuilder};
 use crate::{Reply, RequestContext, code, text};
 use millrace_config::topic_name;
 use millrace_metadata::Topic;
@@ -15,6 +15,7 @@ use millrace_wire::messages::{
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -65,6 +66,7 @@ pub async fn handle(
     let limit = ctx.broker.config().max_request_partition_size_limit;
     let mut remaining = request.response_partition_limit.min(limit).max(1) as usize;
     let mut response = DescribeTopicPartitionsResponse::default();
+    let started = Instant::now();
     for name in named.range(first..) {
         if remaining == 0 {
             response.next_cursor = Some(cursor(name, 0));
@@ -83,7 +85,7 @@ pub async fn handle(
             0
         };
         let end = topic.partitions.len().min(from.saturating_add(remaining));
-        let described = describe(&builder, topic, from..end);
+        let described = describe(&builder, topic, from..end, started + ELECTION_WAIT_TIMEOUT).await;
         remaining -= described.partitions.len();
         response.topics.push(described);
 
@@ -93,23 +95,31 @@ pub async fn handle(
         }
     }
 
+    ctx.record_wait(started.elapsed());
+
     let deny = |name| failed_topic(name, ErrorCode::TopicAuthorizationFailed);
     response.topics.extend(denied.into_iter().map(deny));
     Reply::Response(response)
 }
 
-fn describe(
+async fn describe(
     builder: &TopicMetadataBuilder<'_>,
     topic: &Arc<Topic>,
     indexes: std::ops::Range<usize>,
+    election_deadline: Instant,
 ) -> DescribeTopicPartitionsResponseTopic {
     let mut response = DescribeTopicPartitionsResponseTopic::default();
     response.name = Some(TopicName(text(&*topic.name)));
     response.topic_id = topic.id;
     response.is_internal = topic.is_internal();
     response.topic_authorized_operations = builder.ctx.operations(ResourceType::Topic, &topic.name);
-    let partitions = indexes.map(|index| {
-        let known = builder.partition(topic, index as i32);
+
+    for index in indexes {
+        let mut known = builder.partition(topic, index as i32);
+        builder
+            .await_election(topic, &mut known, election_deadline)
+            .await;
+
         let mut partition = DescribeTopicPartitionsResponsePartition::default();
         partition.partition_index = known.partition_index;
         partition.leader_id = known.leader_id;
@@ -121,9 +131,8 @@ fn describe(
         // elected.
         partition.eligible_leader_replicas = Some(Vec::new());
         partition.last_known_elr = Some(Vec::new());
-        partition
-    });
-    response.partitions = partitions.collect();
+        response.partitions.push(partition);
+    }
     response
 }
 

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 /// How long a response waits for leader elections in progress, and how often it polls them. An
 /// election usually takes under 100 ms, whereas a client that sees no leader may not retry for a
 /// full second.
-const ELECTION_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const ELECTION_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// If a response names more remote leaders than this, their liveness is not probed.
@@ -398,18 +398,28 @@ impl TopicMetadataBuilder<'_> {
             let Some(topic) = self.image.topic_by_id(&entry.topic_id) else {
                 continue;
             };
-            for (index, partition) in (0..).zip(&mut entry.partitions) {
-                while partition.error_code == ErrorCode::LeaderNotAvailable.code()
-                    && self
-                        .cluster
-                        .leadership()
-                        .is_electing(&topic.partitions[index as usize])
-                    && Instant::now() < deadline
-                {
-                    tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
-                    *partition = self.partition(topic, index);
-                }
+            for partition in &mut entry.partitions {
+                self.await_election(topic, partition, deadline).await;
             }
+        }
+    }
+
+    /// Describes the partition again until it has a leader, if an election is in progress. A planned
+    /// leader change thus never shows as a partition without a leader.
+    pub async fn await_election(
+        &self,
+        topic: &Topic,
+        partition: &mut MetadataResponsePartition,
+        deadline: Instant,
+    ) {
+        let index = partition.partition_index;
+        let leadership = self.cluster.leadership();
+        while partition.error_code == ErrorCode::LeaderNotAvailable.code()
+            && leadership.is_electing(&topic.partitions[index as usize])
+            && Instant::now() < deadline
+        {
+            tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
+            *partition = self.partition(topic, index);
         }
     }
 
