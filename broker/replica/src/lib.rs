@@ -14,6 +14,7 @@
 //! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
 //! working.
 
+mod backend;
 mod backpressure;
 mod catch_up;
 mod cleaner;
@@ -54,6 +55,7 @@ mod traffic;
 mod unclean_election;
 mod unpin;
 
+pub use backend::StorageBackend;
 pub use backpressure::{Backpressure, MAX_BACKPRESSURE_DELAY};
 pub use catch_up::ImportError;
 pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
@@ -102,6 +104,7 @@ pub struct EngineOptions {
     /// Receives each metadata change when it commits, for the audit log.
     pub metadata_observer: millrace_metadata::CommitObserver,
     pub network: SharedNetwork,
+    pub backend: Arc<dyn StorageBackend>,
     pub log_dir: LogDirOptions,
     pub column_families: millrace_rocksdb::RocksSettings,
     /// The number of raft workers per directory.
@@ -122,6 +125,7 @@ impl EngineOptions {
             metadata_limits: millrace_metadata::MetadataLimits::UNLIMITED,
             metadata_observer: |_| (),
             network: SharedNetwork(Arc::new(NoNetwork)),
+            backend: Arc::new(backend::FileSystemBackend),
             log_dir: LogDirOptions::default(),
             column_families: millrace_rocksdb::RocksSettings::default(),
             workers: 1,
@@ -205,7 +209,7 @@ pub struct LogDirStatus {
     pub column_family_bytes: Option<u64>,
     /// Bytes of deleted records whose disk space has not been released yet.
     pub trash_bytes: u64,
-    pub run_files: millrace_rocksdb::RunFileCounts,
+    pub run_files: column_families::RunFileCounts,
     /// The time since the oldest removal of records that may still be in a file, or zero.
     pub erasure_pending_age: Duration,
     /// The number of replicas that are exempt from erasure: stopped, or receiving a snapshot.

@@ -18,9 +18,8 @@ use millrace_partition::signals::MaintenanceSignals;
 use millrace_partition::{Partition, RoleChanges, TopicConfig};
 use millrace_raft::runtime::{self, RuntimeSettings, WorkerThread};
 use millrace_raft::{GroupConfig, RaftRole, RaftStatus, Worker};
-use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage as storage;
-use millrace_storage::disk::OsDisk;
+use millrace_storage::column_families::ColumnFamilies;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::reserve::SpaceReserve;
 use millrace_storage::writer::{LogThread, Submitter};
@@ -56,7 +55,7 @@ pub(super) struct LogDirHost {
     pub metadata: Option<MetadataHost>,
     pub log_thread: LogThread,
     pub log_dir: Arc<LogDir>,
-    pub column_families: Arc<RocksColumnFamilies>,
+    pub column_families: Arc<dyn ColumnFamilies>,
     partitions: RwLock<BTreeMap<RaftGroupId, Arc<SharedPartition>>>,
     max_entry_bytes: usize,
     role_changes: Arc<RoleChanges>,
@@ -164,21 +163,16 @@ impl LogDirHost {
             error,
         };
 
-        std::fs::create_dir_all(path).map_err(io)?;
-        let open_disk = || OsDisk::open(path.join("log")).map_err(io);
+        let disk = options.backend.open_disk(path).map_err(io)?;
         let reserve_bytes = full_disk::reserve_bytes(&options.log_dir);
-        let reserve = SpaceReserve::open(Arc::new(open_disk()?), reserve_bytes).map_err(io)?;
+        let reserve = SpaceReserve::open(disk.clone(), reserve_bytes).map_err(io)?;
         reserve.ensure_free(full_disk::OPEN_BYTES);
-        let disk = open_disk()?;
-        #[cfg(feature = "fault-injection")]
-        let disk = storage::disk::VolatileCacheDisk(disk);
 
-        let column_families = Arc::new(RocksColumnFamilies::open_with(
-            path.join("families"),
-            &options.column_families,
-        )?);
+        let column_families = options
+            .backend
+            .open_column_families(path, &options.column_families)?;
         let log_dir = LogDir::open(
-            Arc::new(disk),
+            disk,
             column_families.clone(),
             options.log_dir.clone(),
             random_salt(),
@@ -222,14 +216,14 @@ impl LogDirHost {
 
         let mark_failed = log_thread.failure_reporter();
         let handles: Vec<RaftHandle> = workers.iter().map(WorkerThread::handle).collect();
-        column_families.on_failure(move |error| {
+        column_families.on_failure(Box::new(move |error| {
             mark_failed(&error.clone().into());
             // Take the replicas offline now. An idle worker would otherwise keep its leaderships
             // until its next write.
             for handle in &handles {
                 handle.persisted(0, Err(error));
             }
-        });
+        }));
 
         let metadata = if options.metadata_directory.as_deref() == Some(path) {
             Some(MetadataHost::open(

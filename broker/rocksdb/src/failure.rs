@@ -4,9 +4,7 @@
 //! is not fatal if the operation was rejected or lacked a resource, and changed nothing.
 
 use super::RocksColumnFamilies;
-use millrace_storage::column_families::Error;
-
-pub(super) type FailureCallback = Box<dyn Fn(&Error) + Send + Sync>;
+use millrace_storage::column_families::{ColumnFamilies as _, Error};
 
 /// The `rocksdb` crate exposes no error numbers, so errors are told apart by their text.
 const IO_ERRORS: [&str; 2] = ["IO error", "os error"];
@@ -18,19 +16,6 @@ const LACK_OF_RESOURCES: [&str; 4] = [
 ];
 
 impl RocksColumnFamilies {
-    /// Sets the function that is called with each fatal error. It must not block.
-    pub fn on_failure(&self, callback: impl Fn(&Error) + Send + Sync + 'static) {
-        let _ = self.on_failure.set(Box::new(callback));
-    }
-
-    /// Reports a failure if a background flush or compaction has stopped the database. RocksDB
-    /// reveals that only to the next write, which may never come.
-    pub fn check_background_errors(&self) {
-        if let Err(error) = self.database.check_writable() {
-            self.report(&error);
-        }
-    }
-
     /// Runs a write and reports its error if that is fatal.
     pub(super) fn write<T>(&self, write: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
         write().inspect_err(|error| {
@@ -42,7 +27,7 @@ impl RocksColumnFamilies {
         })
     }
 
-    fn report(&self, error: &Error) {
+    pub(super) fn report(&self, error: &Error) {
         if let Some(callback) = self.on_failure.get() {
             callback(error);
         }

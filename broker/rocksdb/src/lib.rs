@@ -32,7 +32,8 @@ use database::{Database, file_error};
 use file_table::{FileTable, RUNS_DIR};
 use millrace_common::ports::RaftGroupId;
 use millrace_storage::column_families::{
-    ColumnFamilies, Error, MIN_FREE_BYTES_FOR_ROWS, RowChange, RunAppender, RunReader,
+    ColumnFamilies, Error, FailureCallback, MIN_FREE_BYTES_FOR_ROWS, RowChange, RunAppender,
+    RunFileCounts, RunReader,
 };
 use millrace_storage::keys::RunId;
 use parking_lot::Mutex;
@@ -61,15 +62,7 @@ pub struct RocksColumnFamilies {
     changing_files: Mutex<()>,
     block_cache: Cache,
     low_space_bytes: u64,
-    on_failure: OnceLock<failure::FailureCallback>,
-}
-
-/// The numbers of runs that have a file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RunFileCounts {
-    /// The files that RocksDB has not ingested.
-    pub open: usize,
-    pub closed: usize,
+    on_failure: OnceLock<FailureCallback>,
 }
 
 impl RocksColumnFamilies {
@@ -101,34 +94,6 @@ impl RocksColumnFamilies {
         };
         families.adopt_ingested_names()?;
         Ok(families)
-    }
-
-    /// Returns the memory that the block cache uses.
-    pub fn cached_bytes(&self) -> usize {
-        self.block_cache.get_usage()
-    }
-
-    pub fn file_counts(&self) -> RunFileCounts {
-        let files = self.files.lock();
-        RunFileCounts {
-            open: files.own_count(),
-            closed: files.count() - files.own_count(),
-        }
-    }
-
-    /// Returns the size of removed files whose space has not been reclaimed yet.
-    pub fn trash_bytes(&self) -> u64 {
-        self.trash.bytes()
-    }
-
-    /// Deletes the removed files at once, for erasure. Their records are nowhere else: the
-    /// write-ahead log is unused, and keys, which RocksDB copies to its manifest, are only numbers.
-    pub fn empty_trash(&self) -> Result<(), Error> {
-        let emptied = self.trash.empty();
-        emptied.map_err(|error| {
-            self.database
-                .io_error(format!("cannot empty trash: {error}"))
-        })
     }
 
     fn open_reader(&self, id: RunId) -> Result<FileReader, Error> {
@@ -224,6 +189,44 @@ impl ColumnFamilies for RocksColumnFamilies {
     fn disk_bytes(&self) -> Result<u64, Error> {
         let run_bytes = self.files.lock().total_bytes();
         Ok(run_bytes + self.database.row_bytes()?)
+    }
+
+    fn cached_bytes(&self) -> usize {
+        self.block_cache.get_usage()
+    }
+
+    fn file_counts(&self) -> RunFileCounts {
+        let files = self.files.lock();
+        RunFileCounts {
+            open: files.own_count(),
+            closed: files.count() - files.own_count(),
+        }
+    }
+
+    fn trash_bytes(&self) -> u64 {
+        self.trash.bytes()
+    }
+
+    /// The records of the removed files are nowhere else: the write-ahead log is unused, and keys,
+    /// which RocksDB copies to its manifest, are only numbers.
+    fn empty_trash(&self) -> Result<(), Error> {
+        let emptied = self.trash.empty();
+        emptied.map_err(|error| {
+            self.database
+                .io_error(format!("cannot empty trash: {error}"))
+        })
+    }
+
+    fn on_failure(&self, callback: FailureCallback) {
+        let _ = self.on_failure.set(callback);
+    }
+
+    /// A background flush or compaction can stop the database. RocksDB reveals that only to the
+    /// next write, which may never come.
+    fn check_background_errors(&self) {
+        if let Err(error) = self.database.check_writable() {
+            self.report(&error);
+        }
     }
 }
 

@@ -28,10 +28,13 @@ const MAX_SEAL_THREADS: usize = 4;
 /// its share of the memory plan. Only a round over millions of keys needs that much.
 const CLEANER_MEMORY_DIVISOR: usize = 4;
 
+pub(super) type EngineAdjustment = Box<dyn FnOnce(&mut EngineOptions) + Send>;
+
 pub(super) async fn open_engine(
     config: &Arc<BrokerConfig>,
     identity: &BrokerIdentity,
     cluster: &Cluster,
+    adjust: Option<EngineAdjustment>,
 ) -> Result<Arc<Engine>, ServerError> {
     buffer::set_max_idle_bytes(memory::plan(config).max_idle_buffer_bytes());
 
@@ -52,6 +55,10 @@ pub(super) async fn open_engine(
     options.metadata_peer = identity.metadata_replica;
     options.bootstraps_metadata = false;
     options.network = SharedNetwork(cluster.network());
+    if let Some(adjust) = adjust {
+        adjust(&mut options);
+    }
+
     let open = move || Engine::open_dormant(&options);
     let opened = tokio::task::spawn_blocking(open).await;
     let engine = opened.map_err(|error| replica::Error::Io {

@@ -11,6 +11,7 @@ mod registration;
 mod startup;
 
 pub use error::ServerError;
+pub use startup::StartOptions;
 
 use crate::admin::{self, Admin};
 use engine::close_engine;
@@ -28,6 +29,9 @@ use tokio_util::task::TaskTracker;
 /// How long shutdown waits for in-flight requests. Long polls are cut short.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
+/// Time limit for shutting down after a failure, since the disk may be hung.
+const FAILURE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// A running broker.
 pub struct Server {
     pub broker: Arc<Broker>,
@@ -42,6 +46,36 @@ pub struct Server {
 }
 
 impl Server {
+    /// Serves until `shutdown` completes or the broker fails, and then stops the broker. A failure
+    /// is logged and returned.
+    pub async fn run_until(self, shutdown: impl Future) -> Result<(), ServerError> {
+        let failure = tokio::select! {
+            _ = shutdown => None,
+            failure = self.failed() => Some(failure),
+        };
+
+        let (result, shutdown_timeout) = match failure {
+            None => {
+                tracing::info!("stopping");
+                (Ok(()), Duration::MAX)
+            }
+            Some(failure) if self.is_decommissioned(&failure) => {
+                tracing::info!("stopping, because this broker was decommissioned");
+                (Ok(()), FAILURE_SHUTDOWN_TIMEOUT)
+            }
+            Some(failure) => {
+                tracing::error!("stopping: {failure}");
+                (Err(failure), FAILURE_SHUTDOWN_TIMEOUT)
+            }
+        };
+
+        match tokio::time::timeout(shutdown_timeout, self.stop()).await {
+            Ok(()) => tracing::info!("stopped"),
+            Err(_) => tracing::warn!("timed out closing the log directories; exiting anyway"),
+        }
+        result
+    }
+
     /// Completes with the error when the broker has failed and must be stopped.
     pub async fn failed(&self) -> ServerError {
         let engine = self.broker.replicas.engine();
@@ -50,7 +84,7 @@ impl Server {
 
     /// Returns whether this broker was drained and then removed from the cluster. Another broker
     /// may have fenced it before the local metadata shows the removal.
-    pub fn is_decommissioned(&self, failure: &ServerError) -> bool {
+    fn is_decommissioned(&self, failure: &ServerError) -> bool {
         let image = self.broker.metadata.image();
         let id = self.broker.id();
         let is_draining = image.broker_state(id) == metadata::BrokerState::Draining;

@@ -8,7 +8,7 @@
 //! 6. Accept clients.
 
 use super::client_listeners::{connection_limits, endpoints, reserve_all, serve_clients};
-use super::engine::{follow_maintenance_settings, open_engine};
+use super::engine::{EngineAdjustment, follow_maintenance_settings, open_engine};
 use super::peers::start_cluster;
 use super::registration::register;
 use super::{Server, ServerError};
@@ -37,16 +37,25 @@ use tokio_util::task::TaskTracker;
 /// How long startup waits for partitions to get leaders before it serves clients anyway.
 const STARTUP_LEADER_WAIT: Duration = Duration::from_secs(2);
 
+/// The parameters of a broker that are not settings.
+#[derive(Default)]
+pub struct StartOptions {
+    /// The process's log filter, if it can be changed at runtime.
+    pub log_filter: Option<LogFilter>,
+    /// Changes the options that the engine gets from the settings. The simulation uses this to
+    /// replace the disks, and to choose limits that no setting controls.
+    pub adjust_engine: Option<EngineAdjustment>,
+}
+
 impl Server {
     /// Starts a broker and returns once it serves clients.
     pub async fn start(config: BrokerConfig) -> Result<Server, ServerError> {
-        Server::start_with(config, None).await
+        Server::start_with(config, StartOptions::default()).await
     }
 
-    /// Like `start`, with a log filter that can be changed at runtime.
     pub async fn start_with(
         config: BrokerConfig,
-        filter: Option<LogFilter>,
+        options: StartOptions,
     ) -> Result<Server, ServerError> {
         let started = Instant::now();
         let config = Arc::new(config);
@@ -63,7 +72,7 @@ impl Server {
         let admin_state = Arc::new(Admin::new(metrics.clone()));
         let admin = AdminPorts::bind(&config)
             .await?
-            .serve(&admin_state, filter.clone())
+            .serve(&admin_state, options.log_filter.clone())
             .map_err(ServerError::AdminThread)?;
 
         admin_state.set_starting("opening the directories");
@@ -89,7 +98,7 @@ impl Server {
         }
         let (cluster, peer_endpoint) =
             start_cluster(&config, &identity, peer_listener.as_ref(), &stop, &tasks).await?;
-        let engine = open_engine(&config, &identity, &cluster).await?;
+        let engine = open_engine(&config, &identity, &cluster, options.adjust_engine).await?;
         let liveness_timeout = Duration::from_millis(config.liveness_timeout_ms);
         admin_state.watch_threads(engine.worker_timers(), liveness_timeout, stop.clone());
         let no_metadata = || ServerError::NoMetadata {
@@ -202,7 +211,7 @@ impl Server {
         let limits = Arc::new(connection_limits(&config, total_plan));
         let broker = Broker::new(BrokerParts {
             config,
-            log_filter: filter,
+            log_filter: options.log_filter,
             cluster_id: identity.cluster_id,
             metadata,
             replicas,

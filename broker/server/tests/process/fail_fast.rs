@@ -97,7 +97,7 @@ fn failed_background_compaction_is_reported_but_a_missing_run_is_not() {
     let dir = tempfile::tempdir().expect("a directory");
     let families = RocksColumnFamilies::open(dir.path()).expect("open");
     let (sender, failures) = channel();
-    families.on_failure(move |error| drop(sender.send(error.to_string())));
+    families.on_failure(Box::new(move |error| drop(sender.send(error.to_string()))));
     let missing = RunId {
         group: RaftGroupId(1),
         number: RunNumber(1),

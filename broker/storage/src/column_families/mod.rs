@@ -23,6 +23,17 @@ pub const MIN_FREE_BYTES_FOR_RUNS: u64 = 12 << 20;
 /// A change to one metadata row. A value of `None` deletes the row.
 pub type RowChange = (Vec<u8>, Option<Vec<u8>>);
 
+/// Receives the errors that take a log directory offline. It must not block.
+pub type FailureCallback = Box<dyn Fn(&Error) + Send + Sync>;
+
+/// The numbers of runs that have a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RunFileCounts {
+    /// The files that RocksDB has not ingested.
+    pub open: usize,
+    pub closed: usize,
+}
+
 /// The end of a run's file. Until it is synced, a crash may keep any part of the new bytes.
 pub trait RunAppender: Send {
     fn append(&mut self, bytes: &[u8]) -> Result<(), Error>;
@@ -43,6 +54,8 @@ pub trait RunReader: Send + Sync {
 
 /// The column families of one log directory. A run's file that is missing, or shorter than its
 /// committed length, counts as corruption.
+///
+/// The default methods suit an implementation without a cache, a trash or background work.
 pub trait ColumnFamilies: Send + Sync {
     /// Atomically changes metadata rows. The changes are readable immediately and durable after the
     /// next [`ColumnFamilies::flush`].
@@ -88,6 +101,31 @@ pub trait ColumnFamilies: Send + Sync {
 
     /// Returns the total size of the runs' files and the metadata rows.
     fn disk_bytes(&self) -> Result<u64, Error>;
+
+    /// Returns the memory that the block cache uses.
+    fn cached_bytes(&self) -> usize {
+        0
+    }
+
+    fn file_counts(&self) -> RunFileCounts {
+        RunFileCounts::default()
+    }
+
+    /// Returns the size of removed files whose space has not been reclaimed yet.
+    fn trash_bytes(&self) -> u64 {
+        0
+    }
+
+    /// Deletes the removed files at once, for erasure.
+    fn empty_trash(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Sets the function that is called with each fatal error.
+    fn on_failure(&self, _callback: FailureCallback) {}
+
+    /// Calls the function of [`ColumnFamilies::on_failure`] if background work has failed.
+    fn check_background_errors(&self) {}
 }
 
 /// A column family failure, caused by the disk or by corrupt data on it.

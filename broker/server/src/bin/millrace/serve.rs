@@ -6,15 +6,12 @@ use millrace_config::{BrokerConfig, ConfigSources, SettingsFile};
 use millrace_process::Shutdown;
 use millrace_process::log_filter::LogFilter;
 use millrace_server::identity;
-use millrace_server::server::Server;
+use millrace_server::server::{Server, StartOptions};
 use rustix::process::{FlockType, fcntl_getlk};
 use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-
-/// Time limit for shutting down after a failure, since the disk may be hung.
-const FAILURE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How often an `--override-from` file is polled, and how often the wait is logged.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -98,41 +95,19 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         identity::format_if_new(&config, cluster_id, startup.is_cluster_id_explicit)
             .map_err(|error| error.to_string())?;
     }
+
+    let start_options = StartOptions {
+        log_filter: Some(filter),
+        ..StartOptions::default()
+    };
     let server = tokio::select! {
-        server = Server::start_with(config, Some(filter)) => server.map_err(|error| error.to_string())?,
+        server = Server::start_with(config, start_options) => server.map_err(|error| error.to_string())?,
         _ = shutdown.requested() => return Ok(()),
     };
     kerberos::allocate_replay_cache();
 
-    let failure = tokio::select! {
-        _ = shutdown.requested() => None,
-        failure = server.failed() => Some(failure),
-    };
-    let is_decommissioned = failure
-        .as_ref()
-        .is_some_and(|it| server.is_decommissioned(it));
-    match &failure {
-        None => tracing::info!("stopping"),
-        Some(_) if is_decommissioned => {
-            tracing::info!("stopping, because this broker was decommissioned")
-        }
-        Some(failure) => tracing::error!("stopping: {failure}"),
-    }
-
-    let shutdown_timeout = match failure {
-        None => Duration::MAX,
-        Some(_) => FAILURE_SHUTDOWN_TIMEOUT,
-    };
-    match tokio::time::timeout(shutdown_timeout, server.stop()).await {
-        Ok(()) => tracing::info!("stopped"),
-        Err(_) => tracing::warn!("timed out closing the log directories; exiting anyway"),
-    }
-    match failure {
-        Some(_) if !is_decommissioned => {
-            Err("stopped because of a failure; see the log for details".to_owned())
-        }
-        _ => Ok(()),
-    }
+    let stopped = server.run_until(shutdown.requested()).await;
+    stopped.map_err(|_| "stopped because of a failure; see the log for details".to_owned())
 }
 
 /// Returns whether another process holds RocksDB's lock in a log directory. Without this check, the

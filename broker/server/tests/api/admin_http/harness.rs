@@ -4,7 +4,7 @@
 use bytes::{Buf, Bytes};
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_process::log_filter::LogFilter;
-use millrace_server::server::Server;
+use millrace_server::server::{Server, StartOptions};
 use millrace_wire::frame::decode_response_header;
 use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use millrace_wire::messages::incremental_alter_configs_request::{
@@ -57,7 +57,11 @@ pub async fn start(overrides: &[&str]) -> (Server, TempDir) {
     let filter = log_filter();
     let directory = tempfile::tempdir().expect("create temporary directory");
     let config = config(&directory, overrides);
-    let server = Server::start_with(config, Some(filter))
+    let options = StartOptions {
+        log_filter: Some(filter),
+        ..StartOptions::default()
+    };
+    let server = Server::start_with(config, options)
         .await
         .expect("start broker");
     (server, directory)
