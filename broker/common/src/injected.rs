@@ -1,5 +1,5 @@
-//! Bugs injected on purpose, to check that the chaos tests in `e2e/broker/chaos` would detect them
-//! in real processes. The simulation injects its own bugs under the same names.
+//! Bugs injected on purpose, to check that the chaos tests in `e2e/broker/chaos` and the simulation
+//! of whole brokers would detect them. The simulation of replicas injects its own bugs.
 //!
 //! They only exist with the `fault-injection` feature, which also enables a disk that loses
 //! unsynced writes. The feature cannot be enabled in a release build.
@@ -25,6 +25,16 @@ pub enum InjectedBug {
     SkipEpochBump,
     /// The last stable offset includes the first record of the oldest open transaction.
     LastStableOffByOne,
+    /// Metadata responses report epoch -1 for a partition without a leader.
+    EpochLostInElection,
+    /// A voter that is demoted for its broker's shutdown stays in the ISR.
+    DemotedVoterInSync,
+    /// An announcement that has waited for the metadata replaces a later one.
+    DelayedAnnouncementWins,
+    /// A broker whose bulk lane cannot connect keeps its urgent connection.
+    BulkFailureIgnored,
+    /// The group coordinators' timers and settings wait until an offset expiry has committed.
+    ExpiryBlocksSettings,
 }
 
 #[cfg(not(feature = "fault-injection"))]
@@ -48,13 +58,18 @@ mod enabled {
     use std::sync::OnceLock;
     use std::time::{Duration, Instant};
 
-    const ALL: [InjectedBug; 6] = [
+    const ALL: [InjectedBug; 11] = [
         InjectedBug::AckBeforeSync,
         InjectedBug::ReadAboveCommit,
         InjectedBug::EmptyVoter,
         InjectedBug::SkipTransactionVerification,
         InjectedBug::SkipEpochBump,
         InjectedBug::LastStableOffByOne,
+        InjectedBug::EpochLostInElection,
+        InjectedBug::DemotedVoterInSync,
+        InjectedBug::DelayedAnnouncementWins,
+        InjectedBug::BulkFailureIgnored,
+        InjectedBug::ExpiryBlocksSettings,
     ];
 
     const SYNC_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,6 +9,7 @@ use super::share::ShareRuntime;
 use super::slots::CoordinatorSlots;
 use super::time_lag::TimeLags;
 use millrace_cluster::reconcile::Replicas;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::memory_plan::MemoryPlan;
 use millrace_common::metrics::Refusals;
 use millrace_common::ports::Index;
@@ -191,10 +192,19 @@ impl GroupCoordinators {
                         self.handle_deleted_topics(&mut topics);
                     }
                 }
-                _ = expiry.tick() => self.for_each(|state_machine, now, effects| state_machine.expire(now, effects)),
+                _ = expiry.tick() => self.expire_offsets().await,
             }
         }
         self.slots.unload_all();
+    }
+
+    async fn expire_offsets(&self) {
+        self.for_each(|state_machine, now, effects| state_machine.expire(now, effects));
+        if injected::is_active(InjectedBug::ExpiryBlocksSettings) {
+            for coordinator in self.ready() {
+                let _ = coordinator.step(|_, _, _| ()).await;
+            }
+        }
     }
 
     /// Fires the expired timers of every coordinator and schedules the next deadline.

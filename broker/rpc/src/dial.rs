@@ -2,6 +2,7 @@
 //! known.
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
+use millrace_common::injected::{self, InjectedBug};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -162,7 +163,9 @@ impl Dialer<'_> {
         }
 
         let since = *failing_since.get_or_insert_with(Instant::now);
-        if since.elapsed() >= self.context.settings.bulk_connect_timeout {
+        if since.elapsed() >= self.context.settings.bulk_connect_timeout
+            && !injected::is_active(InjectedBug::BulkFailureIgnored)
+        {
             *failing_since = None;
             self.peer.bulk_failed.notify_waiters();
         }

@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
 use millrace_balancer::{ReassignmentWait, WaitReason};
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
@@ -175,7 +176,9 @@ impl IsrTracker {
         broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
     ) -> MembershipStep {
         let step = self.planner.next_step(status, partition, broker_problem);
-        if let Some(departing) = self.planner.departing_voter() {
+        if let Some(departing) = self.planner.departing_voter()
+            && !injected::is_active(InjectedBug::DemotedVoterInSync)
+        {
             self.caught_up.remove(&departing);
         }
         step

@@ -7,6 +7,7 @@ use crate::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_cluster::Cluster;
 use millrace_cluster::reconcile::HostedTopics;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::RaftGroupId;
 use millrace_config::topic_name;
 use millrace_coordinator::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
@@ -508,6 +509,9 @@ impl TopicMetadataBuilder<'_> {
     /// leader. librdkafka then repeats its truncation check during a fetch, and can report a false
     /// truncation.
     fn epoch_without_leader(&self, group: RaftGroupId, local: Option<Positions>) -> i32 {
+        if injected::is_active(InjectedBug::EpochLostInElection) {
+            return local.map_or(-1, |positions| epoch(&positions));
+        }
         if let Some(announced) = self.cluster.leaders().last_epoch(group) {
             return announced;
         }

@@ -2,6 +2,7 @@
 
 use super::batch::{Announcement, AnnouncementBatch};
 use crate::leadership::LeaderCache;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::HashMap;
@@ -101,7 +102,9 @@ impl AnnouncementInbox {
         for announcement in batch.announcements {
             let group = announcement.group;
             // An earlier announcement has the same term, and would later restore its old ISR.
-            self.unconfirmed.remove(&(group, from));
+            if !injected::is_active(InjectedBug::DelayedAnnouncementWins) {
+                self.unconfirmed.remove(&(group, from));
+            }
             if has_replica(image, group, from) {
                 confirmed.push(announcement);
             } else if self.unconfirmed.len() < MAX_UNCONFIRMED {

@@ -1,0 +1,195 @@
+//! One broker breaks for good, at a moment when the cluster has not recovered from the earlier
+//! faults. As in TigerBeetle's simulation, no later fault can then hide that the majority is stuck.
+
+use super::settled::agreed_partitions;
+use super::{ReportedPartition, ask_broker};
+use crate::clients::{
+    CoordinatorKind, client_config, connect, connect_to_coordinator, eventually, new_client, text,
+};
+use crate::faults::{Fault, FaultKind};
+use crate::plan::{BrokerId, IDLE_TOPIC, PAIRS_TOPIC};
+use crate::run::World;
+use crate::workload::offsets;
+use futures_util::future::join_all;
+use millrace_client::admin::{AlterConfig, ConfigResource};
+use millrace_client::{Error, TopicPartition};
+use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use millrace_wire::messages::{InitProducerIdRequest, ProduceRequest, TopicName, TransactionalId};
+use millrace_wire::{BatchBuilder, BatchSettings};
+use rand::seq::IndexedRandom as _;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The faults of an outage, each with the time until the majority must work. Those are the delays in
+/// `docs/design/overload.md`, plus the time to recover from the earlier faults.
+const OUTAGES: [(FaultKind, Duration); 6] = [
+    (FaultKind::Kill, Duration::from_secs(20)),
+    (FaultKind::PowerCut, Duration::from_secs(20)),
+    (FaultKind::Shutdown, Duration::from_secs(20)),
+    (FaultKind::Pause, Duration::from_secs(20)),
+    (FaultKind::Isolation, Duration::from_secs(20)),
+    (FaultKind::NoNewConnections, Duration::from_secs(50)),
+];
+
+/// How long an acknowledged setting may take to apply.
+const SETTING_LIMIT: Duration = Duration::from_secs(3);
+
+const MIN_ISR: &str = "min.insync.replicas";
+const MIN_ISR_TOPICS: [&str; 3] = [IDLE_TOPIC, "__consumer_offsets", "__transaction_state"];
+
+/// The ID of the group and the transactional ID that the checks use.
+const PROBE_ID: &str = "probe";
+
+/// The last version that names topics instead of giving their IDs.
+const PRODUCE_VERSION: i16 = 12;
+
+struct Outage {
+    world: &'static World,
+    broken: BrokerId,
+    survivors: Vec<BrokerId>,
+}
+
+pub async fn check_majority_carries_on(world: &'static World) {
+    // A broker that has lost data may not be a voter again yet, so no other broker may break.
+    let any_broker = rand::random_range(world.plan.brokers());
+    let broken = world.broker_with_lost_data.get().unwrap_or(any_broker);
+    let outage = Outage {
+        world,
+        broken,
+        survivors: world.plan.brokers().filter(|id| *id != broken).collect(),
+    };
+
+    let (kind, limit) = *OUTAGES.choose(&mut rand::rng()).expect("there are outages");
+    let fault = Fault::inject(world, kind, broken).await;
+
+    let goal = format!("the cluster works without broker {broken} ({kind:?})");
+    eventually(&goal, limit, async || {
+        outage.check_metadata().await?;
+        outage.write(world.plan.partitions()).await
+    })
+    .await;
+    if rand::random() {
+        outage.check_settings_apply().await;
+    }
+
+    fault.heal();
+}
+
+impl Outage {
+    fn random_survivor(&self) -> BrokerId {
+        *self.survivors.choose(&mut rand::rng()).expect("survivors")
+    }
+
+    /// Checks that the survivors agree, and that they have noticed the outage.
+    async fn check_metadata(&self) -> Result<(), String> {
+        let has_noticed = |state: &ReportedPartition| {
+            let is_listed = state.replicas.contains(&self.broken);
+            state.leader != Some(self.broken) && state.offline.contains(&self.broken) == is_listed
+        };
+
+        let partitions = agreed_partitions(self.survivors.clone()).await?;
+        match partitions.iter().find(|(_, state)| !has_noticed(state)) {
+            Some((partition, state)) => Err(format!("{partition} is {state:?}")),
+            None => Ok(()),
+        }
+    }
+
+    /// Writes to those of the partitions that have a majority, and to both kinds of coordinator.
+    async fn write(&self, mut partitions: Vec<TopicPartition>) -> Result<(), String> {
+        partitions.retain(|partition| &*partition.topic != PAIRS_TOPIC);
+        let reported = ask_broker(self.random_survivor()).await?;
+
+        let produce = async |partition: &TopicPartition| {
+            let leader = reported.get(partition).and_then(|state| state.leader);
+            let leader = leader.ok_or_else(|| format!("{partition} has no leader"))?;
+            let produced = self.produce(leader, partition).await;
+            produced.map_err(|error| format!("cannot write to {partition}: {error}"))
+        };
+        let (produced, committed, initialized) = tokio::join!(
+            join_all(partitions.iter().map(produce)),
+            self.commit_offset(),
+            self.init_producer(),
+        );
+
+        committed.map_err(|error| format!("cannot commit an offset: {error}"))?;
+        initialized.map_err(|error| format!("cannot initialize a producer: {error}"))?;
+        produced.into_iter().collect()
+    }
+
+    async fn produce(&self, leader: BrokerId, partition: &TopicPartition) -> Result<(), Error> {
+        let writer = self.world.ledger().new_writer();
+        let (id, record) = self.world.ledger().new_record(partition, writer, None);
+        let mut batch = BatchBuilder::new(BatchSettings::default());
+        let now_ms = millrace_process::clock::now_ms();
+        batch.push(now_ms, record.key.as_deref(), record.value.as_deref());
+
+        let data = PartitionProduceData::default()
+            .with_index(partition.partition)
+            .with_records(Some(batch.build().expect("a valid batch")));
+        let topic = TopicProduceData::default()
+            .with_name(TopicName(text(&partition.topic)))
+            .with_partition_data(vec![data]);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(2_000)
+            .with_topic_data(vec![topic]);
+
+        let response = connect(leader)
+            .await?
+            .send_version(PRODUCE_VERSION, &request)
+            .await?;
+        let stored = &response.responses[0].partition_responses[0];
+        Error::check(stored.error_code, None)?;
+        self.world.ledger().acknowledge(id, stored.base_offset);
+        Ok(())
+    }
+
+    async fn commit_offset(&self) -> Result<(), Error> {
+        let broker = self.random_survivor();
+        let coordinator = connect_to_coordinator(broker, CoordinatorKind::Group, PROBE_ID).await?;
+        offsets::commit(&coordinator, PROBE_ID, 0).await
+    }
+
+    async fn init_producer(&self) -> Result<(), Error> {
+        let broker = self.random_survivor();
+        let coordinator =
+            connect_to_coordinator(broker, CoordinatorKind::Transaction, PROBE_ID).await?;
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(TransactionalId(text(PROBE_ID))))
+            .with_transaction_timeout_ms(1_000);
+        Error::check(coordinator.send(&request).await?.error_code, None)
+    }
+
+    /// Blocks writes with a setting that needs the broken broker, and then lowers it, as the engineer
+    /// on call would. The writes must resume.
+    async fn check_settings_apply(&self) {
+        let partitions = self.world.plan.partitions_of(IDLE_TOPIC);
+        let write = async || self.write(partitions.clone()).await;
+
+        self.set_min_isr("3").await;
+        let _ = tokio::join!(write(), async {
+            sleep(Duration::from_secs(1)).await;
+            self.set_min_isr("2").await;
+            eventually("a lower min.insync.replicas applies", SETTING_LIMIT, write).await;
+        });
+    }
+
+    async fn set_min_isr(&self, value: &str) {
+        let change = [AlterConfig::Set(MIN_ISR.to_owned(), value.to_owned())];
+        for topic in MIN_ISR_TOPICS {
+            eventually(
+                "a setting is changed",
+                Duration::from_secs(20),
+                async || {
+                    let broker = self.random_survivor();
+                    let client = new_client([broker]);
+                    client.prefer(client_config([broker]).bootstrap.remove(0));
+                    client
+                        .alter_configs(&ConfigResource::topic(topic), &change, false)
+                        .await
+                },
+            )
+            .await;
+        }
+    }
+}

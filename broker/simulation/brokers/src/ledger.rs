@@ -1,0 +1,180 @@
+//! Everything that the clients have sent and have been told about records and transactions.
+//!
+//! The ledger fails the run as soon as two observations contradict each other.
+//!
+//! **Invariant:** a record has at most one offset, and an offset at most one record, in all
+//! acknowledgements and all reads of a run.
+
+use bytes::{Buf as _, Bytes};
+use millrace_client::TopicPartition;
+use millrace_client::consumer::{ConsumerRecord, Isolation};
+use millrace_client::producer::ProducerRecord;
+use std::collections::BTreeMap;
+
+/// The number of distinct keys, which is small so that compaction has work.
+const KEY_COUNT: usize = 8;
+
+/// The position of a record in the order of sending. Its value starts with this number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RecordId(usize);
+
+impl RecordId {
+    pub fn key(self) -> usize {
+        self.0 % KEY_COUNT
+    }
+}
+
+/// One instance of a producer. Its acknowledged records must keep their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WriterId(usize);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TransactionId(pub usize);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransactionState {
+    /// The producer has not asked for a commit. If it never does, the transaction must abort.
+    NotCommitted,
+    /// The producer has asked for a commit, but has not learned the outcome.
+    Committing,
+    Committed,
+}
+
+#[derive(Debug)]
+pub struct SentRecord {
+    pub partition: TopicPartition,
+    pub writer: WriterId,
+    pub transaction: Option<TransactionId>,
+    /// Known once the record has been acknowledged or read.
+    pub offset: Option<i64>,
+    pub is_acknowledged: bool,
+}
+
+#[derive(Default)]
+pub struct PartitionHistory {
+    pub records: BTreeMap<i64, RecordId>,
+    /// The highest offset up to which the administrator has asked to delete records.
+    pub deletable_below: i64,
+}
+
+#[derive(Default)]
+pub struct Ledger {
+    records: Vec<SentRecord>,
+    partitions: BTreeMap<TopicPartition, PartitionHistory>,
+    transactions: Vec<TransactionState>,
+    writer_count: usize,
+}
+
+impl Ledger {
+    pub fn new_writer(&mut self) -> WriterId {
+        self.writer_count += 1;
+        WriterId(self.writer_count)
+    }
+
+    pub fn new_transaction(&mut self) -> TransactionId {
+        self.transactions.push(TransactionState::NotCommitted);
+        TransactionId(self.transactions.len() - 1)
+    }
+
+    pub fn transaction(&mut self, id: TransactionId) -> &mut TransactionState {
+        &mut self.transactions[id.0]
+    }
+
+    pub fn partition(&mut self, partition: &TopicPartition) -> &mut PartitionHistory {
+        self.partitions.entry(partition.clone()).or_default()
+    }
+
+    pub fn record(&self, id: RecordId) -> &SentRecord {
+        &self.records[id.0]
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = (RecordId, &SentRecord)> {
+        (0..).map(RecordId).zip(&self.records)
+    }
+
+    /// Creates a record of a random size, which the caller may send once.
+    pub fn new_record(
+        &mut self,
+        partition: &TopicPartition,
+        writer: WriterId,
+        transaction: Option<TransactionId>,
+    ) -> (RecordId, ProducerRecord) {
+        let id = RecordId(self.records.len());
+        self.records.push(SentRecord {
+            partition: partition.clone(),
+            writer,
+            transaction,
+            offset: None,
+            is_acknowledged: false,
+        });
+
+        let mut value = (id.0 as u64).to_be_bytes().to_vec();
+        value.resize(8 << rand::random_range(0..10), b'.');
+        let mut record = ProducerRecord::new(partition.topic.clone(), value);
+        record.partition = Some(partition.partition);
+        (id, record.with_key(id.key().to_string()))
+    }
+
+    pub fn acknowledge(&mut self, id: RecordId, offset: i64) {
+        self.records[id.0].is_acknowledged = true;
+        self.place(id, offset);
+    }
+
+    /// Checks a record that a consumer has received, and returns its ID.
+    pub fn observe(&mut self, record: &ConsumerRecord, isolation: Isolation) -> RecordId {
+        let partition = TopicPartition::new(record.topic.clone(), record.partition);
+        let offset = record.offset;
+        let mut value: Bytes = record.value.clone().unwrap_or_default();
+        let id = RecordId(value.try_get_u64().unwrap_or(u64::MAX) as usize);
+
+        let sent = self.records.get(id.0);
+        let Some(sent) = sent.filter(|sent| sent.partition == partition) else {
+            fail!("{partition} has a record at offset {offset} that was not sent there");
+        };
+        if let Some(transaction) = sent.transaction
+            && isolation == Isolation::ReadCommitted
+        {
+            check!(
+                self.transactions[transaction.0] != TransactionState::NotCommitted,
+                "a read_committed consumer got offset {offset} of {partition}, although \
+                 {transaction:?} has not been committed"
+            );
+        }
+
+        self.place(id, offset);
+        id
+    }
+
+    fn place(&mut self, id: RecordId, offset: i64) {
+        let sent = &mut self.records[id.0];
+        let partition = sent.partition.clone();
+        let first_offset = *sent.offset.get_or_insert(offset);
+        check!(
+            first_offset == offset,
+            "{id:?} is at the offsets {first_offset} and {offset} of {partition}"
+        );
+
+        let history = self.partition(&partition);
+        let first_record = *history.records.entry(offset).or_insert(id);
+        check!(
+            first_record == id,
+            "offset {offset} of {partition} had {first_record:?}, and now has {id:?}"
+        );
+    }
+
+    /// Returns the acknowledged records of the partitions that must not have been deleted.
+    pub fn retained_records(&mut self, partitions: &[TopicPartition]) -> Vec<RecordId> {
+        let mut retained = Vec::new();
+        for partition in partitions {
+            let history = self.partition(partition);
+            retained.extend(
+                history
+                    .records
+                    .range(history.deletable_below..)
+                    .map(|(_, id)| *id),
+            );
+        }
+        retained.retain(|id| self.records[id.0].is_acknowledged);
+        retained
+    }
+}

@@ -1,0 +1,178 @@
+//! The parameters of a run, which follow from its seed.
+//!
+//! Each run uses only some of the clients and faults, so that rare combinations get their turn
+//! (Groce et al., "Swarm Testing"). As in FoundationDB, limits are often far below their defaults,
+//! so that a few megabytes of records reach the code that a large broker runs.
+
+use crate::faults::FaultKind;
+use crate::os::Timing;
+use crate::workload::ClientKind;
+use clap::ValueEnum as _;
+use millrace_client::TopicPartition;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+pub type BrokerId = i32;
+
+/// The topic that groups consume, and whose old records the administrator deletes.
+pub const MAIN_TOPIC: &str = "main";
+pub const TRANSACTIONS_TOPIC: &str = "transactions";
+/// A topic that only the checks write to, so that its partitions are quiesced when a fault begins.
+pub const IDLE_TOPIC: &str = "idle";
+pub const COMPACTED_TOPIC: &str = "compacted";
+pub const TIERED_TOPIC: &str = "tiered";
+/// A topic with two replicas. A run that has it loses no disk.
+pub const PAIRS_TOPIC: &str = "pairs";
+
+#[derive(Debug)]
+pub struct Plan {
+    pub seed: u64,
+    pub broker_count: BrokerId,
+    /// The brokers with the lowest IDs are also controllers.
+    pub controller_count: BrokerId,
+    pub log_dir_count: usize,
+    pub runtime_threads: usize,
+    /// The settings that differ between runs.
+    pub settings: Vec<String>,
+    pub engine: EngineLimits,
+    pub timing: Timing,
+    pub max_sync_time: Duration,
+    pub topics: Vec<TopicPlan>,
+    pub clients: Vec<ClientKind>,
+    pub faults: Vec<FaultKind>,
+    pub has_faults_during_bootstrap: bool,
+    pub fault_period: Duration,
+    pub max_fault_interval: Duration,
+}
+
+/// Options of the replica engine that no setting controls, or not down to these values.
+#[derive(Clone, Copy, Debug)]
+pub struct EngineLimits {
+    pub segment_bytes: u64,
+    pub log_budget_segments: u64,
+    pub run_bytes: u64,
+    pub tail_cache_bytes: usize,
+    pub seal_threads: usize,
+    pub max_append_bytes: u64,
+    pub max_elections: usize,
+}
+
+#[derive(Debug)]
+pub struct TopicPlan {
+    pub name: &'static str,
+    pub partition_count: i32,
+    pub replication_factor: i16,
+}
+
+impl TopicPlan {
+    pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        (0..self.partition_count).map(|index| TopicPartition::new(self.name, index))
+    }
+}
+
+impl Plan {
+    /// `extra_faults` are injected in addition to those that the seed chooses.
+    pub fn new(seed: u64, extra_faults: &[FaultKind]) -> Plan {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let broker_count = pick(rng, &[3, 3, 4, 5]);
+        let topics = choose_topics(rng);
+
+        let mut faults = FaultKind::value_variants().to_vec();
+        faults.retain(|kind| rng.random_bool(0.5) && kind.is_on_by_default());
+        faults.extend(extra_faults);
+        let has_topic = |name| topics.iter().any(|topic| topic.name == name);
+        faults.retain(|kind| match kind {
+            FaultKind::LostDisk | FaultKind::DamagedBlock => !has_topic(PAIRS_TOPIC),
+            FaultKind::BucketOutage => has_topic(TIERED_TOPIC),
+            _ => true,
+        });
+
+        let mut clients = ClientKind::ALL.to_vec();
+        clients.retain(|kind| rng.random_bool(0.5) || *kind == ClientKind::Producers);
+
+        Plan {
+            seed,
+            broker_count,
+            controller_count: pick(rng, &[3, broker_count]),
+            log_dir_count: pick(rng, &[1, 1, 2]),
+            runtime_threads: pick(rng, &[1, 1, 2, 3]),
+            settings: choose_settings(rng),
+            engine: EngineLimits {
+                segment_bytes: pick(rng, &[64 << 10, 128 << 10, 1 << 20]),
+                log_budget_segments: pick(rng, &[2, 4, 16]),
+                run_bytes: pick(rng, &[16 << 10, 1 << 20]),
+                tail_cache_bytes: pick(rng, &[8 << 10, 8 << 20]),
+                seal_threads: pick(rng, &[1, 2]),
+                max_append_bytes: pick(rng, &[4 << 10, 1 << 20]),
+                max_elections: pick(rng, &[2, 512]),
+            },
+            timing: Timing {
+                preemption_rate: pick(rng, &[0.001, 0.01, 0.05]),
+                max_starvation: Duration::from_millis(pick(rng, &[1, 5, 20])),
+                max_latency: Duration::from_micros(pick(rng, &[100, 1_000, 5_000])),
+                socket_buffer_bytes: pick(rng, &[8 << 10, 256 << 10]),
+            },
+            max_sync_time: Duration::from_micros(pick(rng, &[200, 2_000, 10_000])),
+            topics,
+            clients,
+            faults,
+            has_faults_during_bootstrap: rng.random_bool(0.25),
+            fault_period: Duration::from_secs(rng.random_range(10..=30)),
+            max_fault_interval: Duration::from_secs(pick(rng, &[2, 4, 8])),
+        }
+    }
+
+    pub fn brokers(&self) -> RangeInclusive<BrokerId> {
+        1..=self.broker_count
+    }
+
+    pub fn topic(&self, name: &str) -> Option<&TopicPlan> {
+        self.topics.iter().find(|topic| topic.name == name)
+    }
+
+    /// Returns the partitions of a topic, or none if the run lacks it.
+    pub fn partitions_of(&self, name: &str) -> Vec<TopicPartition> {
+        Vec::from_iter(self.topic(name).into_iter().flat_map(TopicPlan::partitions))
+    }
+
+    pub fn partitions(&self) -> Vec<TopicPartition> {
+        Vec::from_iter(self.topics.iter().flat_map(TopicPlan::partitions))
+    }
+}
+
+fn pick<T: Copy>(rng: &mut StdRng, choices: &[T]) -> T {
+    *choices.choose(rng).expect("there are choices")
+}
+
+fn choose_topics(rng: &mut StdRng) -> Vec<TopicPlan> {
+    let mut names = vec![COMPACTED_TOPIC, TIERED_TOPIC, PAIRS_TOPIC];
+    names.retain(|_| rng.random_bool(0.35));
+    names.extend([MAIN_TOPIC, TRANSACTIONS_TOPIC, IDLE_TOPIC]);
+
+    let plan_topic = |name| TopicPlan {
+        name,
+        partition_count: rng.random_range(1..=3),
+        replication_factor: if name == PAIRS_TOPIC { 2 } else { 3 },
+    };
+    names.into_iter().map(plan_topic).collect()
+}
+
+fn choose_settings(rng: &mut StdRng) -> Vec<String> {
+    let choices: [(&str, &[&str]); 10] = [
+        ("millrace.raft.workers", &["1", "2", "3"]),
+        ("millrace.balancer.enabled", &["true", "false"]),
+        ("millrace.erase.delay.ms", &["10000", "21600000"]),
+        ("leader.imbalance.check.interval.seconds", &["5", "300"]),
+        ("replica.lag.time.max.ms", &["3000", "10000"]),
+        ("log.retention.check.interval.ms", &["1000", "300000"]),
+        ("offsets.retention.check.interval.ms", &["200", "600000"]),
+        ("offsets.commit.timeout.ms", &["5000", "15000"]),
+        ("offsets.topic.num.partitions", &["1", "3"]),
+        ("transaction.state.log.num.partitions", &["1", "2"]),
+    ];
+    let choose = |(name, values): (&str, &[&str])| format!("{name}={}", pick(rng, values));
+    choices.map(choose).into()
+}

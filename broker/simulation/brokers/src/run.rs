@@ -1,0 +1,136 @@
+//! The phases of a run:
+//!
+//! 1. The brokers form a cluster, and the topics are created.
+//! 2. The clients work while random faults come and go.
+//! 3. Before the cluster has recovered, one broker breaks for good. The others must carry on.
+//! 4. That broker is healed too, and the cluster must settle.
+//! 5. A broker is restarted and the leaders are moved, as planned maintenance.
+//! 6. The clients stop, and the records of every replica are compared with the ledger.
+//!
+//! The checks of safety run all the time.
+
+use crate::checks::warnings::ExpectedWarnings;
+use crate::checks::{leaders, maintenance, outage, records, settled};
+use crate::clients::{CLIENT_HOST, new_client};
+use crate::cluster::Cluster;
+use crate::faults::{self, FaultKind};
+use crate::ledger::Ledger;
+use crate::plan::{BrokerId, Plan, TIERED_TOPIC};
+use crate::{bucket, os, output, workload};
+use millrace_client::Client;
+use std::cell::{Cell, RefCell, RefMut};
+use std::time::Duration;
+use tokio::task::{LocalSet, spawn_local};
+use tokio_util::sync::CancellationToken;
+
+const BOOTSTRAP_FAULT_PERIOD: Duration = Duration::from_secs(2);
+const BOOTSTRAP_FAULT_INTERVAL: Duration = Duration::from_millis(700);
+
+/// The state of a run. Only the thread of the clients uses it.
+pub struct World {
+    pub plan: &'static Plan,
+    pub cluster: Cluster,
+    ledger: RefCell<Ledger>,
+    /// The only broker that may lose data in this run, once a fault has chosen it.
+    pub broker_with_lost_data: Cell<Option<BrokerId>>,
+    /// Cancelled when the administrator must stop changing the cluster.
+    pub faults_ended: CancellationToken,
+    /// Cancelled when the producers must finish their writes.
+    pub writes_ended: CancellationToken,
+    /// Cancelled when the producers have finished, so that the consumers can catch up for good.
+    pub writes_finished: CancellationToken,
+}
+
+impl World {
+    pub fn ledger(&self) -> RefMut<'_, Ledger> {
+        self.ledger.borrow_mut()
+    }
+
+    pub fn new_client(&self) -> Client {
+        new_client(self.plan.brokers())
+    }
+}
+
+/// Runs a plan, and ends the real process with the verdict.
+pub fn run(plan: Plan) -> ! {
+    let plan: &Plan = Box::leak(Box::new(plan));
+    output::print(&format!("{plan:#?}"));
+    output::install(ExpectedWarnings::new(plan));
+
+    os::run(plan.seed, plan.timing, CLIENT_HOST, move || {
+        let world = Box::leak(Box::new(World {
+            plan,
+            cluster: Cluster::new(plan),
+            ledger: RefCell::default(),
+            broker_with_lost_data: Cell::default(),
+            faults_ended: CancellationToken::new(),
+            writes_ended: CancellationToken::new(),
+            writes_finished: CancellationToken::new(),
+        }));
+
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_all().build().expect("a runtime");
+        LocalSet::new().block_on(&runtime, async {
+            run_phases(world).await;
+            output::finish(Ok(()))
+        })
+    })
+}
+
+async fn run_phases(world: &'static World) {
+    let plan = world.plan;
+    bootstrap(world).await;
+
+    tracing::info!("phase: faults");
+    let clients = workload::start(world);
+    faults::inject_for(
+        world,
+        &plan.faults,
+        plan.fault_period,
+        plan.max_fault_interval,
+    )
+    .await;
+    world.faults_ended.cancel();
+
+    tracing::info!("phase: outage of one broker");
+    outage::check_majority_carries_on(world).await;
+
+    tracing::info!("phase: recovery");
+    settled::wait_until_settled(world).await;
+
+    tracing::info!("phase: planned maintenance");
+    maintenance::check_restart_and_elections(world).await;
+
+    tracing::info!("phase: final checks");
+    clients.finish(world).await;
+    settled::wait_until_settled(world).await;
+    records::check_all_replicas(world).await;
+}
+
+async fn bootstrap(world: &'static World) {
+    let plan = world.plan;
+    if plan.topic(TIERED_TOPIC).is_some() {
+        bucket::start();
+    }
+    plan.brokers()
+        .for_each(|broker| world.cluster.start(broker));
+    spawn_local(world.cluster.supervise());
+    leaders::watch_all_brokers(world);
+
+    // A cluster cannot survive the loss of data before it has been replicated.
+    if plan.has_faults_during_bootstrap {
+        let mut kinds = plan.faults.clone();
+        kinds.retain(|kind| !matches!(kind, FaultKind::LostDisk | FaultKind::DamagedBlock));
+        faults::inject_for(
+            world,
+            &kinds,
+            BOOTSTRAP_FAULT_PERIOD,
+            BOOTSTRAP_FAULT_INTERVAL,
+        )
+        .await;
+    }
+
+    settled::wait_until_settled(world).await;
+    workload::create_topics(world).await;
+    settled::wait_until_settled(world).await;
+}
