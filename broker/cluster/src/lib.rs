@@ -9,8 +9,6 @@
 //! - [`isr`] tracks in-sync replicas, keeps each partition's raft membership in line with the
 //!   metadata, and rebuilds corrupt replicas.
 //! - [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
-//! - `snapshot` transfers records in bulk to followers that are too far behind to catch up from the
-//!   raft log.
 //!
 //! `connections` discovers brokers and routes their messages to these components. [`impact`]
 //! reports the cluster's health and which brokers can be restarted safely, and [`reconcile`]
@@ -33,20 +31,21 @@ mod log_ranges;
 mod next_records;
 pub mod quorum;
 pub mod reconcile;
-mod snapshot;
 mod statuses;
 #[cfg(test)]
 mod test_metadata;
+#[cfg(test)]
+mod transfer_tests;
 
 pub use connections::discovery::Discovery;
 pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError};
 pub use log_ranges::LogRange;
+pub use millrace_transfer::StallReason;
 pub use next_records::{FoundRecord, FoundRecords, LogPosition, UnreadSize};
 pub use quorum::{
     BootstrapError, FENCED_REASON, LocalQuorumStatus, QuorumDescription, QuorumReplica,
     VoterChange, VoterChangeError, VoterKey,
 };
-pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, StallReason, ThrottleSpec};
 
 use balancing::Balancer;
 use bytes::Bytes;
@@ -63,10 +62,12 @@ use millrace_config::BrokerConfig;
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{Engine, Network};
 use millrace_rpc::{self as rpc, PeerAddress, Peers, RpcError};
+use millrace_transfer::{
+    ReplicationThrottles, SnapshotTransfer, SnapshotTransferStats, TransferSettings,
+};
 use parking_lot::Mutex;
 use quorum::Quorum;
 use quorum::history::LocalHistory;
-use snapshot::{SnapshotTransfer, TransferSettings};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::pin::Pin;

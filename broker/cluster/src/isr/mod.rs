@@ -10,7 +10,7 @@ mod tracker;
 
 use crate::context::Context;
 use crate::leadership::Leadership;
-use crate::snapshot::SnapshotTransfer;
+use millrace_transfer::SnapshotTransfer;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;

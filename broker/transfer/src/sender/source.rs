@@ -3,10 +3,10 @@
 
 use super::TransferOutcome;
 use super::error::TransferError;
-use crate::snapshot::pacing::AcceptedBatch;
-use crate::snapshot::progress::Target;
-use crate::snapshot::protocol::{Announcement, TransferId, pack};
-use crate::snapshot::{Inner, blocking};
+use crate::pacing::AcceptedBatch;
+use crate::progress::Target;
+use crate::protocol::{Announcement, TransferId, pack};
+use crate::{Inner, blocking};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;

@@ -1,8 +1,8 @@
 //! Sends the requests of one transfer to the follower's broker.
 
 use super::error::TransferError;
-use crate::snapshot::SnapshotTransport;
-use crate::snapshot::protocol::{Chunk, Import, TransferId, TransferRequest, TransferResponse};
+use crate::SnapshotTransport;
+use crate::protocol::{Chunk, Import, TransferId, TransferRequest, TransferResponse};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_metadata::BrokerId;

@@ -21,7 +21,7 @@ const MAX_QUEUEING_DELAY: Duration = Duration::from_millis(50);
 
 /// The windows of the brokers to which transfers are running.
 #[derive(Default)]
-pub(in crate::snapshot) struct SendWindows {
+pub(crate) struct SendWindows {
     by_broker: Mutex<BTreeMap<BrokerId, Weak<SendWindow>>>,
 }
 

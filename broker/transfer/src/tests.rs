@@ -1,11 +1,10 @@
-//! Snapshot transfer tests with several engines in one process, connected either by direct calls
-//! with fault injection or by sockets.
+//! Snapshot transfer tests with several engines in one process, connected by direct calls with
+//! fault injection. `millrace-cluster` tests a transfer over sockets.
 
 mod compacted;
 mod concurrency;
 mod harness;
 mod incoming;
-mod sockets;
 mod under_load;
 
 use super::protocol::{Announcement, Chunk, Import, TransferId, TransferRequest, TransferResponse};

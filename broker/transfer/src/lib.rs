@@ -70,7 +70,7 @@ use tokio_util::task::TaskTracker;
 const BACKLOG_BURST: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct TransferSettings {
+pub struct TransferSettings {
     /// The rate limit for the backlogs of all outgoing transfers together.
     pub bytes_per_second: u64,
     /// How long one follower may slow the producers of its partition.
@@ -88,11 +88,10 @@ impl TransferSettings {
     }
 }
 
-pub(super) type ResponseFuture<'a> =
-    Pin<Box<dyn Future<Output = Result<Bytes, RpcError>> + Send + 'a>>;
+pub type ResponseFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, RpcError>> + Send + 'a>>;
 
 /// The network interface for snapshot transfers.
-pub(super) trait SnapshotTransport: Send + Sync {
+pub trait SnapshotTransport: Send + Sync {
     fn request(&self, to: BrokerId, body: Bytes, timeout: Duration) -> ResponseFuture<'_>;
     /// Sends a raft message. Its delivery status is reported to the engine.
     fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message);
@@ -133,7 +132,7 @@ pub struct SnapshotTransferStats {
 
 /// A handle to the sending and receiving sides of snapshot transfer. It is cheap to clone.
 #[derive(Clone)]
-pub(super) struct SnapshotTransfer {
+pub struct SnapshotTransfer {
     inner: Arc<Inner>,
 }
 

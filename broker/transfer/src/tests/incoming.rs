@@ -1,9 +1,9 @@
 //! The follower's memory limits, and its handling of reordered requests.
 
 use super::harness::GROUP;
-use crate::snapshot::incoming::{IncomingTransfer, IncomingTransfers};
-use crate::snapshot::limits::TransferLimits;
-use crate::snapshot::protocol::{Announcement, Import, TransferId};
+use crate::incoming::{IncomingTransfer, IncomingTransfers};
+use crate::limits::TransferLimits;
+use crate::protocol::{Announcement, Import, TransferId};
 use futures_util::FutureExt as _;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};

@@ -9,11 +9,11 @@
 //! - Transfers start in order, but pass those whose [`TransferClass`] has no free slot.
 //! - No operation scans the waiting transfers.
 
-use crate::snapshot::limits::{
+use crate::limits::{
     MAX_LARGE_OUTGOING_TRANSFERS, MAX_OUTGOING_TRANSFERS, MAX_PRUNING_OUTGOING_TRANSFERS,
     TransferLimits,
 };
-use crate::snapshot::progress::Target;
+use crate::progress::Target;
 use raft::eraftpb::Message;
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ pub(super) struct QueuedTransfer {
     position: QueuePosition,
 }
 
-pub(in crate::snapshot) struct TransferQueue {
+pub(crate) struct TransferQueue {
     limits: TransferLimits,
     waiting: BTreeMap<Target, QueuedTransfer>,
     classes: BTreeMap<TransferClass, ClassQueue>,

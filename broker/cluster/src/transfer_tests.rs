@@ -1,10 +1,11 @@
 //! Snapshot transfer over real peer connections.
 
-use super::harness::{BROKERS, GROUP, peer_of, small_run_options, spec};
 use crate::{Cluster, ClusterSettings, InitialController};
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
-use millrace_replica::test_util::{append, batch, contents, is_leader, wait_until};
-use millrace_replica::{Engine, PartitionHandle, SharedNetwork};
+use millrace_partition::TopicConfig;
+use millrace_replica::test_util::{append, batch, contents, is_leader, options, wait_until};
+use millrace_replica::{Engine, PartitionHandle, ReplicaSpec, SharedNetwork};
 use millrace_rpc::{self as rpc, PeerAddress, Secrets};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,22 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+const BROKERS: [BrokerId; 3] = [0, 1, 2];
+const GROUP: RaftGroupId = RaftGroupId(1);
+
+fn peer_of(broker: BrokerId) -> PeerId {
+    PeerId(broker as u64 + 1)
+}
+
+fn spec(broker: BrokerId) -> ReplicaSpec {
+    ReplicaSpec {
+        won_election: None,
+        peer: peer_of(broker),
+        members: BROKERS.map(|broker| (peer_of(broker), broker)).into(),
+        config: TopicConfig::default(),
+    }
+}
 
 struct Broker {
     engine: Arc<Engine>,
@@ -47,7 +64,10 @@ impl Broker {
         let cluster = Cluster::start(settings, stop.clone(), &tasks);
         cluster.peers().listen(vec![listener]);
         cluster.discovery().dial_known_brokers();
-        let mut options = small_run_options(dir);
+        let mut options = options(&[dir.path()]);
+        options.tick = Duration::from_millis(100);
+        // A sealed run holds about ten entries.
+        options.log_dir.base_run_bytes = 200 << 10;
         options.network = SharedNetwork(cluster.network());
         let engine = Arc::new(Engine::open_dormant(&options).expect("it opens"));
         // Set the engine directly, because this test has no metadata quorum to join.

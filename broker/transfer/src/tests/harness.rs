@@ -1,8 +1,8 @@
 //! A test harness with three engines and an in-process network.
 
-use crate::snapshot::limits::TransferLimits;
-use crate::snapshot::protocol::{Chunk, Import, TransferRequest, TransferResponse};
-use crate::snapshot::{
+use crate::limits::TransferLimits;
+use crate::protocol::{Chunk, Import, TransferRequest, TransferResponse};
+use crate::{
     ReplicationThrottles, ResponseFuture, SnapshotTransfer, SnapshotTransferStats,
     SnapshotTransport, TransferSettings,
 };

@@ -6,8 +6,8 @@ use super::pipeline::{Admission, Pipeline};
 use super::queue::QueuedTransfer;
 use super::source::SourceReplica;
 use super::{LARGE_TRANSFER_BYTES, TransferOutcome};
-use crate::snapshot::Inner;
-use crate::snapshot::protocol::{TransferId, TransferRequest, TransferResponse};
+use crate::Inner;
+use crate::protocol::{TransferId, TransferRequest, TransferResponse};
 use millrace_common::ids::Offset;
 
 pub(super) async fn run(
