@@ -10,7 +10,7 @@
 //!   metadata, and rebuilds corrupt replicas.
 //! - [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
 //!
-//! `connections` discovers brokers and routes their messages to these components. [`impact`]
+//! `peers` discovers brokers, and `dispatcher` routes their messages to these components. [`impact`]
 //! reports the cluster's health and which brokers can be restarted safely, and [`reconcile`]
 //! creates and deletes local replicas to match the metadata.
 //!
@@ -22,13 +22,16 @@
 //! to lead a partition is accepted only if it has a replica of that partition.
 
 pub mod balancing;
-mod connections;
 mod context;
+mod dispatcher;
+mod effective_config;
 pub mod impact;
 pub mod isr;
 pub mod leadership;
 mod log_ranges;
+pub mod members;
 mod next_records;
+mod peers;
 pub mod quorum;
 pub mod reconcile;
 mod statuses;
@@ -36,12 +39,14 @@ mod statuses;
 mod test_metadata;
 #[cfg(test)]
 mod transfer_tests;
+mod transport;
 
-pub use connections::discovery::Discovery;
+pub use effective_config::EffectiveConfig;
 pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError};
 pub use log_ranges::LogRange;
 pub use millrace_transfer::StallReason;
 pub use next_records::{FoundRecord, FoundRecords, LogPosition, UnreadSize};
+pub use peers::discovery::Discovery;
 pub use quorum::{
     BootstrapError, FENCED_REASON, LocalQuorumStatus, QuorumDescription, QuorumReplica,
     VoterChange, VoterChangeError, VoterKey,
@@ -49,10 +54,8 @@ pub use quorum::{
 
 use balancing::Balancer;
 use bytes::Bytes;
-use connections::dispatcher::{self, Dispatcher};
-use connections::metadata_snapshot::MetadataSnapshots;
-use connections::transport::{ClusterNetwork, PeerSnapshotTransport};
 use context::Context;
+use dispatcher::Dispatcher;
 use futures_util::future::join_all;
 use impact::ImpactReporter;
 use isr::IsrManager;
@@ -68,6 +71,7 @@ use millrace_transfer::{
 use parking_lot::Mutex;
 use quorum::Quorum;
 use quorum::history::LocalHistory;
+use quorum::metadata_snapshot::MetadataSnapshots;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -76,6 +80,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use transport::{ClusterNetwork, PeerSnapshotTransport};
 
 /// How long a down broker is still listed in Metadata responses. It is longer than most clients
 /// wait for one response.

@@ -5,8 +5,8 @@
 //! tiered storage also asks, to learn when the leaders have done so.
 
 use crate::Cluster;
-use crate::connections::dispatcher::{LOG_RANGES, decode, encode};
 use crate::context::Context;
+use crate::dispatcher::{LOG_RANGES, decode, encode};
 use crate::reconcile::HostedTopic;
 use futures_util::future::join_all;
 use millrace_common::ports::RaftGroupId;

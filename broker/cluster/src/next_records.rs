@@ -4,8 +4,8 @@
 //! from the leader's disk, so the coordinator gives every leader a budget of bytes.
 
 use crate::Cluster;
-use crate::connections::dispatcher::{NEXT_RECORDS, decode, encode};
 use crate::context::Context;
+use crate::dispatcher::{NEXT_RECORDS, decode, encode};
 use futures_util::future::join_all;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;

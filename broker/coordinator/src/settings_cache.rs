@@ -1,7 +1,7 @@
 //! Caches the coordinator's settings and rebuilds them when the dynamic broker configuration or a
 //! group configuration changes.
 
-use millrace_cluster::reconcile::EffectiveConfig;
+use millrace_cluster::EffectiveConfig;
 use millrace_config::BrokerConfig;
 use millrace_group::settings::{CoordinatorSettings, SkippedSetting};
 use millrace_metadata as metadata;

@@ -8,9 +8,9 @@ use super::{
     BalancerError, BalancerReport, BalancerRequest, BalancerResult, Counters, QueuedRequest,
 };
 use crate::context::Context;
+use crate::effective_config::EffectiveConfig;
 use crate::leadership::{Leadership, PreferredElectionError};
 use crate::quorum::Quorum;
-use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
 use millrace_balancer::{
     self as planner, BrokerStatus, Goal, Mobility, Move, PartitionStatus, Plan, PlannerInput,

@@ -6,10 +6,10 @@
 //! or have changed. Otherwise it lists all.
 
 use super::changes::{LoadChanges, ReportedLoad};
-use crate::connections::dispatcher::{LOAD_REPORT, decode, encode};
 use crate::context::Context;
+use crate::dispatcher::{LOAD_REPORT, decode, encode};
+use crate::effective_config::EffectiveConfig;
 use crate::leadership::{LeaderCache, Leadership};
-use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
 use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::RaftGroupId;

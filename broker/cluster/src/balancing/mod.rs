@@ -13,8 +13,8 @@ mod plan_inputs;
 
 pub use millrace_balancer::{Blocker, BrokerTotals, Move, Plan};
 
-use crate::connections::dispatcher::{BALANCER, decode, encode};
 use crate::context::Context;
+use crate::dispatcher::{BALANCER, decode, encode};
 use crate::leadership::Leadership;
 use crate::quorum::Quorum;
 use executor::Executor;

@@ -3,7 +3,7 @@
 //! threads.
 
 use super::{BrokerReport, ClusterReport, ImpactReporter};
-use crate::connections::dispatcher::{RESTART_IMPACT, decode, encode};
+use crate::dispatcher::{RESTART_IMPACT, decode, encode};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use millrace_metadata::BrokerId;

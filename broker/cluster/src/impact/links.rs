@@ -3,7 +3,7 @@
 //! quiesced followers there as caught up.
 
 use super::ImpactReporter;
-use crate::connections::dispatcher::{PING, encode};
+use crate::dispatcher::{PING, encode};
 use futures_util::future::join_all;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};

@@ -1,7 +1,6 @@
 //! The replicas of each partition: tracking which are in sync, keeping the raft membership in line
 //! with the metadata, and rebuilding corrupt replicas.
 
-pub mod members;
 pub mod planner;
 mod queries;
 mod rebuild;

@@ -15,7 +15,7 @@
 //!   election. With older metadata it could bring back replicas that are being deleted.
 //! - A reassignment that cannot take its next step names the broker that it waits for.
 
-use super::members::{change, has_live_majority, needs_demotion, single};
+use crate::members::{change, has_live_majority, needs_demotion, single};
 use millrace_balancer::{ReassignmentWait, WaitReason};
 use millrace_common::ports::{Index, PeerId};
 use millrace_metadata::{BrokerId, Partition};

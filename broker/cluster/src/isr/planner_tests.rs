@@ -1,7 +1,7 @@
 use super::MembershipStep::{EndReassignment, Idle, RefreshMetadata, TransferLeadership};
 use super::WaitReason::{CatchingUp, DiskUnhealthy, Down, NotResponding, ShuttingDown};
 use super::*;
-use crate::isr::members::delays_shutdown;
+use crate::members::delays_shutdown;
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_raft::{PeerProgress, RaftRole};
 use raft::eraftpb::ConfState;

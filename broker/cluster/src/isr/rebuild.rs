@@ -8,7 +8,7 @@
 //! that excludes the corrupt replica.
 
 use super::IsrManager;
-use crate::connections::dispatcher::{CHECK_REBUILD, decode, encode};
+use crate::dispatcher::{CHECK_REBUILD, decode, encode};
 use crate::statuses::WORKER_TIMEOUT;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};

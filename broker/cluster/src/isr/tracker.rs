@@ -5,13 +5,13 @@
 //! append. The durability of acknowledged records depends on raft, not on the ISR.
 
 use super::IsrManager;
-use super::members;
 use super::planner::{MembershipPlanner, MembershipStep};
 use super::queries::{StatusQueries, WorkerResponse};
 use super::reconfigure::MetadataRefresh;
 use crate::context::Context;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
+use crate::members;
 use millrace_balancer::{ReassignmentWait, WaitReason};
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};

@@ -5,7 +5,7 @@
 use super::Leadership;
 use super::announcements::Announcement;
 use super::elections::scaled_interval;
-use crate::isr::members::delays_shutdown;
+use crate::members::delays_shutdown;
 use crate::statuses::MAX_STATUS_REQUESTS;
 use futures_util::{StreamExt as _, stream};
 use millrace_common::ports::PeerId;

@@ -7,7 +7,7 @@
 
 use super::Leadership;
 use super::failover::TransferTargets;
-use crate::connections::dispatcher::{decode, encode};
+use crate::dispatcher::{decode, encode};
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;

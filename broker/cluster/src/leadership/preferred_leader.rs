@@ -3,7 +3,7 @@
 
 use super::LeaderAndIsr;
 use super::Leadership;
-use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
+use crate::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataHandle, MetadataImage, Partition};
 use millrace_partition::Role;

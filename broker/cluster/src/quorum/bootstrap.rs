@@ -13,10 +13,8 @@
 use super::Quorum;
 use super::history::HistoryError;
 use super::voters::{self, BootstrapDecision, ControllerState};
-use crate::connections::dispatcher::{
-    BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode,
-};
-use crate::isr::members;
+use crate::dispatcher::{BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode};
+use crate::members;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus, Reply};

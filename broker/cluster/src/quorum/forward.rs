@@ -1,7 +1,7 @@
 //! Forwards metadata commands to the active controller.
 
 use super::Quorum;
-use crate::connections::dispatcher::{FORWARD_COMMAND, decode, encode};
+use crate::dispatcher::{FORWARD_COMMAND, decode, encode};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, CommandResponse, MetadataCommand};
 use millrace_raft::RaftError;

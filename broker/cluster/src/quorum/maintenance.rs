@@ -4,7 +4,7 @@
 
 use super::Quorum;
 use super::voters::{self, VoteHandover};
-use crate::isr::members;
+use crate::members;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId, BrokerState};
 use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole, RaftStatus};

@@ -7,6 +7,7 @@ mod duplicate_ids;
 mod forward;
 pub(crate) mod history;
 mod maintenance;
+pub(crate) mod metadata_snapshot;
 mod stale_disk;
 mod status;
 mod voter_admin;
@@ -16,8 +17,8 @@ pub use bootstrap::{Error as BootstrapError, FENCED_REASON};
 pub use status::{LocalQuorumStatus, QuorumDescription, QuorumReplica};
 pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
-use crate::connections::discovery::Discovery;
 use crate::context::Context;
+use crate::peers::discovery::Discovery;
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;

@@ -9,7 +9,7 @@
 //! One of the two stops, and neither changes its data.
 
 use super::Quorum;
-use crate::connections::dispatcher::BrokerInfo;
+use crate::dispatcher::BrokerInfo;
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
 use millrace_rpc::Refusal;

@@ -1,7 +1,7 @@
 //! The status of the metadata quorum, as seen locally and by the active controller.
 
 use super::Quorum;
-use crate::connections::dispatcher::{DESCRIBE_QUORUM, decode, encode};
+use crate::dispatcher::{DESCRIBE_QUORUM, decode, encode};
 use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;

@@ -8,8 +8,8 @@
 //! again. The exclusion is written to the metadata before the voter is demoted.
 
 use super::Quorum;
-use crate::connections::dispatcher::{CHANGE_VOTERS, decode, encode};
-use crate::isr::members::{has_live_majority, is_caught_up, single};
+use crate::dispatcher::{CHANGE_VOTERS, decode, encode};
+use crate::members::{has_live_majority, is_caught_up, single};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, Broker, BrokerId, MetadataCommand};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus};

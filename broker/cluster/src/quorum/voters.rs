@@ -1,6 +1,6 @@
 //! Pure functions that choose the voters of the metadata quorum.
 
-use crate::isr::members::{has_live_majority, single};
+use crate::members::{has_live_majority, single};
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType};

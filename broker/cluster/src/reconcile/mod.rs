@@ -9,14 +9,12 @@
 pub mod action;
 mod changes;
 mod directory_jobs;
-mod effective_config;
 pub mod evidence;
 mod labeling;
 mod reconciler;
 mod strays;
 mod topic;
 
-pub use effective_config::EffectiveConfig;
 pub use strays::{Stray, StrayError};
 pub use topic::{HostedTopic, HostedTopics};
 

@@ -3,10 +3,10 @@
 use super::action::{LocalReplicas, ReplicaAction, replica_action, unassigned};
 use super::changes::{Changes, UpdatedTopic};
 use super::directory_jobs::{DirectoryJobs, batches};
-use super::effective_config::EffectiveConfig;
 use super::topic::{HostedTopic, HostedTopics, awaits_leader};
 use super::{evidence, labeling};
 use crate::Cluster;
+use crate::effective_config::EffectiveConfig;
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{PeerId, RaftGroupId, Term};

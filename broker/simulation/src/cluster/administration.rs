@@ -8,7 +8,7 @@
 
 use super::{StartupStage, World};
 use crate::oracle::{CheckResult, violation};
-use millrace_cluster::isr::members::delays_shutdown;
+use millrace_cluster::members::delays_shutdown;
 use millrace_common::ports::{Index, Members, PeerId, RaftGroupId};
 use millrace_metadata::{
     BrokerId, BrokerState, GROUP, MetadataCommand, MetadataLimits, Partition, preview,

@@ -2,7 +2,7 @@
 
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
-use millrace_cluster::isr::members;
+use millrace_cluster::members;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataImage};
 use millrace_raft::RaftStatus;

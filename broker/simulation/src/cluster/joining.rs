@@ -3,7 +3,7 @@
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
 use crate::plan::InjectedBug;
-use millrace_cluster::isr::members;
+use millrace_cluster::members;
 use millrace_cluster::quorum::voters::{
     BootstrapDecision, ControllerState, admit, decide_bootstrap,
 };

@@ -23,7 +23,7 @@ pub use batch::{Announcement, AnnouncementBatch};
 pub(super) use inbox::AnnouncementInbox;
 
 use super::Leadership;
-use crate::connections::dispatcher::{BrokerInfo, LEADER_CHANGES, decode};
+use crate::dispatcher::{BrokerInfo, LEADER_CHANGES, decode};
 use delivery::Recipient;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::hash_map::Entry;

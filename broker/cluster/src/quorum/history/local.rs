@@ -1,7 +1,7 @@
 //! The history to which this broker belongs, and its files in the metadata directory.
 
 use super::{History, HistoryClaim};
-use crate::connections::dispatcher::encode;
+use crate::dispatcher::encode;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::PathBuf;

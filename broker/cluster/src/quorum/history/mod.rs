@@ -17,8 +17,8 @@ pub use local::HistoryError;
 pub(crate) use local::LocalHistory;
 
 use super::Quorum;
-use crate::connections::dispatcher::{ANNOUNCE_HISTORY, encode};
 use crate::context::Context;
+use crate::dispatcher::{ANNOUNCE_HISTORY, encode};
 use local::ReplicaContents;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, MetadataImage};

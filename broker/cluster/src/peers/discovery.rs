@@ -6,9 +6,9 @@
 //! joining, it probes only while it has no connected peer. A discovered broker is dialed and
 //! authenticated like any other.
 
-use super::dispatcher::{BrokerInfo, decode};
 use crate::InitialController;
 use crate::context::Context;
+use crate::dispatcher::{BrokerInfo, decode};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker};

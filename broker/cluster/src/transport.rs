@@ -1,9 +1,9 @@
 //! Carries raft messages and snapshot transfers over the peer connections.
 
-use super::dispatcher;
-use super::metadata_snapshot::MetadataSnapshots;
 use crate::context::Context;
+use crate::dispatcher;
 use crate::leadership::Leadership;
+use crate::quorum::metadata_snapshot::MetadataSnapshots;
 use bytes::Bytes;
 use millrace_common::ports::{PeerId, RaftGroupId, Transport};
 use millrace_metadata::BrokerId;

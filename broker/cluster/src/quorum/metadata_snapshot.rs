@@ -8,8 +8,8 @@
 //! A snapshot that fits is sent as an ordinary raft message. The frames are authenticated, so
 //! chunks need no checksum. Raft retries a failed transfer from the start.
 
-use super::dispatcher::METADATA_SNAPSHOT;
 use crate::context::Context;
+use crate::dispatcher::METADATA_SNAPSHOT;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, GROUP};

@@ -1,0 +1,3 @@
+//! The other brokers, and how this broker finds them.
+
+pub(crate) mod discovery;
