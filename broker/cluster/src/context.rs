@@ -1,7 +1,7 @@
 //! The state that all cluster components share: this broker's identity, its handles to the engine,
 //! the metadata and the peer connections, and the table of connected brokers.
 
-use crate::dispatcher::BrokerInfo;
+use crate::peers::BrokerInfo;
 use crate::quorum::history::LocalHistory;
 use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::{PeerId, RaftGroupId};

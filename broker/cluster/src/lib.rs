@@ -34,6 +34,7 @@ mod next_records;
 mod peers;
 pub mod quorum;
 pub mod reconcile;
+mod services;
 mod statuses;
 #[cfg(test)]
 mod test_metadata;
@@ -51,9 +52,9 @@ pub use quorum::{
     BootstrapError, FENCED_REASON, LocalQuorumStatus, QuorumDescription, QuorumReplica,
     VoterChange, VoterChangeError, VoterKey,
 };
+pub use services::Services;
 
 use balancing::Balancer;
-use bytes::Bytes;
 use context::Context;
 use dispatcher::Dispatcher;
 use futures_util::future::join_all;
@@ -69,12 +70,12 @@ use millrace_transfer::{
     ReplicationThrottles, SnapshotTransfer, SnapshotTransferStats, TransferSettings,
 };
 use parking_lot::Mutex;
+use peers::{PingRequest, ShutdownNoticeRequest};
 use quorum::Quorum;
 use quorum::history::LocalHistory;
 use quorum::metadata_snapshot::MetadataSnapshots;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -138,15 +139,8 @@ struct Components {
     balancer: Balancer,
     snapshot_transfer: SnapshotTransfer,
     metadata_snapshots: Arc<MetadataSnapshots>,
-    dead_letter_handler: OnceLock<CoordinatorHandler>,
-    transaction_handler: OnceLock<CoordinatorHandler>,
-    share_state_handler: OnceLock<CoordinatorHandler>,
-    recovery_handler: OnceLock<CoordinatorHandler>,
+    services: Services,
 }
-
-/// Handles another broker's request whose format belongs to a higher layer.
-pub type CoordinatorHandler =
-    Box<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
 
 impl Cluster {
     /// Creates the components. No messages are exchanged before [`Cluster::join`], because the
@@ -215,10 +209,7 @@ impl Cluster {
                 context.clone(),
                 settings.peers.max_frame_bytes,
             )),
-            dead_letter_handler: OnceLock::new(),
-            transaction_handler: OnceLock::new(),
-            share_state_handler: OnceLock::new(),
-            recovery_handler: OnceLock::new(),
+            services: Services::default(),
             context,
             discovery,
             leadership,
@@ -331,15 +322,10 @@ impl Cluster {
         self.leadership().controlled_shutdown().await;
 
         let peers = self.peers();
-        let notices = peers.live_brokers().into_iter().map(|broker| {
-            let body = dispatcher::encode(&());
-            peers.request(
-                broker,
-                dispatcher::SHUTDOWN_NOTICE,
-                body,
-                SHUTDOWN_NOTICE_TIMEOUT,
-            )
-        });
+        let notices = peers
+            .live_brokers()
+            .into_iter()
+            .map(|broker| peers.call(broker, &ShutdownNoticeRequest, SHUTDOWN_NOTICE_TIMEOUT));
         join_all(notices).await;
     }
 
@@ -356,9 +342,7 @@ impl Cluster {
     /// probe timeout counts as alive.
     pub async fn is_alive(&self, broker: BrokerId) -> bool {
         if broker != self.me() && self.is_up(broker) {
-            let request = dispatcher::encode(&());
-            let peers = self.peers();
-            let response = peers.request(broker, dispatcher::PING, request, PROBE_TIMEOUT);
+            let response = self.peers().call(broker, &PingRequest, PROBE_TIMEOUT);
             if let Err(RpcError::NotConnected | RpcError::ConnectionLost) = response.await {
                 // The disconnect is reported shortly, unless only one of the two connections to the
                 // broker is broken.
@@ -448,72 +432,8 @@ impl Cluster {
         self.context().peers()
     }
 
-    /// Sets the handler for [`Cluster::transaction_request`]. Until then, responses are empty.
-    pub fn set_transaction_handler(&self, handler: CoordinatorHandler) {
-        // A broker starts its coordinators only once.
-        let _ = self.components.transaction_handler.set(handler);
-    }
-
-    pub async fn transaction_request(
-        &self,
-        broker: BrokerId,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Bytes, RpcError> {
-        self.peers()
-            .request(broker, dispatcher::TRANSACTION, body, timeout)
-            .await
-    }
-
-    /// Sets the handler for [`Cluster::share_state_request`]. Until then, responses are empty.
-    pub fn set_share_state_handler(&self, handler: CoordinatorHandler) {
-        // A broker starts its coordinators only once.
-        let _ = self.components.share_state_handler.set(handler);
-    }
-
-    pub async fn share_state_request(
-        &self,
-        broker: BrokerId,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Bytes, RpcError> {
-        self.peers()
-            .request(broker, dispatcher::SHARE_STATE, body, timeout)
-            .await
-    }
-
-    /// Sets the handler for [`Cluster::dead_letter_request`]. Until then, responses are empty.
-    pub fn set_dead_letter_handler(&self, handler: CoordinatorHandler) {
-        // A broker sets this handler only once.
-        let _ = self.components.dead_letter_handler.set(handler);
-    }
-
-    pub async fn dead_letter_request(
-        &self,
-        broker: BrokerId,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Bytes, RpcError> {
-        self.peers()
-            .bulk_request(broker, dispatcher::DEAD_LETTERS, body, timeout)
-            .await
-    }
-
-    /// Sets the handler for [`Cluster::recovery_request`]. Until then, responses are empty.
-    pub fn set_recovery_handler(&self, handler: CoordinatorHandler) {
-        // A broker sets this handler only once.
-        let _ = self.components.recovery_handler.set(handler);
-    }
-
-    pub async fn recovery_request(
-        &self,
-        broker: BrokerId,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Bytes, RpcError> {
-        self.peers()
-            .request(broker, dispatcher::RECOVERY, body, timeout)
-            .await
+    pub fn services(&self) -> &Services {
+        &self.components.services
     }
 
     /// Sets the rate limits for filling new replicas.

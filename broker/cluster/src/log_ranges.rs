@@ -6,12 +6,12 @@
 
 use crate::Cluster;
 use crate::context::Context;
-use crate::dispatcher::{LOG_RANGES, decode, encode};
 use crate::reconcile::HostedTopic;
 use futures_util::future::join_all;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;
+use millrace_rpc::{Request, RpcError, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -41,6 +41,18 @@ impl LogRange {
             tiered_end: positions.tiered_end.0,
         }
     }
+}
+
+/// Asks a broker for the ranges of those partitions among `groups` that it leads.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct LogRangesRequest {
+    pub groups: Vec<RaftGroupId>,
+}
+
+impl Request for LogRangesRequest {
+    const KIND: u16 = kinds::LOG_RANGES;
+    type Response = Vec<(RaftGroupId, LogRange)>;
 }
 
 impl Cluster {
@@ -93,12 +105,14 @@ impl Cluster {
         let mut ranges = Vec::new();
         for chunk in groups.chunks(MAX_PARTITIONS_PER_REQUEST) {
             let timeout = deadline.saturating_duration_since(Instant::now());
-            let request = self
-                .peers()
-                .request(leader, LOG_RANGES, encode(&chunk), timeout);
-            let Ok(response) = request.await else { break };
-            let found = decode::<Vec<(RaftGroupId, LogRange)>>(leader, &response);
-            ranges.extend(found.unwrap_or_default());
+            let request = LogRangesRequest {
+                groups: chunk.to_vec(),
+            };
+            match self.peers().call(leader, &request, timeout).await {
+                Ok(found) => ranges.extend(found),
+                Err(RpcError::InvalidResponse) => {}
+                Err(_) => break,
+            }
         }
         ranges
     }

@@ -5,12 +5,12 @@
 
 use crate::Cluster;
 use crate::context::Context;
-use crate::dispatcher::{NEXT_RECORDS, decode, encode};
 use futures_util::future::join_all;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use millrace_replica::{NextRecord, PartitionHandle};
+use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -52,10 +52,16 @@ enum NextRecordMessage {
     Unknown,
 }
 
+/// Asks a leader for the next record from each position on.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct NextRecordsRequest {
     positions: Vec<LogPosition>,
     budget_bytes: u64,
+}
+
+impl Request for NextRecordsRequest {
+    const KIND: u16 = kinds::NEXT_RECORDS;
+    type Response = FoundRecords;
 }
 
 pub type FoundRecords = Vec<(LogPosition, FoundRecord)>;
@@ -92,12 +98,8 @@ impl Cluster {
             return found.unwrap_or_default();
         }
 
-        let response = self
-            .peers()
-            .request(leader, NEXT_RECORDS, encode(&request), REQUEST_TIMEOUT)
-            .await;
-        let found = response.ok().and_then(|body| decode(leader, &body));
-        found.unwrap_or_default()
+        let response = self.peers().call(leader, &request, REQUEST_TIMEOUT).await;
+        response.unwrap_or_default()
     }
 }
 

@@ -1,7 +1,7 @@
-//! Carries raft messages and snapshot transfers over the peer connections.
+//! Carries the engine's raft messages over the peer connections, and diverts the snapshots that
+//! need a transfer of their own.
 
 use crate::context::Context;
-use crate::dispatcher;
 use crate::leadership::Leadership;
 use crate::quorum::metadata_snapshot::MetadataSnapshots;
 use bytes::Bytes;
@@ -103,22 +103,15 @@ impl RaftTransport for ClusterTransport {
     }
 }
 
-/// Carries snapshot transfers over the peer connections.
+/// Carries snapshot transfers over the peer connections, which are started after the transfers.
 pub(crate) struct PeerSnapshotTransport(pub Arc<Context>);
 
 impl SnapshotTransport for PeerSnapshotTransport {
     fn request(&self, to: BrokerId, request: Bytes, timeout: Duration) -> ResponseFuture<'_> {
-        Box::pin(
-            self.0
-                .peers()
-                .bulk_request(to, dispatcher::SNAPSHOT_TRANSFER, request, timeout),
-        )
+        self.0.peers().request(to, request, timeout)
     }
 
     fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message) {
-        let mut transport = self.0.peers().transport(Lane::Bulk);
-        transport.set_route(group, std::iter::once((PeerId(message.to), to)));
-        transport.send(group, vec![message]);
-        transport.flush();
+        self.0.peers().send_raft_message(to, group, message);
     }
 }

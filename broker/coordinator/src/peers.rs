@@ -1,22 +1,15 @@
 //! Helpers for the requests between coordinators and partition leaders.
 
-use bytes::Bytes;
 use millrace_cluster::reconcile::{HostedTopic, Replicas};
 use millrace_group::Name;
 use millrace_limits::{AllowanceRule, Holder, Ledger, Pool};
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A request to a broker that has silently stopped is repeated after this time.
 pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(2);
-
-pub(crate) fn encode(message: &impl Serialize) -> Bytes {
-    // Cannot fail: all map keys are strings.
-    serde_json::to_vec(message).unwrap_or_default().into()
-}
 
 /// Returns a partition's leader and leader epoch, as far as this broker knows.
 pub(crate) fn leader_of(

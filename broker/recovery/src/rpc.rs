@@ -4,10 +4,10 @@
 use crate::Recovery;
 use crate::dependents::{Dependents, DependentsReader, Selection};
 use crate::survey::{BrokerSurvey, CopyState, MembershipSource, StoredCopy};
-use bytes::Bytes;
 use millrace_cluster::reconcile::HostedTopics;
 use millrace_common::ports::{Index, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage};
+use millrace_rpc::{self as rpc, RawBody, json, kinds};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -37,26 +37,17 @@ pub(crate) enum RequestKind {
     Dependents(Selection),
 }
 
-fn encode(message: &impl Serialize) -> Bytes {
-    // Cannot fail: all map keys are strings or integers.
-    serde_json::to_vec(message).unwrap_or_default().into()
+impl rpc::Request for Request {
+    const KIND: u16 = kinds::RECOVERY;
+
+    /// The JSON of the type that the [`RequestKind`] names.
+    type Response = RawBody;
 }
 
 impl Recovery {
     pub(crate) fn serve_other_brokers(self: &Arc<Self>) {
-        // A weak reference avoids a cycle, because `replicas` holds the cluster.
-        let this = Arc::downgrade(self);
-        self.replicas
-            .cluster()
-            .set_recovery_handler(Box::new(move |body| {
-                let this = this.upgrade();
-                Box::pin(async move {
-                    let (Some(this), Ok(request)) = (this, serde_json::from_slice(&body)) else {
-                        return Bytes::new();
-                    };
-                    this.handle(request).await.unwrap_or_default()
-                })
-            }));
+        let services = self.replicas.cluster().services();
+        services.register(self, Self::handle);
     }
 
     /// Returns `None` if the broker does not answer, or is still starting.
@@ -74,28 +65,25 @@ impl Recovery {
         let response = if broker == cluster.me() {
             timeout(limit, self.clone().handle(request)).await.ok()??
         } else {
-            cluster
-                .recovery_request(broker, encode(&request), limit)
-                .await
-                .ok()?
+            cluster.peers().call(broker, &request, limit).await.ok()?
         };
-        serde_json::from_slice(&response).ok()
+        serde_json::from_slice(&response.0).ok()
     }
 
-    async fn handle(self: Arc<Self>, request: Request) -> Option<Bytes> {
+    async fn handle(self: Arc<Self>, request: Request) -> Option<RawBody> {
         let hosted = timeout(QUICK_TIMEOUT, self.replicas.as_of(request.version))
             .await
             .ok()?;
         let image = self.metadata.image();
         let respond = move || match &request.kind {
             RequestKind::Survey { with_state } => {
-                encode(&self.survey_copies(&image, &hosted, &request.groups, *with_state))
+                json::encode(&self.survey_copies(&image, &hosted, &request.groups, *with_state))
             }
             RequestKind::Dependents(selection) => {
-                encode(&self.read_dependents(&image, &request.groups, selection))
+                json::encode(&self.read_dependents(&image, &request.groups, selection))
             }
         };
-        tokio::task::spawn_blocking(respond).await.ok()
+        tokio::task::spawn_blocking(respond).await.ok().map(RawBody)
     }
 
     fn survey_copies(

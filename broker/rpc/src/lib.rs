@@ -67,6 +67,7 @@
 //!
 //! Read next: `handshake.rs`, then `accept.rs` and `send.rs` (the two ends of a connection),
 //! `peer.rs` (per-broker state), `detector.rs` (liveness) and `transport.rs` (the raft transport).
+//! `typed.rs` shows how a higher crate defines a request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -92,6 +93,8 @@ mod dial;
 mod frame;
 mod handshake;
 pub mod hello;
+pub mod json;
+pub mod kinds;
 mod log_dedup;
 pub mod mac;
 pub mod messages;
@@ -109,6 +112,7 @@ mod send;
 mod settings;
 mod stats;
 mod transport;
+mod typed;
 
 #[cfg(test)]
 mod tests;
@@ -120,6 +124,7 @@ pub use secrets::{Secrets, SecretsError, SharedSecrets};
 pub use settings::{PeerAddress, PeerSettings, PeerTls};
 pub use stats::PeerStats;
 pub use transport::PeerTransport;
+pub use typed::{Body, Notification, RawBody, Request};
 
 use context::PeerContext;
 use frame::OutgoingFrame;
@@ -359,37 +364,12 @@ impl Peers {
         }
     }
 
-    /// Queues a one-way notification without blocking. Returns false if it cannot be queued.
-    pub fn notify(&self, to: BrokerId, kind: u16, body: Bytes) -> bool {
+    fn notify_raw(&self, to: BrokerId, kind: u16, body: Bytes) -> bool {
         let Some(peer) = self.context.peer(to) else {
             return false;
         };
         let frame = OutgoingFrame::notification(kind, &body);
         peer.queue(Lane::Urgent).push(frame, None).is_ok()
-    }
-
-    /// Sends an RPC request and waits for the response. It is never retried: after a timeout or a
-    /// lost connection, the broker may or may not have processed it.
-    pub async fn request(
-        &self,
-        to: BrokerId,
-        kind: u16,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Bytes, RpcError> {
-        self.request_on(Lane::Urgent, to, kind, body, timeout).await
-    }
-
-    /// Like `request`, but on the bulk lane, so that a large request does not delay urgent traffic.
-    /// The response still uses the urgent lane and should be small.
-    pub async fn bulk_request(
-        &self,
-        to: BrokerId,
-        kind: u16,
-        body: Bytes,
-        timeout: Duration,
-    ) -> Result<Bytes, RpcError> {
-        self.request_on(Lane::Bulk, to, kind, body, timeout).await
     }
 
     async fn request_on(

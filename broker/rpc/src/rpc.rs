@@ -31,6 +31,9 @@ pub enum RpcError {
     /// The broker may have processed the request.
     #[error("the connection was lost before the response arrived")]
     ConnectionLost,
+    /// The response is malformed, or is empty because the request's handler is not running.
+    #[error("the broker sent no valid response")]
+    InvalidResponse,
 }
 
 struct PendingRequest {

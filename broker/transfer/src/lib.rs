@@ -34,20 +34,19 @@ mod protocol;
 mod rate_limit;
 mod receiver;
 mod sender;
+mod transport;
 
 #[cfg(test)]
 mod tests;
 
 pub use progress::StallReason;
+pub use transport::{ResponseFuture, SnapshotTransferRequest, SnapshotTransport};
 
-use bytes::Bytes;
 use incoming::IncomingTransfers;
 use limits::{MAX_CONCURRENT_READS, TransferLimits};
 use millrace_common::ports::RaftGroupId;
-use millrace_metadata::BrokerId;
 use millrace_process::log_limiter::LogLimiter;
 use millrace_replica::{Engine, PartitionHandle};
-use millrace_rpc::RpcError;
 use pacing::ProducerPacing;
 use parking_lot::Mutex;
 use progress::CatchUps;
@@ -55,8 +54,6 @@ use raft::eraftpb::{Message, MessageType};
 use rate_limit::{RateLimiter, ReplicationThrottle};
 use sender::{SendWindows, TransferQueue};
 use std::collections::HashSet;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -86,15 +83,6 @@ impl TransferSettings {
             limits: TransferLimits::DEFAULT,
         }
     }
-}
-
-pub type ResponseFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, RpcError>> + Send + 'a>>;
-
-/// The network interface for snapshot transfers.
-pub trait SnapshotTransport: Send + Sync {
-    fn request(&self, to: BrokerId, body: Bytes, timeout: Duration) -> ResponseFuture<'_>;
-    /// Sends a raft message. Its delivery status is reported to the engine.
-    fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message);
 }
 
 /// A rate in bytes per second, and the partitions that share it.

@@ -49,7 +49,7 @@ fn check_announcements(input: &[u8]) -> bool {
         .announcements
         .is_sorted_by(|first, second| first.group < second.group)
     {
-        let encoded = batch.clone().into_binary();
+        let encoded = batch.to_binary();
         assert_eq!(
             AnnouncementBatch::from_binary(SENDER, &encoded),
             Some(batch)
@@ -110,7 +110,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         ])
         .to_vec(),
         hello.encode(),
-        announcements.into_binary().to_vec(),
+        announcements.to_binary().to_vec(),
     ]
 }
 

@@ -7,7 +7,6 @@
 
 use super::changes::{LoadChanges, ReportedLoad};
 use crate::context::Context;
-use crate::dispatcher::{LOAD_REPORT, decode, encode};
 use crate::effective_config::EffectiveConfig;
 use crate::leadership::{LeaderCache, Leadership};
 use futures_util::future::join_all;
@@ -17,6 +16,7 @@ use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::Engine;
+use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -30,6 +30,11 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LoadRequest {
     last_report: Option<u64>,
+}
+
+impl Request for LoadRequest {
+    const KIND: u16 = kinds::LOAD_REPORT;
+    type Response = Option<LoadReport>;
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -149,14 +154,8 @@ impl LoadReporter {
             if broker == self.context.me {
                 return Some((broker, self.report(request).await?));
             }
-            let response =
-                self.context
-                    .peers()
-                    .request(broker, LOAD_REPORT, encode(&request), REPORT_TIMEOUT);
-            Some((
-                broker,
-                decode::<Option<LoadReport>>(broker, &response.await.ok()?)??,
-            ))
+            let response = self.context.peers().call(broker, &request, REPORT_TIMEOUT);
+            Some((broker, response.await.ok()??))
         };
         let requests = Vec::from_iter(brokers.into_iter().map(request));
         join_all(requests).await.into_iter().flatten().collect()

@@ -11,18 +11,19 @@ mod load;
 mod moves;
 mod plan_inputs;
 
+pub(crate) use load::LoadRequest;
 pub use millrace_balancer::{Blocker, BrokerTotals, Move, Plan};
 
 use crate::context::Context;
-use crate::dispatcher::{BALANCER, decode, encode};
 use crate::leadership::Leadership;
 use crate::quorum::Quorum;
 use executor::Executor;
-use load::{LoadReport, LoadReporter, LoadRequest};
+use load::{LoadReport, LoadReporter};
 use millrace_common::ports::Index;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
+use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,6 +38,7 @@ const MAX_QUEUED_REQUESTS: usize = 16;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
+/// An administrator's request, which other nodes forward to the active controller.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum BalancerRequest {
     Describe {
@@ -46,6 +48,11 @@ pub(crate) enum BalancerRequest {
         brokers: BTreeSet<BrokerId>,
         validate_only: bool,
     },
+}
+
+impl Request for BalancerRequest {
+    const KIND: u16 = kinds::BALANCER;
+    type Response = BalancerResult;
 }
 
 /// The active controller's view of the cluster.
@@ -194,11 +201,11 @@ impl Balancer {
             return Some(self.handle_request(request.clone()).await);
         }
         let controller = self.context.broker_of(status.leader)?;
-        let response =
-            self.context
-                .peers()
-                .request(controller, BALANCER, encode(request), REQUEST_TIMEOUT);
-        decode(controller, &response.await.ok()?)
+        let response = self
+            .context
+            .peers()
+            .call(controller, request, REQUEST_TIMEOUT);
+        response.await.ok()
     }
 
     pub(crate) async fn handle_request(&self, request: BalancerRequest) -> BalancerResult {

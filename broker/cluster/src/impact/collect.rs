@@ -3,10 +3,10 @@
 //! threads.
 
 use super::{BrokerReport, ClusterReport, ImpactReporter};
-use crate::dispatcher::{RESTART_IMPACT, decode, encode};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use millrace_metadata::BrokerId;
+use millrace_rpc::{Body, Request, json, kinds};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -21,6 +21,37 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a collection is kept for the requests that waited for it. It has an entry for every
 /// partition of the cluster, so it should not stay in memory.
 const COLLECTION_RETENTION: Duration = Duration::from_secs(10);
+
+/// Asks a broker for its report. The body is empty.
+pub(crate) struct ReportRequest;
+
+/// A [`BrokerReport`] as JSON, which the caller decodes on a blocking thread.
+pub(crate) struct EncodedReport(Bytes);
+
+impl Request for ReportRequest {
+    const KIND: u16 = kinds::RESTART_IMPACT;
+    type Response = EncodedReport;
+}
+
+impl Body for ReportRequest {
+    fn encode(&self) -> Bytes {
+        Bytes::new()
+    }
+
+    fn decode(_from: BrokerId, _body: Bytes) -> Option<ReportRequest> {
+        Some(ReportRequest)
+    }
+}
+
+impl Body for EncodedReport {
+    fn encode(&self) -> Bytes {
+        self.0.clone()
+    }
+
+    fn decode(_from: BrokerId, body: Bytes) -> Option<EncodedReport> {
+        Some(EncodedReport(body))
+    }
+}
 
 impl ImpactReporter {
     /// Returns reports on all groups, which were requested after `since`. Requests that wait at the
@@ -50,7 +81,7 @@ impl ImpactReporter {
         let peers = self.context.peers();
         let others: Vec<BrokerId> = self.context.up.lock().keys().copied().collect();
         let fetch_report = async |broker: BrokerId| {
-            let response = peers.request(broker, RESTART_IMPACT, Bytes::new(), REPORT_TIMEOUT);
+            let response = peers.call(broker, &ReportRequest, REPORT_TIMEOUT);
             Some((broker, response.await.ok()?))
         };
         let (own, others) = tokio::join!(
@@ -58,23 +89,26 @@ impl ImpactReporter {
             join_all(others.into_iter().map(fetch_report))
         );
         let merge = move || {
-            let reports = others.into_iter().flatten().filter_map(|(broker, body)| {
-                let mut report = decode::<BrokerReport>(broker, &body)?;
-                report.expand();
-                Some((broker, report))
-            });
+            let reports = others
+                .into_iter()
+                .flatten()
+                .filter_map(|(broker, encoded)| {
+                    let mut report = json::decode::<BrokerReport>(broker, &encoded.0)?;
+                    report.expand();
+                    Some((broker, report))
+                });
             ClusterReport::new(reports.chain([(me, own)]).collect())
         };
         // This fails only when the runtime shuts down. Without reports, nothing counts as safe.
         spawn_blocking(merge).await.unwrap_or_default()
     }
 
-    /// Returns this broker's response to a `RESTART_IMPACT` request.
-    pub(crate) async fn encoded_report(&self) -> Option<Bytes> {
+    /// Returns this broker's response to a [`ReportRequest`].
+    pub(crate) async fn encoded_report(&self) -> Option<EncodedReport> {
         let mut report = self.report().await;
         let encoding = spawn_blocking(move || {
             report.combine();
-            encode(&report)
+            EncodedReport(json::encode(&report))
         });
         encoding.await.ok()
     }

@@ -3,7 +3,7 @@
 //! quiesced followers there as caught up.
 
 use super::ImpactReporter;
-use crate::dispatcher::{PING, encode};
+use crate::peers::PingRequest;
 use futures_util::future::join_all;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
@@ -25,7 +25,7 @@ impl ImpactReporter {
     ) -> BTreeSet<BrokerId> {
         let peers = self.context.peers();
         let responds = |broker| async move {
-            let response = peers.request(broker, PING, encode(&()), PING_TIMEOUT);
+            let response = peers.call(broker, &PingRequest, PING_TIMEOUT);
             response.await.is_ok()
         };
         find_unreachable(image, led, self.context.me, responds).await

@@ -19,6 +19,7 @@ mod health_tests;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use collect::ReportRequest;
 pub use domains::{DomainLoss, ReplicaPlacement};
 pub use health::{ClusterHealth, UnhealthyPartition};
 pub use report::BrokerReport;

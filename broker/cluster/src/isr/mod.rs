@@ -7,6 +7,8 @@ mod rebuild;
 mod reconfigure;
 mod tracker;
 
+pub(crate) use rebuild::CheckRebuildRequest;
+
 use crate::context::Context;
 use crate::leadership::Leadership;
 use millrace_transfer::SnapshotTransfer;

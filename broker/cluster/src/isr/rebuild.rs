@@ -8,13 +8,14 @@
 //! that excludes the corrupt replica.
 
 use super::IsrManager;
-use crate::dispatcher::{CHECK_REBUILD, decode, encode};
 use crate::statuses::WORKER_TIMEOUT;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::ReplicaFault;
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::Engine;
+use millrace_rpc::{Request, kinds};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -36,6 +37,18 @@ const ATTEMPT_RESET_PERIOD: Duration = Duration::from_secs(3_600);
 
 /// The maximum number of replicas handled per round.
 const MAX_REBUILDS_PER_ROUND: usize = 1_000;
+
+/// Asks a leader which of the sender's corrupt replicas can be abandoned.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct CheckRebuildRequest {
+    replicas: Vec<(RaftGroupId, PeerId)>,
+}
+
+impl Request for CheckRebuildRequest {
+    const KIND: u16 = kinds::CHECK_REBUILD;
+    type Response = Vec<RaftGroupId>;
+}
 
 /// The rebuild history of one partition.
 #[derive(Default)]
@@ -261,16 +274,14 @@ impl IsrManager {
             }
         }
         let mut approved = BTreeSet::new();
-        for (leader, request) in requests {
+        for (leader, replicas) in requests {
             let result = self
                 .context
                 .peers()
-                .request(leader, CHECK_REBUILD, encode(&request), REQUEST_TIMEOUT)
+                .call(leader, &CheckRebuildRequest { replicas }, REQUEST_TIMEOUT)
                 .await;
             // A failed request is retried in the next round.
-            if let Ok(response) = result
-                && let Some(groups) = decode::<Vec<RaftGroupId>>(leader, &response)
-            {
+            if let Ok(groups) = result {
                 approved.extend(groups);
             }
         }
@@ -278,10 +289,8 @@ impl IsrManager {
     }
 
     /// Returns the groups that are led by this broker and can do without the given replica.
-    pub(crate) async fn approve_rebuilds(
-        &self,
-        replicas: &[(RaftGroupId, PeerId)],
-    ) -> Vec<RaftGroupId> {
+    pub(crate) async fn approve_rebuilds(&self, request: CheckRebuildRequest) -> Vec<RaftGroupId> {
+        let replicas = &request.replicas;
         let Some(engine) = self.context.engine() else {
             return Vec::new();
         };

@@ -7,10 +7,10 @@
 
 use super::Leadership;
 use super::failover::TransferTargets;
-use crate::dispatcher::{decode, encode};
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;
+use millrace_rpc::json;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +105,7 @@ impl DiskHealth {
         if !is_slow && !may_have_losses && hung_threads == 0 {
             return Bytes::new();
         }
-        encode(&HealthReport {
+        json::encode(&HealthReport {
             is_stuck: self.is_stuck.load(Ordering::Relaxed),
             is_slow,
             is_leaving,
@@ -119,7 +119,7 @@ impl DiskHealth {
     pub(crate) fn on_keepalive(&self, from: BrokerId, body: &[u8]) -> bool {
         let report = match body {
             [] => Some(HealthReport::default()),
-            body => decode::<HealthReport>(from, body),
+            body => json::decode::<HealthReport>(from, body),
         };
         let Some(report) = report else {
             return false;

@@ -3,11 +3,11 @@
 
 use super::LeaderAndIsr;
 use super::Leadership;
-use crate::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataHandle, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
+use millrace_rpc::{Notification, kinds};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,10 +33,15 @@ pub enum PreferredElectionError {
     TimedOut,
 }
 
+/// Asks a partition's leader to transfer its leadership.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct TransferRequest {
+pub(crate) struct TransferNotification {
     group: RaftGroupId,
     to: PeerId,
+}
+
+impl Notification for TransferNotification {
+    const KIND: u16 = kinds::TRANSFER_LEADERSHIP;
 }
 
 impl Leadership {
@@ -101,16 +106,14 @@ impl Leadership {
     ) -> Result<BrokerId, PreferredElectionError> {
         let ((to, broker), leader) = self.check_preferred_leader(partition)?;
         on_start();
-        let transfer = TransferRequest {
+        let transfer = TransferNotification {
             group: partition.group,
             to,
         };
         if leader == self.context.me {
             self.transfer(&transfer)
         } else {
-            self.context
-                .peers()
-                .notify(leader, TRANSFER_LEADERSHIP, encode(&transfer));
+            self.context.peers().notify(leader, &transfer);
         }
         Ok(broker)
     }
@@ -210,7 +213,7 @@ impl Leadership {
 
     /// Starts a transfer, unless its target trails. Raft rejects writes while it waits for the
     /// target, so each attempt would stall the partition for an election timeout, and then fail.
-    pub(crate) fn transfer(&self, transfer: &TransferRequest) {
+    pub(crate) fn transfer(&self, transfer: &TransferNotification) {
         if !self.is_trailing(transfer.group, transfer.to)
             && let Some(engine) = self.context.engine()
         {
@@ -264,7 +267,7 @@ impl Leadership {
             && !self.is_trailing(group, to)
             && !self.health.is_slow(broker);
         if should_transfer {
-            self.transfer(&TransferRequest { group, to });
+            self.transfer(&TransferNotification { group, to });
         }
         should_transfer
     }

@@ -6,12 +6,12 @@
 //! joining, it probes only while it has no connected peer. A discovered broker is dialed and
 //! authenticated like any other.
 
+use super::BrokerInfo;
 use crate::InitialController;
 use crate::context::Context;
-use crate::dispatcher::{BrokerInfo, decode};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use millrace_metadata::{BrokerId, MetadataImage};
-use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker};
+use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker, json};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -268,7 +268,7 @@ impl Discovery {
                     broker_info: info,
                     ..
                 }) => {
-                    let info = decode::<BrokerInfo>(broker, &info);
+                    let info = json::decode::<BrokerInfo>(broker, &info);
                     if let Some(claim) = info.as_ref().and_then(|info| info.history.as_ref()) {
                         self.context.history.lock().record_if_older(claim);
                     }

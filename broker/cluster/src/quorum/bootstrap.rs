@@ -13,13 +13,12 @@
 use super::Quorum;
 use super::history::HistoryError;
 use super::voters::{self, BootstrapDecision, ControllerState};
-use crate::dispatcher::{BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode};
 use crate::members;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus, Reply};
 use millrace_replica::{self as replica, Engine};
-use millrace_rpc::PeerAddress;
+use millrace_rpc::{Notification, PeerAddress, Request, kinds};
 use raft::eraftpb::{ConfChangeSingle, ConfState};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +52,15 @@ pub enum Error {
     Stopped,
 }
 
-/// A broker's response to a `BOOTSTRAP_STATUS` request.
+/// Asks a broker whether it knows of a cluster, and which other brokers it knows.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct BootstrapStatusRequest;
+
+impl Request for BootstrapStatusRequest {
+    const KIND: u16 = kinds::BOOTSTRAP_STATUS;
+    type Response = BootstrapStatus;
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct BootstrapStatus {
     metadata_replica: PeerId,
@@ -73,11 +80,17 @@ impl BootstrapStatus {
     }
 }
 
+/// Asks the active controller to admit the sender's metadata replica.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     replica: PeerId,
     /// A running broker only asks whether it is still a member.
     is_running: bool,
+}
+
+impl Request for JoinRequest {
+    const KIND: u16 = kinds::JOIN_QUORUM;
+    type Response = JoinResponse;
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -88,6 +101,17 @@ pub(crate) enum JoinResponse {
     Failed(String),
     /// The broker must exit for this reason.
     MustStop(String),
+}
+
+/// Tells a broker that its metadata replica was fenced, so that it stops.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct FencedNotification {
+    pub replica: PeerId,
+}
+
+impl Notification for FencedNotification {
+    const KIND: u16 = kinds::REPLICA_FENCED;
 }
 
 /// The state that a broker keeps between its join requests.
@@ -179,9 +203,9 @@ impl Quorum {
         let response = self
             .context
             .peers()
-            .request(broker, BOOTSTRAP_STATUS, encode(&()), REQUEST_TIMEOUT)
+            .call(broker, &BootstrapStatusRequest, REQUEST_TIMEOUT)
             .await;
-        decode(broker, &response.ok()?)
+        response.ok()
     }
 
     /// Returns the raft status of the local metadata replica.
@@ -251,25 +275,25 @@ impl Quorum {
         let mut brokers = Vec::from_iter(self.context.up.lock().clone());
         brokers.sort_by_key(|(id, info)| (attempts.controller != Some(*id), !info.is_controller));
         for (broker, _) in brokers {
-            let body = encode(&JoinRequest {
+            let request = JoinRequest {
                 replica: self.context.metadata_replica,
                 is_running: self.has_registered(),
-            });
+            };
             let response = self
                 .context
                 .peers()
-                .request(broker, JOIN_QUORUM, body, REQUEST_TIMEOUT)
+                .call(broker, &request, REQUEST_TIMEOUT)
                 .await;
-            match response.ok().and_then(|response| decode(broker, &response)) {
-                Some(JoinResponse::Member) => {}
-                Some(JoinResponse::MustStop(reason)) => self.stop_broker(&reason),
-                Some(JoinResponse::Failed(reason)) => {
+            match response {
+                Ok(JoinResponse::Member) => {}
+                Ok(JoinResponse::MustStop(reason)) => self.stop_broker(&reason),
+                Ok(JoinResponse::Failed(reason)) => {
                     if attempts.last_rejection.as_ref() != Some(&reason) {
                         tracing::warn!(broker, reason, "join request rejected; retrying");
                         attempts.last_rejection = Some(reason);
                     }
                 }
-                Some(JoinResponse::NotLeader) | None => continue,
+                Ok(JoinResponse::NotLeader) | Err(_) => continue,
             }
             attempts.controller = Some(broker);
             return;
@@ -403,7 +427,7 @@ impl Quorum {
             );
             self.context
                 .peers()
-                .notify(broker, REPLICA_FENCED, encode(&replica));
+                .notify(broker, &FencedNotification { replica });
         }
     }
 

@@ -1,15 +1,35 @@
 //! Forwards metadata commands to the active controller.
 
 use super::Quorum;
-use crate::dispatcher::{FORWARD_COMMAND, decode, encode};
 use millrace_common::ports::PeerId;
-use millrace_metadata::{self as metadata, CommandResponse, MetadataCommand};
+use millrace_metadata::{self as metadata, CommandResponse, MetadataCommand, MetadataRejection};
 use millrace_raft::RaftError;
+use millrace_rpc::{Request, RpcError, kinds};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long the active controller may take to commit a command.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Asks the active controller to commit a command.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct ForwardCommandRequest {
+    pub command: MetadataCommand,
+}
+
+impl Request for ForwardCommandRequest {
+    const KIND: u16 = kinds::FORWARD_COMMAND;
+    type Response = Result<CommandResponse, metadata::MetadataError>;
+
+    /// The command comes from a later release.
+    fn response_if_malformed() -> Option<Self::Response> {
+        Some(Err(RaftError::Rejected(
+            MetadataRejection::ControllerTooOld,
+        )))
+    }
+}
 
 impl Quorum {
     pub(crate) fn enable_forwarding(self: &Arc<Self>, metadata: &metadata::MetadataHandle) {
@@ -35,15 +55,23 @@ impl Quorum {
             leader: PeerId::NONE,
         };
         let broker = self.context.broker_of(leader).ok_or_else(unknown)?;
-        let peers = self.context.peers();
-        let body = encode(&command);
-        let response = peers
-            .request(broker, FORWARD_COMMAND, body, FORWARD_TIMEOUT)
-            .await.map_err(|error| {
-            tracing::debug!(broker, %error, "cannot forward a command to the active controller");
-            RaftError::Stopped
-        })?;
-        decode::<Result<CommandResponse, metadata::MetadataError>>(broker, &response)
-            .unwrap_or(Err(RaftError::Stopped))
+        let request = ForwardCommandRequest { command };
+        match self
+            .context
+            .peers()
+            .call(broker, &request, FORWARD_TIMEOUT)
+            .await
+        {
+            Ok(response) => response,
+            Err(RpcError::InvalidResponse) => Err(RaftError::Stopped),
+            Err(error) => {
+                tracing::debug!(
+                    broker,
+                    %error,
+                    "cannot forward a command to the active controller"
+                );
+                Err(RaftError::Stopped)
+            }
+        }
     }
 }

@@ -9,11 +9,10 @@
 //! chunks need no checksum. Raft retries a failed transfer from the start.
 
 use crate::context::Context;
-use crate::dispatcher::METADATA_SNAPSHOT;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, GROUP};
-use millrace_rpc::messages;
+use millrace_rpc::{Body, Lane, Request, kinds, messages};
 use parking_lot::Mutex;
 use raft::eraftpb::Message;
 use std::sync::Arc;
@@ -37,8 +36,59 @@ const MAX_OUTGOING_TRANSFERS: usize = 2;
 /// The delay before a failure is reported, because raft then creates a new snapshot at once.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
-const ACCEPTED: &[u8] = &[1];
-const REJECTED: &[u8] = &[0];
+/// One part of an encoded raft message that holds a metadata snapshot.
+pub(crate) struct MetadataChunkRequest {
+    transfer_id: u64,
+    /// The size of the whole message, and the position of `data` in it.
+    total_bytes: u64,
+    position: u64,
+    data: Bytes,
+}
+
+pub(crate) struct MetadataChunkResponse {
+    is_accepted: bool,
+}
+
+impl Request for MetadataChunkRequest {
+    const KIND: u16 = kinds::METADATA_SNAPSHOT;
+    const LANE: Lane = Lane::Bulk;
+    type Response = MetadataChunkResponse;
+
+    fn response_if_malformed() -> Option<MetadataChunkResponse> {
+        Some(MetadataChunkResponse { is_accepted: false })
+    }
+}
+
+impl Body for MetadataChunkRequest {
+    fn encode(&self) -> Bytes {
+        let mut body = BytesMut::with_capacity(CHUNK_HEADER_BYTES + self.data.len());
+        body.put_u64(self.transfer_id);
+        body.put_u64(self.total_bytes);
+        body.put_u64(self.position);
+        body.put_slice(&self.data);
+        body.freeze()
+    }
+
+    fn decode(_from: BrokerId, mut body: Bytes) -> Option<Self> {
+        Some(MetadataChunkRequest {
+            transfer_id: body.try_get_u64().ok()?,
+            total_bytes: body.try_get_u64().ok()?,
+            position: body.try_get_u64().ok()?,
+            data: body,
+        })
+    }
+}
+
+impl Body for MetadataChunkResponse {
+    fn encode(&self) -> Bytes {
+        Bytes::copy_from_slice(&[u8::from(self.is_accepted)])
+    }
+
+    fn decode(_from: BrokerId, body: Bytes) -> Option<Self> {
+        let is_accepted = body[..] == [1];
+        Some(MetadataChunkResponse { is_accepted })
+    }
+}
 
 pub(crate) struct MetadataSnapshots {
     context: Arc<Context>,
@@ -97,10 +147,10 @@ impl MetadataSnapshots {
         for chunk in chunks(uuid::Uuid::new_v4().as_u64_pair().0, &encoded) {
             let peers = self.context.peers();
             let response = peers
-                .bulk_request(broker, METADATA_SNAPSHOT, chunk, CHUNK_TIMEOUT)
+                .call(broker, &chunk, CHUNK_TIMEOUT)
                 .await
                 .map_err(|error| format!("broker {broker} is unreachable: {error}"))?;
-            if response != ACCEPTED {
+            if !response.is_accepted {
                 return Err(format!("broker {broker} rejected a chunk"));
             }
         }
@@ -110,14 +160,18 @@ impl MetadataSnapshots {
     }
 
     /// Handles one chunk, and delivers the snapshot to raft after the last one.
-    pub fn handle_chunk(&self, from: BrokerId, chunk: Bytes) -> Bytes {
+    pub fn handle_chunk(
+        &self,
+        from: BrokerId,
+        chunk: MetadataChunkRequest,
+    ) -> MetadataChunkResponse {
         let added = self.incoming.lock().add(from, chunk);
         let is_accepted = match added {
             ChunkOutcome::Rejected => false,
             ChunkOutcome::Incomplete => true,
             ChunkOutcome::Complete(encoded) => self.deliver(&encoded).is_some(),
         };
-        Bytes::from_static(if is_accepted { ACCEPTED } else { REJECTED })
+        MetadataChunkResponse { is_accepted }
     }
 
     fn deliver(&self, encoded: &Bytes) -> Option<()> {
@@ -138,17 +192,15 @@ impl MetadataSnapshots {
     }
 }
 
-fn chunks(transfer_id: u64, encoded: &[u8]) -> impl Iterator<Item = Bytes> {
+fn chunks(transfer_id: u64, encoded: &Bytes) -> impl Iterator<Item = MetadataChunkRequest> {
     encoded
         .chunks(CHUNK_BYTES)
         .enumerate()
-        .map(move |(number, part)| {
-            let mut chunk = BytesMut::with_capacity(CHUNK_HEADER_BYTES + part.len());
-            chunk.put_u64(transfer_id);
-            chunk.put_u64(encoded.len() as u64);
-            chunk.put_u64((number * CHUNK_BYTES) as u64);
-            chunk.put_slice(part);
-            chunk.freeze()
+        .map(move |(number, part)| MetadataChunkRequest {
+            transfer_id,
+            total_bytes: encoded.len() as u64,
+            position: (number * CHUNK_BYTES) as u64,
+            data: encoded.slice_ref(part),
         })
 }
 
@@ -175,13 +227,13 @@ enum ChunkOutcome {
 }
 
 impl Reassembly {
-    fn add(&mut self, from: BrokerId, mut chunk: Bytes) -> ChunkOutcome {
-        if chunk.len() < CHUNK_HEADER_BYTES {
-            return ChunkOutcome::Rejected;
-        }
-        let transfer_id = chunk.get_u64();
-        let total = chunk.get_u64();
-        let position = chunk.get_u64();
+    fn add(&mut self, from: BrokerId, chunk: MetadataChunkRequest) -> ChunkOutcome {
+        let MetadataChunkRequest {
+            transfer_id,
+            total_bytes: total,
+            position,
+            data,
+        } = chunk;
         let transfer = Some(Transfer {
             from,
             id: transfer_id,
@@ -193,11 +245,11 @@ impl Reassembly {
         }
         if self.transfer != transfer
             || position != self.received.len() as u64
-            || position + chunk.len() as u64 > total
+            || position + data.len() as u64 > total
         {
             return ChunkOutcome::Rejected;
         }
-        self.received.extend_from_slice(&chunk);
+        self.received.extend_from_slice(&data);
         if self.received.len() as u64 == total {
             ChunkOutcome::Complete(std::mem::take(self).received.into())
         } else {
@@ -216,7 +268,10 @@ mod tests {
         let data: Bytes = (0..2 * CHUNK_BYTES + 5).map(|n| (n % 251) as u8).collect();
         let [old, new] = [1, 2].map(|id| chunks(id, &data).collect::<Vec<_>>());
         let mut incoming = Reassembly::default();
-        let mut add = |from, chunk: &Bytes| incoming.add(from, chunk.clone());
+        let mut add = |from, chunk: &MetadataChunkRequest| {
+            let received = MetadataChunkRequest::decode(from, chunk.encode());
+            incoming.add(from, received.expect("the chunk decodes"))
+        };
         assert_eq!(add(7, &old[1]), Rejected, "the start is missing");
         assert_eq!(add(7, &old[0]), Incomplete);
         assert_eq!(add(7, &new[0]), Incomplete);
@@ -226,6 +281,10 @@ mod tests {
         assert_eq!(add(7, &new[1]), Incomplete);
         assert!(add(7, &new[2]) == Complete(data));
         let oversized = [3, MAX_SNAPSHOT_BYTES + 1, 0].map(u64::to_be_bytes);
-        assert_eq!(add(7, &oversized.concat().into()), Rejected);
+        let oversized = MetadataChunkRequest::decode(7, oversized.concat().into());
+        assert_eq!(
+            add(7, &oversized.expect("the header is complete")),
+            Rejected
+        );
     }
 }

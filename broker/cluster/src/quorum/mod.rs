@@ -13,8 +13,13 @@ mod status;
 mod voter_admin;
 pub mod voters;
 
+pub(crate) use bootstrap::{BootstrapStatusRequest, FencedNotification, JoinRequest};
 pub use bootstrap::{Error as BootstrapError, FENCED_REASON};
+pub(crate) use forward::ForwardCommandRequest;
+pub(crate) use stale_disk::SyncedPositionsNotification;
+pub(crate) use status::DescribeQuorumRequest;
 pub use status::{LocalQuorumStatus, QuorumDescription, QuorumReplica};
+pub(crate) use voter_admin::ChangeVotersRequest;
 pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
 use crate::context::Context;

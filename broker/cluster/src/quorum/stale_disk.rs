@@ -9,26 +9,44 @@
 //! One of the two stops, and neither changes its data.
 
 use super::Quorum;
-use crate::dispatcher::BrokerInfo;
+use crate::peers::BrokerInfo;
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
-use millrace_rpc::Refusal;
+use millrace_rpc::{Body, Notification, Refusal, kinds};
 use millrace_storage::log_dir::SyncedPosition;
 
 const GUIDE: &str = "see \"Continue from copies of the volumes\" in docs/operations/recover.md";
 
-impl Quorum {
-    /// Returns the positions that precede this broker's frames, if it has synced anything.
-    pub(crate) fn synced_positions(&self) -> Option<Bytes> {
-        let positions = self.context.engine()?.synced_positions();
-        (!positions.is_empty()).then(|| SyncedPosition::encode_all(&positions))
+/// The positions up to which the sender's logs are synced. It precedes the sender's other frames.
+pub(crate) struct SyncedPositionsNotification {
+    positions: Vec<SyncedPosition>,
+}
+
+impl Notification for SyncedPositionsNotification {
+    const KIND: u16 = kinds::SYNCED_POSITIONS;
+}
+
+impl Body for SyncedPositionsNotification {
+    fn encode(&self) -> Bytes {
+        SyncedPosition::encode_all(&self.positions)
     }
 
-    pub(crate) fn on_synced_positions(&self, from: BrokerId, body: &[u8]) {
-        if let Some(engine) = self.context.engine()
-            && let Ok(positions) = SyncedPosition::decode_all(body)
-        {
-            engine.remember_positions(from, &positions);
+    fn decode(_from: BrokerId, body: Bytes) -> Option<Self> {
+        let positions = SyncedPosition::decode_all(&body).ok()?;
+        Some(SyncedPositionsNotification { positions })
+    }
+}
+
+impl Quorum {
+    /// Returns the positions that precede this broker's frames, if it has synced anything.
+    pub(crate) fn synced_positions(&self) -> Option<SyncedPositionsNotification> {
+        let positions = self.context.engine()?.synced_positions();
+        (!positions.is_empty()).then_some(SyncedPositionsNotification { positions })
+    }
+
+    pub(crate) fn on_synced_positions(&self, from: BrokerId, synced: &SyncedPositionsNotification) {
+        if let Some(engine) = self.context.engine() {
+            engine.remember_positions(from, &synced.positions);
         }
     }
 

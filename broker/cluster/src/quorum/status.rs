@@ -1,16 +1,25 @@
 //! The status of the metadata quorum, as seen locally and by the active controller.
 
 use super::Quorum;
-use crate::dispatcher::{DESCRIBE_QUORUM, decode, encode};
 use millrace_common::ports::{Index, PeerId, Term};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
+use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long the active controller may take to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Asks for the view of the active controller. Any other node responds with `None`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct DescribeQuorumRequest;
+
+impl Request for DescribeQuorumRequest {
+    const KIND: u16 = kinds::DESCRIBE_QUORUM;
+    type Response = Option<QuorumDescription>;
+}
 
 /// The active controller's view of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,9 +94,9 @@ impl Quorum {
         let response = self
             .context
             .peers()
-            .request(leader, DESCRIBE_QUORUM, encode(&()), REQUEST_TIMEOUT)
+            .call(leader, &DescribeQuorumRequest, REQUEST_TIMEOUT)
             .await;
-        decode::<Option<QuorumDescription>>(leader, &response.ok()?)?
+        response.ok()?
     }
 
     pub(crate) async fn describe_quorum_as_leader(&self) -> Option<QuorumDescription> {

@@ -8,11 +8,11 @@
 //! again. The exclusion is written to the metadata before the voter is demoted.
 
 use super::Quorum;
-use crate::dispatcher::{CHANGE_VOTERS, decode, encode};
 use crate::members::{has_live_majority, is_caught_up, single};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, Broker, BrokerId, MetadataCommand};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus};
+use millrace_rpc::{Request, kinds};
 use raft::eraftpb::ConfChangeType;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -58,6 +58,18 @@ pub enum VoterChangeError {
     NotLeader,
 }
 
+/// Asks the active controller to add or remove a voter.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct ChangeVotersRequest {
+    pub change: VoterChange,
+}
+
+impl Request for ChangeVotersRequest {
+    const KIND: u16 = kinds::CHANGE_VOTERS;
+    type Response = Result<(), VoterChangeError>;
+}
+
 impl Quorum {
     /// Adds or removes a voter. Temporary failures are retried for a while, but not past
     /// `deadline`.
@@ -98,10 +110,9 @@ impl Quorum {
         let response = self
             .context
             .peers()
-            .request(leader, CHANGE_VOTERS, encode(&change), REQUEST_TIMEOUT)
-            .await
-            .map_err(|_| VoterChangeError::NotLeader)?;
-        decode(leader, &response).unwrap_or(Err(VoterChangeError::NotLeader))
+            .call(leader, &ChangeVotersRequest { change }, REQUEST_TIMEOUT)
+            .await;
+        response.unwrap_or(Err(VoterChangeError::NotLeader))
     }
 
     /// Applies a voter change. Fails unless this broker is the active controller.

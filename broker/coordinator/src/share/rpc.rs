@@ -2,13 +2,13 @@
 
 use super::Outcomes;
 use crate::GroupCoordinators;
-use crate::peers::{RPC_TIMEOUT, encode, leader_of};
-use bytes::Bytes;
+use crate::peers::{RPC_TIMEOUT, leader_of};
 use futures_util::future::join_all;
 use millrace_group::Name;
 use millrace_group::share::{PartitionId, StateOutcome, StateRequest};
 use millrace_limits::Holder;
 use millrace_metadata::BrokerId;
+use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,21 +26,17 @@ pub(super) struct RequestBatch {
     pub requests: Vec<StateRequest>,
 }
 
+impl Request for RequestBatch {
+    const KIND: u16 = kinds::SHARE_STATE;
+    type Response = Outcomes;
+}
+
 impl GroupCoordinators {
     pub(crate) fn serve_share_requests(self: &Arc<Self>) {
-        // A weak reference avoids a cycle, because `replicas` holds the cluster.
-        let this = Arc::downgrade(self);
-        self.replicas
-            .cluster()
-            .set_share_state_handler(Box::new(move |body| {
-                let this = this.upgrade();
-                Box::pin(async move {
-                    match (this, serde_json::from_slice::<RequestBatch>(&body)) {
-                        (Some(this), Ok(batch)) => encode(&this.execute_batch(&batch).await),
-                        _ => Bytes::new(),
-                    }
-                })
-            }));
+        let services = self.replicas.cluster().services();
+        services.register(self, |this, batch: RequestBatch| async move {
+            Some(this.execute_batch(&batch).await)
+        });
     }
 
     /// Sends each request once, to all brokers in parallel.
@@ -115,8 +111,8 @@ impl GroupCoordinators {
         if leader == cluster.me() {
             return Some(self.execute_batch(batch).await);
         }
-        let response = cluster.share_state_request(leader, encode(batch), RPC_TIMEOUT);
-        serde_json::from_slice(&response.await.ok()?).ok()
+        let response = cluster.peers().call(leader, batch, RPC_TIMEOUT);
+        response.await.ok()
     }
 
     /// Returns true once this broker has all committed metadata.

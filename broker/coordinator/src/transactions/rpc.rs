@@ -5,9 +5,9 @@ use super::TransactionCoordinators;
 use super::markers::MarkerRequest;
 use super::recovery::FindProducersRequest;
 use super::verify::VerifyRequest;
-use crate::peers::{RPC_TIMEOUT, encode};
-use bytes::Bytes;
+use crate::peers::RPC_TIMEOUT;
 use millrace_metadata::BrokerId;
+use millrace_rpc::{self as rpc, RawBody, json, kinds};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -20,30 +20,29 @@ pub(super) enum Request {
     FindProducers(FindProducersRequest),
 }
 
+impl rpc::Request for Request {
+    const KIND: u16 = kinds::TRANSACTION;
+
+    /// The JSON of the result of the variant's handler.
+    type Response = RawBody;
+}
+
 impl TransactionCoordinators {
     pub(super) fn serve_other_brokers(self: &Arc<Self>) {
-        // A weak reference avoids a cycle, because `replicas` holds the cluster.
-        let this = Arc::downgrade(self);
-        self.replicas
-            .cluster()
-            .set_transaction_handler(Box::new(move |body| {
-                let this = this.upgrade();
-                Box::pin(async move {
-                    let (Some(this), Ok(request)) = (this, serde_json::from_slice(&body)) else {
-                        return Bytes::new();
-                    };
-                    match request {
-                        Request::ListStrays => encode(&this.local_strays().await),
-                        Request::FindProducers(request) => {
-                            encode(&this.handle_find_producers(&request).await)
-                        }
-                        Request::Verify(request) => encode(&this.handle_verify(&request).await),
-                        Request::WriteMarkers(request) => {
-                            encode(&this.handle_markers(&request).await)
-                        }
-                    }
-                })
-            }));
+        let services = self.replicas.cluster().services();
+        services.register(self, Self::handle_broker_request);
+    }
+
+    async fn handle_broker_request(self: Arc<Self>, request: Request) -> Option<RawBody> {
+        let response = match request {
+            Request::ListStrays => json::encode(&self.local_strays().await),
+            Request::FindProducers(request) => {
+                json::encode(&self.handle_find_producers(&request).await)
+            }
+            Request::Verify(request) => json::encode(&self.handle_verify(&request).await),
+            Request::WriteMarkers(request) => json::encode(&self.handle_markers(&request).await),
+        };
+        Some(RawBody(response))
     }
 
     /// Sends a request to another broker. Returns `None` if the outcome is unknown.
@@ -53,7 +52,7 @@ impl TransactionCoordinators {
         request: Request,
     ) -> Option<R> {
         let cluster = self.replicas.cluster();
-        let response = cluster.transaction_request(broker, encode(&request), RPC_TIMEOUT);
-        serde_json::from_slice(&response.await.ok()?).ok()
+        let response = cluster.peers().call(broker, &request, RPC_TIMEOUT);
+        serde_json::from_slice(&response.await.ok()?.0).ok()
     }
 }

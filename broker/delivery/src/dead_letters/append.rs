@@ -9,6 +9,7 @@ use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ports::Ack;
 use millrace_common::recent::RecordTraffic;
 use millrace_process::clock;
+use millrace_rpc::{Body, BrokerId, Lane, Request, RpcError, kinds};
 use millrace_serving::ApiError;
 use millrace_serving::topics;
 use millrace_wire::ErrorCode;
@@ -19,6 +20,57 @@ use tokio::time::timeout;
 
 /// An append that times out is repeated, which can duplicate its dead letters.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
+
+struct AppendRequest {
+    topic_id: Uuid,
+    index: i32,
+    records: Bytes,
+}
+
+struct AppendResponse {
+    error: ErrorCode,
+}
+
+impl Request for AppendRequest {
+    const KIND: u16 = kinds::DEAD_LETTERS;
+    const LANE: Lane = Lane::Bulk;
+    type Response = AppendResponse;
+
+    fn response_if_malformed() -> Option<AppendResponse> {
+        let error = ErrorCode::InvalidRequest;
+        Some(AppendResponse { error })
+    }
+}
+
+impl Body for AppendRequest {
+    fn encode(&self) -> Bytes {
+        let fields = [
+            &self.topic_id.as_bytes()[..],
+            &self.index.to_be_bytes()[..],
+            &self.records[..],
+        ];
+        fields.concat().into()
+    }
+
+    fn decode(_from: BrokerId, mut body: Bytes) -> Option<AppendRequest> {
+        Some(AppendRequest {
+            topic_id: Uuid::from_u128(body.try_get_u128().ok()?),
+            index: body.try_get_i32().ok()?,
+            records: body,
+        })
+    }
+}
+
+impl Body for AppendResponse {
+    fn encode(&self) -> Bytes {
+        Bytes::copy_from_slice(&self.error.code().to_be_bytes())
+    }
+
+    fn decode(_from: BrokerId, mut body: Bytes) -> Option<AppendResponse> {
+        let error = ErrorCode::from(body.try_get_i16().ok()?);
+        Some(AppendResponse { error })
+    }
+}
 
 /// Returns once the batch is committed, as for `acks=all`.
 pub async fn append(
@@ -33,60 +85,46 @@ pub async fn append(
         return append_locally(service, topic, index, records).await;
     };
 
-    let body = [
-        &topic.topic.id.as_bytes()[..],
-        &index.to_be_bytes()[..],
-        &records[..],
-    ]
-    .concat();
-    drop(records);
-    let mut response = service
-        .parts
-        .replicas
-        .cluster()
-        .dead_letter_request(leader, body.into(), APPEND_TIMEOUT)
-        .await
-        .map_err(|error| ApiError::new(ErrorCode::NetworkException, error.to_string()))?;
+    let request = AppendRequest {
+        topic_id: topic.topic.id,
+        index,
+        records,
+    };
+    let peers = service.parts.replicas.cluster().peers();
+    let response = peers.call(leader, &request, APPEND_TIMEOUT);
+    // The encoded request has a copy of the records.
+    drop(request);
 
-    match response.try_get_i16().map(ErrorCode::from) {
+    match response.await.map(|response| response.error) {
         Ok(ErrorCode::None) => Ok(()),
         Ok(error) => Err(error.into()),
         // The other broker is starting or stopping.
-        Err(_) => Err(ErrorCode::NotLeaderOrFollower.into()),
+        Err(RpcError::InvalidResponse) => Err(ErrorCode::NotLeaderOrFollower.into()),
+        Err(error) => Err(ApiError::new(
+            ErrorCode::NetworkException,
+            error.to_string(),
+        )),
     }
 }
 
 pub fn serve_other_brokers(service: &Arc<ShareService>) {
-    // A weak reference avoids a cycle, because the service holds the cluster.
-    let weak = Arc::downgrade(service);
-    service
-        .parts
-        .replicas
-        .cluster()
-        .set_dead_letter_handler(Box::new(move |body| {
-            let service = weak.upgrade();
-            Box::pin(async move {
-                let Some(service) = service else {
-                    return Bytes::new();
-                };
-                let result = handle_request(&service, body).await;
-                let error = result.err().map_or(ErrorCode::None, |error| error.code);
-                Bytes::copy_from_slice(&error.code().to_be_bytes())
-            })
-        }));
+    let services = service.parts.replicas.cluster().services();
+    services.register(service, |service, request: AppendRequest| async move {
+        let result = handle_request(&service, request).await;
+        let error = result.err().map_or(ErrorCode::None, |error| error.code);
+        Some(AppendResponse { error })
+    });
 }
 
-async fn handle_request(service: &ShareService, mut body: Bytes) -> Result<(), ApiError> {
-    let id = body.try_get_u128().map_err(|_| ErrorCode::InvalidRequest)?;
-    let index = body.try_get_i32().map_err(|_| ErrorCode::InvalidRequest)?;
+async fn handle_request(service: &ShareService, request: AppendRequest) -> Result<(), ApiError> {
     let topic = topics::find(
         &service.parts.replicas.hosted(),
         "",
-        &Uuid::from_u128(id),
+        &request.topic_id,
         true,
     )?
     .clone();
-    append_locally(service, &topic, index, body).await
+    append_locally(service, &topic, request.index, request.records).await
 }
 
 async fn append_locally(

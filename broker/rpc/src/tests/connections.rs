@@ -88,7 +88,7 @@ async fn removed_broker_is_disconnected() {
     })
     .await;
     assert!(!one.peers.is_up(2));
-    assert!(!one.peers.notify(2, 1, Bytes::new()));
+    assert!(!one.peers.notify_raw(2, 1, Bytes::new()));
     // Add the broker again.
     one.set_peers(&[(2, two.addr)]);
     one.until_up(2).await;

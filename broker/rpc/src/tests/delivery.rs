@@ -75,7 +75,7 @@ async fn nothing_is_sent_before_flush() {
     let (one, two) = pair().await;
     let mut transport = transport(&one, Lane::Urgent);
     transport.send(GROUP, vec![append(1, 10)]);
-    assert!(one.peers.notify(2, 1, Bytes::new()));
+    assert!(one.peers.notify_raw(2, 1, Bytes::new()));
     two.until_recorded("the notification arrives", |it| {
         !it.notifications().is_empty()
     })
@@ -246,7 +246,7 @@ async fn stalled_bulk_lane_does_not_block_urgent_lane() {
     let lost = Event::Snapshot(GROUP, PEER, false);
     assert!(one.recorder.events().contains(&lost), "the queue is full");
 
-    assert!(one.peers.notify(2, 1, Bytes::new()));
+    assert!(one.peers.notify_raw(2, 1, Bytes::new()));
     let mut urgent = transport(&one, Lane::Urgent);
     urgent.send(GROUP, vec![append(1, 100)]);
     urgent.flush();
@@ -297,14 +297,26 @@ async fn request_gets_a_response() {
     for (from, to) in [(&one, &two), (&two, &one)] {
         let response = from
             .peers
-            .request(to.id, ECHO, Bytes::from_static(b"ping"), TEST_TIMEOUT)
+            .request_on(
+                Lane::Urgent,
+                to.id,
+                ECHO,
+                Bytes::from_static(b"ping"),
+                TEST_TIMEOUT,
+            )
             .await;
         assert_eq!(response, Ok(Bytes::from_static(b"ping")));
     }
-    let unknown_broker = one.peers.request(9, ECHO, Bytes::new(), TEST_TIMEOUT).await;
+    let unknown_broker = one
+        .peers
+        .request_on(Lane::Urgent, 9, ECHO, Bytes::new(), TEST_TIMEOUT)
+        .await;
     assert_eq!(unknown_broker, Err(RpcError::NotConnected));
     let long = Bytes::from(vec![0; 24 << 20]);
-    let too_long = one.peers.request(2, ECHO, long, TEST_TIMEOUT).await;
+    let too_long = one
+        .peers
+        .request_on(Lane::Urgent, 2, ECHO, long, TEST_TIMEOUT)
+        .await;
     assert_eq!(too_long, Err(RpcError::TooLong));
 }
 
@@ -312,9 +324,13 @@ async fn request_gets_a_response() {
 async fn late_response_is_discarded() {
     let (one, two) = pair().await;
     const LATER: u16 = 2;
-    let request = one
-        .peers
-        .request(2, LATER, Bytes::new(), Duration::from_millis(1));
+    let request = one.peers.request_on(
+        Lane::Urgent,
+        2,
+        LATER,
+        Bytes::new(),
+        Duration::from_millis(1),
+    );
     assert_eq!(request.await, Err(RpcError::TimedOut));
     two.until_recorded("the request arrives", |it| !it.requests.lock().is_empty())
         .await;
@@ -328,7 +344,13 @@ async fn late_response_is_discarded() {
     response.send(Bytes::from_static(b"late"));
     let next = one
         .peers
-        .request(2, ECHO, Bytes::from_static(b"next"), TEST_TIMEOUT)
+        .request_on(
+            Lane::Urgent,
+            2,
+            ECHO,
+            Bytes::from_static(b"next"),
+            TEST_TIMEOUT,
+        )
         .await;
     assert_eq!(next, Ok(Bytes::from_static(b"next")));
 }
@@ -342,7 +364,7 @@ async fn pending_requests_are_bounded_and_fail_on_disconnect() {
             let peers = one.peers.clone();
             tokio::spawn(async move {
                 peers
-                    .request(2, NEVER, Bytes::new(), TEST_TIMEOUT * 2)
+                    .request_on(Lane::Urgent, 2, NEVER, Bytes::new(), TEST_TIMEOUT * 2)
                     .await
             })
         })

@@ -125,7 +125,7 @@ async fn replayed_connection_delivers_nothing() {
     one.set_peers(&[(2, tap.at)]);
     two.set_peers(&[(1, one.addr)]);
     one.until_up(2).await;
-    assert!(one.peers.notify(2, 1, Bytes::from_static(b"pay")));
+    assert!(one.peers.notify_raw(2, 1, Bytes::from_static(b"pay")));
     two.until_recorded("the notification arrives", |it| {
         it.notifications().len() == 1
     })

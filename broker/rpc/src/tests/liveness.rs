@@ -198,12 +198,12 @@ async fn broker_whose_frames_wait_for_a_blocked_reader_stays_up() {
     let (one, two) = pair_of(impatient, settings(2)).await;
     let (unblock, gate) = std::sync::mpsc::channel();
     *one.recorder.notification_gate.lock() = Some(gate);
-    assert!(two.peers.notify(1, 7, Bytes::new()));
+    assert!(two.peers.notify_raw(1, 7, Bytes::new()));
     until("the timeout has passed", || {
         one.peers.silence(2) > idle_timeout
     })
     .await;
-    assert!(two.peers.notify(1, 7, Bytes::new()));
+    assert!(two.peers.notify_raw(1, 7, Bytes::new()));
     drop(unblock);
     one.until_recorded("both notifications arrive", |recorder| {
         recorder.notifications().len() == 2

@@ -10,6 +10,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::cluster::*;
+use crate::Lane;
 use crate::handshake::{self, HandshakeError};
 use crate::secure::{self, PeerStream};
 use crate::{PeerAddress, PeerSettings, PeerTls};
@@ -182,10 +183,10 @@ async fn brokers_communicate_over_tls() {
     let time_limit = Duration::from_secs(30);
     let response = one
         .peers
-        .bulk_request(2, ECHO, long.clone(), time_limit)
+        .request_on(Lane::Bulk, 2, ECHO, long.clone(), time_limit)
         .await;
     assert_eq!(response.expect("a response"), long);
-    assert!(one.peers.notify(2, 1, Bytes::from_static(b"grain")));
+    assert!(one.peers.notify_raw(2, 1, Bytes::from_static(b"grain")));
     two.until_recorded("the notification arrives", |it| {
         it.notifications() == [&b"grain"[..]]
     })

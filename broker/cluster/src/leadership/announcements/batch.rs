@@ -50,7 +50,7 @@ pub struct AnnouncementBatch {
 }
 
 impl AnnouncementBatch {
-    pub fn into_binary(mut self) -> Bytes {
+    pub fn to_binary(&self) -> Bytes {
         let mut out = Vec::new();
         for number in [
             self.incarnation,
@@ -60,20 +60,20 @@ impl AnnouncementBatch {
         ] {
             varint::put(&mut out, number);
         }
-        self.announcements
-            .sort_unstable_by_key(|announcement| announcement.group);
+        let mut announcements = Vec::from_iter(&self.announcements);
+        announcements.sort_unstable_by_key(|announcement| announcement.group);
         let mut previous = 0;
         for Announcement {
             group,
             leader,
             has_ended,
-        } in self.announcements
+        } in announcements
         {
             varint::put(&mut out, group.0 - previous);
             varint::put(&mut out, leader.term.0);
             varint::put(
                 &mut out,
-                2 * leader.in_sync.len() as u64 + u64::from(has_ended),
+                2 * leader.in_sync.len() as u64 + u64::from(*has_ended),
             );
             for broker in &*leader.in_sync {
                 varint::put(&mut out, broker.cast_unsigned().into());
@@ -155,7 +155,7 @@ mod tests {
                 AnnouncementBatch { incarnation, metadata_version, after, upto, announcements };
             let mut unsorted = batch.clone();
             unsorted.announcements.reverse();
-            let decoded = AnnouncementBatch::from_binary(FROM, &unsorted.into_binary());
+            let decoded = AnnouncementBatch::from_binary(FROM, &unsorted.to_binary());
             prop_assert_eq!(decoded, Some(batch));
         }
 

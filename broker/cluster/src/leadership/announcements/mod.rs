@@ -23,13 +23,43 @@ pub use batch::{Announcement, AnnouncementBatch};
 pub(super) use inbox::AnnouncementInbox;
 
 use super::Leadership;
-use crate::dispatcher::{BrokerInfo, LEADER_CHANGES, decode};
+use crate::peers::BrokerInfo;
+use bytes::Bytes;
 use delivery::Recipient;
 use millrace_metadata::{BrokerId, MetadataImage};
+use millrace_rpc::{Body, Request, kinds};
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+
+impl Request for AnnouncementBatch {
+    const KIND: u16 = kinds::LEADER_CHANGES;
+
+    /// The position from which the sender should continue, if the recipient knows it.
+    type Response = Option<u64>;
+
+    fn response_if_malformed() -> Option<Option<u64>> {
+        Some(None)
+    }
+}
+
+impl Body for AnnouncementBatch {
+    fn encode(&self) -> Bytes {
+        self.to_binary()
+    }
+
+    fn decode(from: BrokerId, body: Bytes) -> Option<AnnouncementBatch> {
+        let batch = AnnouncementBatch::from_binary(from, &body);
+        if batch.is_none() {
+            tracing::warn!(
+                from,
+                "cannot decode the leader announcements of another broker"
+            );
+        }
+        batch
+    }
+}
 
 struct RemoteBroker {
     leadership: Arc<Leadership>,
@@ -49,11 +79,9 @@ impl Recipient for RemoteBroker {
             ..batch
         };
 
-        let body = batch.into_binary();
-        let response = context
-            .peers()
-            .request(self.id, LEADER_CHANGES, body, timeout);
-        decode::<Option<u64>>(self.id, &response.await.ok()?)?
+        let response = context.peers().call(self.id, &batch, timeout);
+        drop(batch);
+        response.await.ok()?
     }
 }
 
@@ -93,15 +121,12 @@ impl Leadership {
             .spawn(stop.run_until_cancelled_owned(delivery));
     }
 
-    /// Handles a `LEADER_CHANGES` request. Returns the position from which `from` should continue.
-    pub(crate) fn on_leader_changes(&self, from: BrokerId, body: &[u8]) -> Option<u64> {
-        let Some(batch) = AnnouncementBatch::from_binary(from, body) else {
-            tracing::warn!(
-                from,
-                "cannot decode the leader announcements of another broker"
-            );
-            return None;
-        };
+    /// Handles another broker's announcements. Returns the position from which it should continue.
+    pub(crate) fn on_leader_changes(
+        &self,
+        from: BrokerId,
+        batch: AnnouncementBatch,
+    ) -> Option<u64> {
         self.end_outdated_leaderships(&batch.announcements);
 
         // The image is read under the lock, so that `confirm_announcements` cannot miss a batch.

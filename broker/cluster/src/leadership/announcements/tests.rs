@@ -101,7 +101,7 @@ impl Recipient for Mutex<ReceivingBroker> {
             incarnation: INCARNATION,
             ..batch
         }
-        .into_binary();
+        .to_binary();
         broker.received_bytes += body.len();
         let position = broker.receive(AnnouncementBatch::from_binary(SENDER, &body)?);
         if broker.lost_responses > 0 {

@@ -1,7 +1,7 @@
 //! The history to which this broker belongs, and its files in the metadata directory.
 
 use super::{History, HistoryClaim};
-use crate::dispatcher::encode;
+use millrace_rpc::json;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::PathBuf;
@@ -126,7 +126,7 @@ impl LocalHistory {
     }
 
     fn set(&mut self, history: History) -> Result<(), HistoryError> {
-        self.write(HISTORY_FILE, &encode(&history))?;
+        self.write(HISTORY_FILE, &json::encode(&history))?;
         self.history = Some(history);
         Ok(())
     }

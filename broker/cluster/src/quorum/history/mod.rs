@@ -18,12 +18,12 @@ pub(crate) use local::LocalHistory;
 
 use super::Quorum;
 use crate::context::Context;
-use crate::dispatcher::{ANNOUNCE_HISTORY, encode};
 use local::ReplicaContents;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_process::clock;
 use millrace_raft::RaftStatus;
+use millrace_rpc::{Notification, kinds};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of fenced replicas in a claim, which must fit in the handshake.
@@ -93,6 +93,17 @@ impl Context {
         let history = self.history.lock().history;
         history.unwrap_or(History::UNRECORDED).id
     }
+}
+
+/// States the sender's history, which it may not have known during the handshake.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct HistoryNotification {
+    pub claim: HistoryClaim,
+}
+
+impl Notification for HistoryNotification {
+    const KIND: u16 = kinds::ANNOUNCE_HISTORY;
 }
 
 impl Quorum {
@@ -184,7 +195,7 @@ impl Quorum {
         if let Some(claim) = self.history_claim() {
             self.context
                 .peers()
-                .notify(broker, ANNOUNCE_HISTORY, encode(&claim));
+                .notify(broker, &HistoryNotification { claim });
         }
     }
 
