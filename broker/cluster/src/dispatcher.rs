@@ -1,8 +1,8 @@
 //! Dispatches connection events, raft messages, notifications and requests from other brokers to
 //! their handlers.
 
-use crate::Components;
 use crate::balancing::{BalancerRequest, LoadRequest};
+use crate::cluster::Components;
 use crate::impact::ReportRequest;
 use crate::isr::CheckRebuildRequest;
 use crate::leadership::AnnouncementBatch;
@@ -16,6 +16,7 @@ use crate::quorum::{
     BootstrapStatusRequest, ChangeVotersRequest, DescribeQuorumRequest, FencedNotification,
     ForwardCommandRequest, JoinRequest, SyncedPositionsNotification,
 };
+use crate::slot::ComponentSlot;
 use bytes::Bytes;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId};
@@ -30,16 +31,25 @@ use std::sync::Arc;
 use std::time::Instant;
 
 pub(crate) struct Dispatcher {
-    pub cluster: Arc<Components>,
+    pub slot: ComponentSlot,
     pub runtime: tokio::runtime::Handle,
+}
+
+impl Dispatcher {
+    fn cluster(&self) -> &Arc<Components> {
+        self.slot
+            .get()
+            .expect("the slot is filled before the first connection")
+    }
 }
 
 impl PeerHandler for Dispatcher {
     fn broker_info(&self, to: Option<BrokerId>) -> Bytes {
-        let quorum = &self.cluster.quorum;
+        let cluster = self.cluster();
+        let quorum = &cluster.quorum;
         json::encode(&BrokerInfo {
-            metadata_replica: self.cluster.context.metadata_replica,
-            is_controller: self.cluster.context.is_controller,
+            metadata_replica: cluster.context.metadata_replica,
+            is_controller: cluster.context.is_controller,
             incarnation: quorum.incarnation,
             has_registered: quorum.has_registered(),
             remembered_positions: to.map_or_default(|to| quorum.remembered_positions(to)),
@@ -49,117 +59,110 @@ impl PeerHandler for Dispatcher {
     }
 
     fn preamble(&self) -> Option<(u16, Bytes)> {
-        let synced = self.cluster.quorum.synced_positions()?;
+        let synced = self.cluster().quorum.synced_positions()?;
         Some((SyncedPositionsNotification::KIND, synced.encode()))
     }
 
     fn keepalive_payload(&self) -> Bytes {
-        self.cluster.leadership.health.keepalive_payload()
+        self.cluster().leadership.health.keepalive_payload()
     }
 
     fn check_admission(&self, broker: BrokerId, info: &Bytes) -> Result<(), Refusal> {
+        let cluster = self.cluster();
         let Some(info) = json::decode::<BrokerInfo>(broker, info) else {
             return Ok(());
         };
         if let Some(claim) = &info.history {
-            self.cluster
+            cluster
                 .quorum
                 .check_history(broker, claim)
                 .map_err(Refusal::Other)?;
         }
-        self.cluster.quorum.check_own_disks(broker, &info)
+        cluster.quorum.check_own_disks(broker, &info)
     }
 
     fn check_recipient(&self, broker: BrokerId, info: &Bytes) -> Result<(), Refusal> {
         let Some(info) = json::decode::<BrokerInfo>(broker, info) else {
             return Ok(());
         };
-        self.cluster.quorum.check_own_disks(broker, &info)
+        self.cluster().quorum.check_own_disks(broker, &info)
     }
 
     fn on_refused(&self, by: BrokerId, refusal: &Refusal) {
-        self.cluster.quorum.on_refused(by, refusal);
+        self.cluster().quorum.on_refused(by, refusal);
     }
 
     fn on_duplicate(&self, broker: BrokerId) {
-        self.cluster.quorum.record_duplicate(broker);
+        self.cluster().quorum.record_duplicate(broker);
     }
 
     fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>) {
-        self.cluster
+        self.cluster()
             .discovery
             .record_addresses([(broker, addresses)].into());
     }
 
     fn on_up(&self, broker: BrokerId, info: Bytes) {
+        let cluster = self.cluster();
         let Some(info) = json::decode::<BrokerInfo>(broker, &info) else {
             return;
         };
         tracing::info!(broker, "broker connected");
-        self.cluster.quorum.announce_history_to(broker);
-        self.cluster
+        cluster.quorum.announce_history_to(broker);
+        cluster
             .quorum
             .notify_if_fenced(broker, info.metadata_replica);
-        self.cluster.leadership.on_handshake(broker, &info);
+        cluster.leadership.on_handshake(broker, &info);
 
-        if self.cluster.context.may_be_partitioned() {
-            *self.cluster.context.in_contact_since.lock() = Instant::now();
-        }
-        self.cluster.context.shutdown_notices.lock().remove(&broker);
-        self.cluster.context.up.lock().insert(broker, info);
+        cluster
+            .liveness
+            .record_connected(broker, info, Instant::now());
 
-        self.cluster.context.update_metadata_routes();
-        self.cluster.leadership.announce_leaders_to(broker);
-        self.cluster.context.liveness_changed();
+        cluster.routes.update();
+        cluster.leadership.announce_leaders_to(broker);
+        cluster.liveness.publish_change();
 
         // A busy raft worker may not have looked at the broker while it was down.
-        let was_down = self.cluster.context.down_since.lock().contains_key(&broker);
+        let was_down = cluster.liveness.down_since(broker).is_some();
         if was_down {
-            self.cluster.leadership.on_broker_reconnected(broker);
+            cluster.leadership.on_broker_reconnected(broker);
         }
     }
 
     fn on_down(&self, broker: BrokerId) {
-        if self.cluster.context.is_up(broker) {
-            // Record the time before the broker becomes visible as down.
-            self.cluster
-                .context
-                .down_since
-                .lock()
-                .insert(broker, Instant::now());
-        }
-        if self.cluster.context.up.lock().remove(&broker).is_some()
-            && !self.cluster.context.stop.is_cancelled()
-        {
+        let cluster = self.cluster();
+        let was_up = cluster.liveness.record_disconnected(broker, Instant::now());
+        if was_up && !cluster.context.stop.is_cancelled() {
             tracing::warn!(broker, "broker disconnected");
-            self.cluster.leadership.health.on_broker_down(broker);
-            self.cluster.leadership.on_broker_down(broker);
-            self.cluster.snapshot_transfer.on_broker_down(broker);
-            self.cluster.metadata_snapshots.on_broker_down(broker);
+            cluster.leadership.health.on_broker_down(broker);
+            cluster.leadership.on_broker_down(broker);
+            cluster.snapshot_transfer.on_broker_down(broker);
+            cluster.metadata_snapshots.on_broker_down(broker);
         }
     }
 
     fn on_reconnected(&self, broker: BrokerId) {
-        self.cluster.quorum.announce_history_to(broker);
-        self.cluster.leadership.announce_leaders_to(broker);
-        self.cluster.leadership.on_broker_reconnected(broker);
+        let cluster = self.cluster();
+        cluster.quorum.announce_history_to(broker);
+        cluster.leadership.announce_leaders_to(broker);
+        cluster.leadership.on_broker_reconnected(broker);
     }
 
     fn on_keepalive(&self, from: BrokerId, body: Bytes) {
-        if self.cluster.leadership.health.on_keepalive(from, &body) {
-            self.cluster.context.liveness_changed();
+        let cluster = self.cluster();
+        if cluster.leadership.health.on_keepalive(from, &body) {
+            cluster.liveness.publish_change();
         }
     }
 
     fn on_raft_messages(&self, from: BrokerId, messages: Vec<(RaftGroupId, Message)>) {
-        let Some(engine) = self.cluster.context.engine() else {
+        let cluster = self.cluster();
+        let Some(engine) = cluster.context.engine() else {
             return;
         };
         for (group, message) in messages {
             if group != metadata::GROUP && SnapshotTransfer::is_snapshot(&message) {
-                self.cluster
-                    .snapshot_transfer
-                    .on_snapshot(from, group, message);
+                cluster.snapshot_transfer.on_snapshot(from, group, message);
             } else {
                 engine.deliver(group, message);
             }
@@ -167,27 +170,26 @@ impl PeerHandler for Dispatcher {
     }
 
     fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes) {
+        let cluster = self.cluster();
         match kind {
             TransferNotification::KIND => {
                 if let Some(transfer) = TransferNotification::decode(from, body) {
-                    self.cluster.leadership.transfer(&transfer);
+                    cluster.leadership.transfer(&transfer);
                 }
             }
             FencedNotification::KIND => {
                 if let Some(fenced) = FencedNotification::decode(from, body) {
-                    self.cluster.quorum.on_fenced_notice(from, fenced.replica);
+                    cluster.quorum.on_fenced_notice(from, fenced.replica);
                 }
             }
             HistoryNotification::KIND => {
                 if let Some(history) = HistoryNotification::decode(from, body) {
-                    self.cluster
-                        .quorum
-                        .on_history_announced(from, &history.claim);
+                    cluster.quorum.on_history_announced(from, &history.claim);
                 }
             }
             SyncedPositionsNotification::KIND => {
                 if let Some(synced) = SyncedPositionsNotification::decode(from, body) {
-                    self.cluster.quorum.on_synced_positions(from, &synced);
+                    cluster.quorum.on_synced_positions(from, &synced);
                 }
             }
             // Sent by a later release.
@@ -196,7 +198,7 @@ impl PeerHandler for Dispatcher {
     }
 
     fn on_request(&self, from: BrokerId, kind: u16, body: Bytes, responder: RpcResponder) {
-        let cluster = self.cluster.clone();
+        let cluster = self.cluster().clone();
         self.runtime
             .spawn(async move { route_request(&cluster, from, kind, body, responder).await });
     }
@@ -206,7 +208,10 @@ impl PeerHandler for Dispatcher {
     }
 
     fn on_snapshot_sent(&self, group: RaftGroupId, peer: PeerId, delivered: bool) {
-        if let Some(engine) = self.cluster.context.engine() {
+        // A raft transport also reports a snapshot that has no route, even before any connection.
+        if let Some(cluster) = self.slot.get()
+            && let Some(engine) = cluster.context.engine()
+        {
             engine.snapshot_sent(group, peer, delivered);
         }
     }
@@ -227,9 +232,8 @@ async fn route_request(
         // Liveness.
         PingRequest::KIND => responder.serve(body, |PingRequest| ready(())).await,
         ShutdownNoticeRequest::KIND => {
-            let handler = async |ShutdownNoticeRequest| {
-                context.shutdown_notices.lock().insert(from);
-            };
+            let handler =
+                async |ShutdownNoticeRequest| cluster.liveness.record_shutdown_notice(from);
             responder.serve(body, handler).await;
         }
 
@@ -251,10 +255,9 @@ async fn route_request(
             responder.serve(body, handler).await;
         }
         ForwardCommandRequest::KIND => {
-            if let Some(metadata) = context.metadata.get() {
-                let handler = |ForwardCommandRequest { command }| metadata.submit_local(command);
-                responder.serve(body, handler).await;
-            }
+            let handler =
+                |ForwardCommandRequest { command }| context.metadata.submit_local(command);
+            responder.serve(body, handler).await;
         }
         MetadataChunkRequest::KIND => {
             let handler = |chunk| ready(cluster.metadata_snapshots.handle_chunk(from, chunk));

@@ -4,7 +4,7 @@
 //! that the group reads. It needs their offsets to report the group's lag. A request that disables
 //! tiered storage also asks, to learn when the leaders have done so.
 
-use crate::Cluster;
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::reconcile::HostedTopic;
 use futures_util::future::join_all;

@@ -3,7 +3,7 @@
 //! A group's coordinator computes the group's lag in seconds from the answers. Each lookup reads
 //! from the leader's disk, so the coordinator gives every leader a budget of bytes.
 
-use crate::Cluster;
+use crate::cluster::Cluster;
 use crate::context::Context;
 use futures_util::future::join_all;
 use millrace_common::ids::Offset;

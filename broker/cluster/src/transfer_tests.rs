@@ -1,8 +1,8 @@
 //! Snapshot transfer over real peer connections.
 
-use crate::{Cluster, ClusterSettings, InitialController};
+use crate::{Cluster, ClusterBuilder, ClusterSettings, InitialController};
 use millrace_common::ports::{PeerId, RaftGroupId};
-use millrace_metadata::BrokerId;
+use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_partition::TopicConfig;
 use millrace_replica::test_util::{append, batch, contents, is_leader, options, wait_until};
 use millrace_replica::{Engine, PartitionHandle, ReplicaSpec, SharedNetwork};
@@ -12,6 +12,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -61,18 +62,21 @@ impl Broker {
         };
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
-        let cluster = Cluster::start(settings, stop.clone(), &tasks);
-        cluster.peers().listen(vec![listener]);
-        cluster.discovery().dial_known_brokers();
+        let builder = ClusterBuilder::new(settings, stop.clone(), &tasks);
+
         let mut options = options(&[dir.path()]);
         options.tick = Duration::from_millis(100);
         // A sealed run holds about ten entries.
         options.log_dir.base_run_bytes = 200 << 10;
-        options.network = SharedNetwork(cluster.network());
+        options.network = SharedNetwork(builder.network());
         let engine = Arc::new(Engine::open_dormant(&options).expect("it opens"));
-        // Set the engine directly, because this test has no metadata quorum to join.
-        let _ = cluster.context().engine.set(Arc::downgrade(&engine));
-        cluster.components.snapshot_transfer.set_engine(&engine);
+
+        // This test has no metadata quorum to join, so the metadata stays empty and never responds.
+        let (_, image) = watch::channel(Arc::default());
+        let metadata = MetadataHandle::new(image, Arc::new(|_, _| {}), Arc::new(|_| {}));
+        let cluster = builder.build(&engine, &metadata);
+        cluster.peers().listen(vec![listener]);
+        cluster.discovery().dial_known_brokers();
         Broker {
             engine,
             cluster,

@@ -55,7 +55,7 @@ use rate_limit::{RateLimiter, ReplicationThrottle};
 use sender::{SendWindows, TransferQueue};
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -129,7 +129,7 @@ struct Inner {
     settings: TransferSettings,
     /// A weak reference, because the code that closes the engine must hold the last strong
     /// reference.
-    engine: OnceLock<Weak<Engine>>,
+    engine: Weak<Engine>,
     queue: Mutex<TransferQueue>,
     catch_ups: Mutex<CatchUps>,
     windows: SendWindows,
@@ -153,6 +153,7 @@ impl SnapshotTransfer {
     /// Must be called within a Tokio runtime.
     pub fn new(
         transport: Box<dyn SnapshotTransport>,
+        engine: &Arc<Engine>,
         settings: TransferSettings,
         stop: CancellationToken,
         tasks: &TaskTracker,
@@ -160,7 +161,7 @@ impl SnapshotTransfer {
         SnapshotTransfer {
             inner: Arc::new(Inner {
                 transport,
-                engine: OnceLock::new(),
+                engine: Arc::downgrade(engine),
                 queue: Mutex::new(TransferQueue::new(settings.limits)),
                 catch_ups: Mutex::default(),
                 windows: SendWindows::default(),
@@ -179,11 +180,6 @@ impl SnapshotTransfer {
                 tasks: tasks.clone(),
             }),
         }
-    }
-
-    /// Sets the engine whose replicas are transferred.
-    pub fn set_engine(&self, engine: &Arc<Engine>) {
-        let _ = self.inner.engine.set(Arc::downgrade(engine));
     }
 
     /// Returns true for a raft snapshot, which must not be sent or installed before the follower
@@ -229,7 +225,7 @@ impl SnapshotTransfer {
 
 impl Inner {
     fn engine(&self) -> Option<Arc<Engine>> {
-        self.engine.get()?.upgrade()
+        self.engine.upgrade()
     }
 
     fn handle(&self, group: RaftGroupId) -> Option<PartitionHandle> {

@@ -78,7 +78,7 @@ impl LoadChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LeaderAndIsr;
+    use crate::leadership::LeaderAndIsr;
 
     const PARTITIONS: u64 = 10_000;
     const REPORTS_PER_ROTATION: usize = PARTITIONS as usize / IDLE_PARTITIONS_PER_REPORT;

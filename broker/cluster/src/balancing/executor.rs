@@ -7,9 +7,9 @@ use super::plan_inputs::PlanInputs;
 use super::{
     BalancerError, BalancerReport, BalancerRequest, BalancerResult, Counters, QueuedRequest,
 };
-use crate::context::Context;
 use crate::effective_config::EffectiveConfig;
 use crate::leadership::{Leadership, PreferredElectionError};
+use crate::peers::Liveness;
 use crate::quorum::Quorum;
 use futures_util::future::join_all;
 use millrace_balancer::{
@@ -45,8 +45,8 @@ const EVALUATION_REUSE_FACTOR: u32 = 20;
 const MAX_LISTED_REASSIGNMENTS: usize = 100;
 
 pub(super) struct Executor {
-    pub context: Arc<Context>,
     pub metadata: MetadataHandle,
+    pub liveness: Arc<Liveness>,
     pub leadership: Arc<Leadership>,
     pub quorum: Arc<Quorum>,
     pub reporter: Arc<LoadReporter>,
@@ -207,7 +207,7 @@ impl Executor {
             (
                 id,
                 image.broker_state(id),
-                self.context.is_up(id),
+                self.liveness.is_up(id),
                 image.accepts_replicas(id),
             )
         };
@@ -375,7 +375,7 @@ impl Executor {
         let up = image
             .brokers
             .values()
-            .filter(|it| !it.is_dedicated_controller && self.context.is_up(it.id))
+            .filter(|it| !it.is_dedicated_controller && self.liveness.is_up(it.id))
             .map(|it| it.id)
             .collect();
         let reports = self.reporter.collect(up, &term.load.report_ids).await;
@@ -480,10 +480,10 @@ impl Executor {
         let timeout = timeout.filter(|_| {
             term.config.balancer_enabled && term.elected_at.elapsed() >= term.interval()
         });
-        let down_since = self.context.down_since.lock().clone();
+        let down_since = self.liveness.all_down_since();
         let is_dead = |id: &BrokerId| {
             let down_for = down_since.get(id).unwrap_or(&self.started_at).elapsed();
-            !self.context.is_up(*id) && timeout.is_some_and(|timeout| down_for >= timeout)
+            !self.liveness.is_up(*id) && timeout.is_some_and(|timeout| down_for >= timeout)
         };
         image
             .brokers
@@ -541,7 +541,7 @@ impl Executor {
                 .brokers
                 .keys()
                 .copied()
-                .filter(|id| self.context.is_up(*id))
+                .filter(|id| self.liveness.is_up(*id))
                 .collect(),
             voters: image
                 .brokers

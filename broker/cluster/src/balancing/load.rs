@@ -8,6 +8,7 @@
 use super::changes::{LoadChanges, ReportedLoad};
 use crate::context::Context;
 use crate::effective_config::EffectiveConfig;
+use crate::isr::ReassignmentWaits;
 use crate::leadership::{LeaderCache, Leadership};
 use futures_util::future::join_all;
 use millrace_balancer::ReassignmentWait;
@@ -22,7 +23,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -97,6 +98,7 @@ impl ReportHistory {
 pub(super) struct LoadReporter {
     context: Arc<Context>,
     leadership: Arc<Leadership>,
+    waits: watch::Receiver<ReassignmentWaits>,
     /// It is locked during a report, so that a hung disk occupies only one thread.
     state: Arc<Mutex<(EffectiveConfig, ReportHistory)>>,
 }
@@ -105,6 +107,7 @@ impl LoadReporter {
     pub fn new(
         context: Arc<Context>,
         leadership: Arc<Leadership>,
+        waits: watch::Receiver<ReassignmentWaits>,
         config: Arc<BrokerConfig>,
         incarnation: u64,
     ) -> LoadReporter {
@@ -115,6 +118,7 @@ impl LoadReporter {
         LoadReporter {
             context,
             leadership,
+            waits,
             state: Arc::new(Mutex::new(state)),
         }
     }
@@ -122,8 +126,8 @@ impl LoadReporter {
     pub async fn report(&self, request: LoadRequest) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let engine = self.context.engine()?;
-        let image = self.context.metadata.get()?.image();
-        let waits = self.context.reassignment_waits.lock().clone();
+        let image = self.context.metadata.image();
+        let waits = self.waits.borrow().clone();
         let leadership = self.leadership.clone();
         let report = tokio::task::spawn_blocking(move || {
             let (config, history) = &mut *state;
@@ -154,7 +158,7 @@ impl LoadReporter {
             if broker == self.context.me {
                 return Some((broker, self.report(request).await?));
             }
-            let response = self.context.peers().call(broker, &request, REPORT_TIMEOUT);
+            let response = self.context.peers.call(broker, &request, REPORT_TIMEOUT);
             Some((broker, response.await.ok()??))
         };
         let requests = Vec::from_iter(brokers.into_iter().map(request));
@@ -178,7 +182,7 @@ fn available_bytes(engine: &Engine, config: &BrokerConfig) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LeaderAndIsr;
+    use crate::leadership::LeaderAndIsr;
     use millrace_partition::TopicConfig;
     use millrace_replica::test_util::{append, batch, options, wait_until};
 

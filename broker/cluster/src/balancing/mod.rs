@@ -15,7 +15,9 @@ pub(crate) use load::LoadRequest;
 pub use millrace_balancer::{Blocker, BrokerTotals, Move, Plan};
 
 use crate::context::Context;
+use crate::isr::ReassignmentWaits;
 use crate::leadership::Leadership;
+use crate::peers::{Liveness, MetadataRoutes};
 use crate::quorum::Quorum;
 use executor::Executor;
 use load::{LoadReport, LoadReporter};
@@ -29,7 +31,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 /// Further requests fail, and their senders retry.
@@ -95,15 +97,17 @@ pub struct BalancerStats {
 
 pub struct Balancer {
     context: Arc<Context>,
+    routes: Arc<MetadataRoutes>,
     counters: Arc<Counters>,
     /// Set once the executor runs.
     started: OnceLock<(mpsc::Sender<QueuedRequest>, Arc<LoadReporter>)>,
 }
 
 impl Balancer {
-    pub(crate) fn new(context: Arc<Context>) -> Balancer {
+    pub(crate) fn new(context: Arc<Context>, routes: Arc<MetadataRoutes>) -> Balancer {
         Balancer {
             context,
+            routes,
             counters: Arc::default(),
             started: OnceLock::new(),
         }
@@ -112,23 +116,23 @@ impl Balancer {
     pub(crate) fn spawn(
         &self,
         config: Arc<BrokerConfig>,
+        liveness: Arc<Liveness>,
         leadership: Arc<Leadership>,
         quorum: Arc<Quorum>,
+        waits: watch::Receiver<ReassignmentWaits>,
     ) {
-        let Some(metadata) = self.context.metadata.get().cloned() else {
-            return;
-        };
         let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let reporter = Arc::new(LoadReporter::new(
             self.context.clone(),
             leadership.clone(),
+            waits,
             config.clone(),
             quorum.incarnation,
         ));
         let _ = self.started.set((sender, reporter.clone()));
         let executor = Executor {
-            context: self.context.clone(),
-            metadata,
+            metadata: self.context.metadata.clone(),
+            liveness,
             leadership,
             quorum,
             reporter,
@@ -184,11 +188,10 @@ impl Balancer {
                     Some(result) => break result?,
                 }
             };
-            if let Some(mut images) = self.context.metadata.get().map(|metadata| metadata.watch()) {
-                let _ = images
-                    .wait_for(|image| image.version >= report.version)
-                    .await;
-            }
+            let mut images = self.context.metadata.watch();
+            let _ = images
+                .wait_for(|image| image.version >= report.version)
+                .await;
             Ok(report)
         };
         let result = tokio::time::timeout_at(deadline, attempts).await;
@@ -196,14 +199,14 @@ impl Balancer {
     }
 
     async fn try_request(&self, request: &BalancerRequest) -> Option<BalancerResult> {
-        let status = self.context.metadata.get()?.status().await?;
+        let status = self.context.metadata.status().await?;
         if status.role == RaftRole::Leader {
             return Some(self.handle_request(request.clone()).await);
         }
-        let controller = self.context.broker_of(status.leader)?;
+        let controller = self.routes.broker_of(status.leader)?;
         let response = self
             .context
-            .peers()
+            .peers
             .call(controller, request, REQUEST_TIMEOUT);
         response.await.ok()
     }

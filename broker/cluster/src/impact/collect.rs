@@ -78,8 +78,8 @@ impl ImpactReporter {
 
     async fn collect_reports(&self) -> ClusterReport {
         let me = self.context.me;
-        let peers = self.context.peers();
-        let others: Vec<BrokerId> = self.context.up.lock().keys().copied().collect();
+        let peers = &self.context.peers;
+        let others = self.liveness.connected_ids();
         let fetch_report = async |broker: BrokerId| {
             let response = peers.call(broker, &ReportRequest, REPORT_TIMEOUT);
             Some((broker, response.await.ok()?))

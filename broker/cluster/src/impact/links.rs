@@ -23,7 +23,7 @@ impl ImpactReporter {
         image: &MetadataImage,
         led: &[RaftGroupId],
     ) -> BTreeSet<BrokerId> {
-        let peers = self.context.peers();
+        let peers = &self.context.peers;
         let responds = |broker| async move {
             let response = peers.call(broker, &PingRequest, PING_TIMEOUT);
             response.await.is_ok()

@@ -28,17 +28,18 @@ pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, Restart
 use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::leadership::health::STALL_THRESHOLD;
+use crate::peers::{Liveness, MetadataRoutes};
 use crate::quorum::Quorum;
 use crate::statuses::{WORKER_TIMEOUT, leader_statuses, replica_statuses};
 use local::{LocalReplicas, is_healthy};
-use millrace_common::ports::{Index, RaftGroupId};
-use millrace_metadata::{self as metadata, GROUP, Partition};
+use millrace_common::ports::{Index, PeerId, RaftGroupId};
+use millrace_metadata::{self as metadata, GROUP, MetadataImage, Partition};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::{Engine, PartitionHandle};
 use next_steps::StrayReport;
 use parking_lot::Mutex;
 use report::{GroupReport, LeaderlessReplica};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -60,10 +61,18 @@ const SIZE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Reports the state of the groups on this broker, and collects the other brokers' reports.
 pub struct ImpactReporter {
     context: Arc<Context>,
+    liveness: Arc<Liveness>,
+    routes: Arc<MetadataRoutes>,
     leadership: Arc<Leadership>,
     quorum: Arc<Quorum>,
     is_serving: AtomicBool,
     remote_storage: Mutex<Option<Result<(), String>>>,
+    /// The local replicas that this process has found lost or has discarded, each with the lowest
+    /// peer id that its replacement can have. A report removes those whose replacement votes.
+    rebuilding: Mutex<BTreeMap<RaftGroupId, PeerId>>,
+    /// The replicas that the last reconciliation kept, although the metadata does not account for
+    /// them.
+    strays: Mutex<Arc<BTreeSet<RaftGroupId>>>,
     /// The latest reports, and when their collection began.
     latest: Arc<Mutex<Option<(Instant, Arc<ClusterReport>)>>>,
 }
@@ -71,15 +80,21 @@ pub struct ImpactReporter {
 impl ImpactReporter {
     pub(crate) fn new(
         context: Arc<Context>,
+        liveness: Arc<Liveness>,
+        routes: Arc<MetadataRoutes>,
         leadership: Arc<Leadership>,
         quorum: Arc<Quorum>,
     ) -> ImpactReporter {
         ImpactReporter {
             context,
+            liveness,
+            routes,
             leadership,
             quorum,
             is_serving: AtomicBool::new(false),
             remote_storage: Mutex::default(),
+            rebuilding: Mutex::default(),
+            strays: Mutex::default(),
             latest: Arc::default(),
         }
     }
@@ -95,15 +110,35 @@ impl ImpactReporter {
         *self.remote_storage.lock() = status;
     }
 
+    /// Records the strays that a reconciliation has kept.
+    pub(crate) fn record_strays(&self, strays: Arc<BTreeSet<RaftGroupId>>) {
+        *self.strays.lock() = strays;
+    }
+
+    /// Records local replicas that must be rebuilt, each with the lowest peer id that its
+    /// replacement can have. Forgets those that `image` no longer assigns to this broker.
+    pub(crate) fn record_lost_replicas(
+        &self,
+        lost: Vec<(RaftGroupId, PeerId)>,
+        image: &MetadataImage,
+    ) {
+        let mut rebuilding = self.rebuilding.lock();
+        rebuilding.extend(lost);
+        rebuilding.retain(|group, _| {
+            let partition = image.partition_of(*group);
+            partition.is_some_and(|partition| partition.replicas.contains(&self.context.me))
+        });
+    }
+
     /// Returns the report on this broker and on the groups that it leads.
     async fn report(&self) -> BrokerReport {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return BrokerReport::default();
         };
+        let metadata = &self.context.metadata;
 
         let image = metadata.image();
-        let strays = self.context.strays.lock().clone();
+        let strays = self.strays.lock().clone();
         let mut report = BrokerReport {
             is_serving: self.is_serving.load(Ordering::Acquire),
             strays: StrayReport::new(&strays, &image, &engine, self.context.me),
@@ -163,9 +198,9 @@ impl ImpactReporter {
     /// Returns the groups whose lost local replica has not been replaced by a voter yet. A replica
     /// that has applied its own promotion also has all entries before it.
     async fn unfinished_rebuilds(&self, engine: &Engine) -> Vec<RaftGroupId> {
-        let groups = Vec::from_iter(self.context.rebuilding.lock().keys().copied());
+        let groups = Vec::from_iter(self.rebuilding.lock().keys().copied());
         let statuses = replica_statuses(engine, groups).await;
-        let mut rebuilding = self.context.rebuilding.lock();
+        let mut rebuilding = self.rebuilding.lock();
         rebuilding.retain(|group, replacement| {
             !statuses.get(group).is_some_and(|status| {
                 status.peer >= *replacement
@@ -230,7 +265,7 @@ impl ImpactReporter {
             return None;
         }
         let members = Vec::from_iter(partition.members());
-        let is_up = |broker| self.context.is_up(broker);
+        let is_up = |broker| self.liveness.is_up(broker);
         let is_in_sync = |broker| announced.in_sync.contains(&broker);
         GroupReport::from_status(group, status, committed, &members, is_up, is_in_sync)
     }
@@ -244,8 +279,8 @@ impl ImpactReporter {
             let status = timeout(WORKER_TIMEOUT, metadata.status()).await.ok()?;
             let status = status.filter(|status| status.role == RaftRole::Leader)?;
             let committed = *first_commit.get_or_insert(status.commit);
-            let members = self.context.metadata_members();
-            let is_up = |broker| self.context.is_up(broker);
+            let members = self.routes.members();
+            let is_up = |broker| self.liveness.is_up(broker);
             let led =
                 GroupReport::from_status(GROUP, &status, committed, &members, is_up, |_| true);
             if led.as_ref().is_some_and(|led| led.behind.is_empty()) || Instant::now() >= deadline {

@@ -156,10 +156,10 @@ impl IsrManager {
     }
 
     async fn rebuild_corrupt_replicas(&self, attempts: &mut HashMap<RaftGroupId, RebuildAttempts>) {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
+        let metadata = &self.context.metadata;
         let errors = Vec::from_iter(engine.faulty_replicas().into_iter().filter_map(corruption));
         drop(engine);
         if errors.is_empty() {
@@ -277,7 +277,7 @@ impl IsrManager {
         for (leader, replicas) in requests {
             let result = self
                 .context
-                .peers()
+                .peers
                 .call(leader, &CheckRebuildRequest { replicas }, REQUEST_TIMEOUT)
                 .await;
             // A failed request is retried in the next round.

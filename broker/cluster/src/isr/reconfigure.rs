@@ -35,7 +35,7 @@ impl IsrManager {
     /// Returns why a replica on `broker` cannot be relied on, if the cause is the whole broker.
     pub(super) fn broker_problem(&self, broker: BrokerId) -> Option<WaitReason> {
         let health = &self.leadership.health;
-        if !self.context.is_up(broker) {
+        if !self.liveness.is_up(broker) {
             Some(WaitReason::Down)
         } else if health.is_leaving(broker, self.context.me) {
             Some(WaitReason::ShuttingDown)
@@ -66,9 +66,7 @@ impl IsrManager {
         step: MembershipStep,
         refresh: &mut MetadataRefresh,
     ) {
-        let Some(metadata) = self.context.metadata.get() else {
-            return;
-        };
+        let metadata = &self.context.metadata;
         match step {
             MembershipStep::Idle | MembershipStep::Wait(_) => {}
             MembershipStep::RefreshMetadata => {

@@ -8,10 +8,11 @@ use super::IsrManager;
 use super::planner::{MembershipPlanner, MembershipStep};
 use super::queries::{StatusQueries, WorkerResponse};
 use super::reconfigure::MetadataRefresh;
-use crate::context::Context;
+use crate::leadership::Leadership;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
 use crate::members;
+use crate::peers::Liveness;
 use millrace_balancer::{ReassignmentWait, WaitReason};
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
@@ -20,7 +21,6 @@ use millrace_raft::{PeerProgress, RaftStatus};
 use millrace_replica::Engine;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// How often follower progress is checked, with few and with very many groups awake.
@@ -196,7 +196,7 @@ struct CheckRound {
     listing: ListingVersion,
 }
 
-/// The context's counters at one listing of the led partitions.
+/// The change counters at one listing of the led partitions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct ListingVersion {
     connectivity_changes: u64,
@@ -212,7 +212,7 @@ struct LedPartitions {
     /// raft membership matched the metadata and all live replicas were in sync. Its ISR then cannot
     /// change while it is quiesced and the same brokers are up.
     unsettled: HashSet<RaftGroupId>,
-    /// The context's counters at the last listing.
+    /// The change counters at the last listing.
     connectivity_changes: u64,
     replica_changes: u64,
     metadata_refresh: MetadataRefresh,
@@ -229,9 +229,9 @@ impl LedPartitions {
         }
     }
 
-    fn refresh(&mut self, context: &Context, engine: &Engine) {
-        let connectivity_changes = context.connectivity_changes.load(Ordering::Relaxed);
-        let replica_changes = context.replica_changes.load(Ordering::Acquire);
+    fn refresh(&mut self, liveness: &Liveness, leadership: &Leadership, engine: &Engine) {
+        let connectivity_changes = liveness.change_count();
+        let replica_changes = leadership.replica_change_count();
         let same_brokers_up = connectivity_changes == self.connectivity_changes;
         if same_brokers_up && replica_changes == self.replica_changes {
             return;
@@ -294,13 +294,13 @@ impl IsrManager {
     }
 
     fn query_workers(&self, led: &mut LedPartitions, queries: &mut StatusQueries<CheckRound>) {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
+        let metadata = &self.context.metadata;
         let fresh_as_of = led.metadata_refresh.fresh_as_of();
         let image = metadata.image();
-        led.refresh(&self.context, &engine);
+        led.refresh(&self.liveness, &self.leadership, &engine);
         let quiesced = led.forced_checks(&image);
         let round = CheckRound {
             image,
@@ -328,7 +328,7 @@ impl IsrManager {
         // A response from before a change must not cancel the check that the change has forced.
         let may_settle = listing == led.listing();
         let now = Instant::now();
-        let down_since = self.context.down_since.lock().clone();
+        let down_since = self.liveness.all_down_since();
 
         let mut updates = Vec::new();
         let mut waits = Vec::new();
@@ -393,7 +393,7 @@ impl IsrManager {
             if announced.is_some() {
                 let alive = members
                     .iter()
-                    .filter(|(_, broker)| self.context.is_up(*broker));
+                    .filter(|(_, broker)| self.liveness.is_up(*broker));
                 let are_caught_up = alive.count() == in_sync.len() && tracker.targets.is_empty();
                 if may_settle && is_converged && are_caught_up {
                     led.unsettled.remove(&group);
@@ -413,12 +413,13 @@ impl IsrManager {
             .values()
             .flatten()
             .filter(|(group, _)| led.members.contains_key(group));
-        *self.context.reassignment_waits.lock() = waits.cloned().collect();
+        self.reassignment_waits
+            .send_replace(waits.cloned().collect());
 
-        let mut published = self.context.trailing_followers.lock();
-        published.extend(trailing);
-        published.retain(|group, peers| !peers.is_empty() && led.members.contains_key(group));
-        drop(published);
+        self.trailing_followers.send_modify(|published| {
+            published.extend(trailing);
+            published.retain(|group, peers| !peers.is_empty() && led.members.contains_key(group));
+        });
 
         self.leadership.update_isr(updates);
         checked

@@ -71,7 +71,7 @@ impl Leadership {
         };
         self.prioritize_coordinators(&engine);
         for slot in 0..MAX_ELECTION_SLOTS {
-            let mut up = BTreeSet::from_iter(self.context.up.lock().keys().copied());
+            let mut up = self.liveness.connected_ids();
             handles.retain(|handle| !has_live_leader(handle, &up));
             if handles.is_empty() {
                 return;
@@ -101,10 +101,7 @@ impl Leadership {
     /// Puts the partitions of the internal topics first. Consumer groups and transactions on every
     /// other partition depend on them.
     fn prioritize_coordinators(&self, engine: &Engine) {
-        let Some(metadata) = self.context.metadata.get() else {
-            return;
-        };
-        let image = metadata.image();
+        let image = self.context.metadata.image();
         let topics = INTERNAL_TOPICS.iter().filter_map(|name| image.topic(name));
         let op = LeadershipOp::Prioritize(Priority::Coordinator);
         let partitions = topics.flat_map(|topic| &topic.partitions);
@@ -114,10 +111,10 @@ impl Leadership {
     }
 
     pub(super) async fn run_metadata_election(self: Arc<Self>) {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
+        let metadata = &self.context.metadata;
         for slot in 0..MAX_ELECTION_SLOTS {
             let Some(status) = metadata.status().await else {
                 return;
@@ -126,7 +123,7 @@ impl Leadership {
                 return;
             }
             let has_live_leader =
-                status.leader == status.peer || self.context.is_connected(status.leader);
+                status.leader == status.peer || self.liveness.is_replica_connected(status.leader);
             if has_live_leader || !status.membership.voters.contains(&status.peer) {
                 return;
             }
@@ -135,7 +132,7 @@ impl Leadership {
                 .voters
                 .iter()
                 .copied()
-                .filter(|peer| *peer == status.peer || self.context.is_connected(*peer))
+                .filter(|peer| *peer == status.peer || self.liveness.is_replica_connected(*peer))
                 .collect();
             alive.sort_unstable();
             if is_own_slot(slot, 0, &alive, status.peer) {

@@ -47,10 +47,10 @@ impl Leadership {
     /// waits to be demoted where a majority depends on its vote, and gives clients time to learn
     /// about the new leaders from this broker.
     pub(crate) async fn controlled_shutdown(&self) {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
+        let metadata = &self.context.metadata;
 
         self.health.mark_leaving();
         let started_at = Instant::now();
@@ -102,7 +102,7 @@ impl Leadership {
     }
 
     fn is_staying(&self, broker: BrokerId) -> bool {
-        self.context.is_up(broker) && !self.health.is_leaving(broker, self.context.me)
+        self.liveness.is_up(broker) && !self.health.is_leaving(broker, self.context.me)
     }
 
     /// Returns the local partitions that could continue on other brokers, but may need a membership
@@ -146,12 +146,12 @@ impl Leadership {
         let Some(engine) = self.context.engine() else {
             return;
         };
-        let followers = self.context.followers_of(broker);
+        let followers = followers_of(&engine, broker);
         let lost = followers
             .iter()
             .map(|(handle, leader)| (handle.group(), LeadershipOp::LeaderLost(*leader)));
         engine.apply_leadership_ops(&Vec::from_iter(lost));
-        self.context.liveness_changed();
+        self.liveness.publish_change();
         let handles: Vec<PartitionHandle> =
             followers.into_iter().map(|(handle, _)| handle).collect();
         if !handles.is_empty() {
@@ -162,7 +162,7 @@ impl Leadership {
             );
         }
         self.spawn_elections(handles, 0);
-        let members = self.context.metadata_members();
+        let members = self.routes.members();
         let lost: Vec<PeerId> = members
             .iter()
             .filter_map(|(peer, broker_id)| (*broker_id == broker).then_some(*peer))
@@ -249,7 +249,7 @@ impl Leadership {
                     let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
                     is_in_sync
                         && self.is_eligible(*broker, targets)
-                        && self.context.up.lock().contains_key(broker)
+                        && self.liveness.is_connected(*broker)
                 })
                 .copied()
                 .collect();
@@ -294,16 +294,16 @@ impl Leadership {
             .progress
             .iter()
             .filter(|progress| {
-                let broker = self.context.broker_of(progress.peer);
+                let broker = self.routes.broker_of(progress.peer);
                 let is_eligible = broker.is_none_or(|broker| self.is_eligible(broker, targets));
                 is_eligible
                     && progress.is_voter
                     && progress.peer != status.peer
-                    && self.context.is_connected(progress.peer)
+                    && self.liveness.is_replica_connected(progress.peer)
             })
             .collect();
         candidates.sort_by_key(|progress| {
-            let broker = self.context.broker_of(progress.peer);
+            let broker = self.routes.broker_of(progress.peer);
             let is_slow = broker.is_some_and(|broker| self.health.is_slow(broker));
             (is_slow, std::cmp::Reverse(progress.matched))
         });
@@ -315,6 +315,19 @@ impl Leadership {
         }
         true
     }
+}
+
+/// Returns the local followers whose leader is on `broker`, each with the leader's peer id.
+fn followers_of(engine: &Engine, broker: BrokerId) -> Vec<(PartitionHandle, PeerId)> {
+    let mut followers = Vec::new();
+    for handle in engine.partitions() {
+        if let Role::Follower { leader } = handle.positions().role
+            && handle.broker_of(leader) == Some(broker)
+        {
+            followers.push((handle, leader));
+        }
+    }
+    followers
 }
 
 /// Returns the peer ID of the partition's replica on `broker`, if it has one there.

@@ -193,10 +193,10 @@ impl Leadership {
     /// Returns true if `broker` is known to be working, although it may be busy: it is up, reports
     /// no hung thread, is not late with a keepalive, and can be sent the partitions' messages.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
-        self.context.is_up(broker)
+        self.liveness.is_up(broker)
             && !self.health.has_hung_threads(broker)
-            && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
-            && !self.context.peers().is_bulk_lane_broken(broker)
+            && self.context.peers.silence(broker) < MAX_RESPONSIVE_SILENCE
+            && !self.context.peers.is_bulk_lane_broken(broker)
     }
 
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
@@ -216,10 +216,10 @@ impl Leadership {
     /// Checks the disks and transfers leaderships away from unhealthy disks. `checks` counts the
     /// checks since a disk became unhealthy.
     async fn check_disks(&self, checks: &mut usize) {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
+        let metadata = &self.context.metadata;
 
         let write_duration = engine.current_write_duration();
         let hung_workers = engine

@@ -207,7 +207,7 @@ impl Leadership {
                 leaders.expects_successor(partition.group, leader.broker)
             }
             Some(leader) => {
-                let down_since = self.context.down_since.lock().get(&leader.broker).copied();
+                let down_since = self.liveness.down_since(leader.broker);
                 down_since.is_some_and(|at| at.elapsed() < SUCCESSOR_TIMEOUT)
             }
             None => false,
@@ -220,12 +220,12 @@ impl Leadership {
         let up = partition
             .replicas
             .iter()
-            .filter(|id| self.context.is_up(**id));
+            .filter(|id| self.liveness.is_up(**id));
         up.count() > partition.replicas.len() / 2
     }
 
     /// Returns true if `broker` is up and has the replicas that the metadata lists.
     pub(crate) fn may_be_in_sync(&self, broker: BrokerId) -> bool {
-        self.context.is_up(broker) && !self.health.has_unrecorded_losses(broker)
+        self.liveness.is_up(broker) && !self.health.has_unrecorded_losses(broker)
     }
 }

@@ -15,18 +15,26 @@ pub use leaders::{LeaderAndIsr, LeaderCache};
 pub use preferred_leader::PreferredElectionError;
 
 use crate::context::Context;
+use crate::peers::{Liveness, MetadataRoutes};
 use announcements::AnnouncementInbox;
 use health::DiskHealth;
+use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
+/// For the partitions that this broker leads, the followers that trail: they lack entries that the
+/// leader already had at the previous ISR check. They may still be in the ISR.
+pub(crate) type TrailingFollowers = BTreeMap<RaftGroupId, Vec<PeerId>>;
+
 /// This broker's knowledge of partition leaders, and the tasks that move leadership.
 pub struct Leadership {
-    pub(crate) context: Arc<Context>,
+    context: Arc<Context>,
+    liveness: Arc<Liveness>,
+    routes: Arc<MetadataRoutes>,
     /// The random id of this run of the broker process.
     incarnation: u64,
     pub(crate) leaders: LeaderCache,
@@ -34,20 +42,43 @@ pub struct Leadership {
     /// For each broker that has connected, the channel that wakes the task that announces to it.
     recipients: Mutex<HashMap<BrokerId, watch::Sender<()>>>,
     pub(crate) health: DiskHealth,
+    trailing_followers: watch::Receiver<TrailingFollowers>,
     elections_won: AtomicU64,
+    replica_change_count: AtomicU64,
 }
 
 impl Leadership {
-    pub(crate) fn new(context: Arc<Context>, incarnation: u64) -> Leadership {
+    pub(crate) fn new(
+        context: Arc<Context>,
+        liveness: Arc<Liveness>,
+        routes: Arc<MetadataRoutes>,
+        incarnation: u64,
+        trailing_followers: watch::Receiver<TrailingFollowers>,
+    ) -> Leadership {
         Leadership {
             context,
+            liveness,
+            routes,
             incarnation,
             leaders: LeaderCache::default(),
             inbox: Mutex::default(),
             recipients: Mutex::default(),
             health: DiskHealth::default(),
+            trailing_followers,
             elections_won: AtomicU64::new(0),
+            replica_change_count: AtomicU64::new(0),
         }
+    }
+
+    /// Records that local replicas have changed their roles or have been reconciled, so that the
+    /// ISR tracker lists the led partitions again.
+    pub(crate) fn record_replica_change(&self) {
+        self.replica_change_count.fetch_add(1, Ordering::Release);
+    }
+
+    /// Returns how often [`Leadership::record_replica_change`] has been called.
+    pub(crate) fn replica_change_count(&self) -> u64 {
+        self.replica_change_count.load(Ordering::Acquire)
     }
 
     /// Returns the number of partition elections won by local replicas since startup.

@@ -71,7 +71,7 @@ impl Leadership {
 
     pub(crate) fn live_leader(&self, group: RaftGroupId) -> Option<LeaderAndIsr> {
         let leader = self.leaders.get(group);
-        leader.filter(|leader| self.context.is_up(leader.broker))
+        leader.filter(|leader| self.liveness.is_up(leader.broker))
     }
 
     /// Transfers leadership to the partition's first replica. Calls `on_start` before any change.
@@ -113,7 +113,7 @@ impl Leadership {
         if leader == self.context.me {
             self.transfer(&transfer)
         } else {
-            self.context.peers().notify(leader, &transfer);
+            self.context.peers.notify(leader, &transfer);
         }
         Ok(broker)
     }
@@ -131,7 +131,7 @@ impl Leadership {
         if leader.broker == broker {
             return Err(PreferredElectionError::NotNeeded);
         }
-        let is_eligible = self.context.is_up(broker) && !self.health.is_slow(broker);
+        let is_eligible = self.liveness.is_up(broker) && !self.health.is_slow(broker);
         let is_caught_up =
             leader.in_sync.contains(&broker) && !self.is_trailing(partition.group, to);
         if !is_eligible || !is_caught_up {
@@ -224,7 +224,7 @@ impl Leadership {
     /// Returns true if this broker leads the group, and `follower` trails: it lacks entries that
     /// the leader had at the previous ISR check. Other brokers do not know that.
     fn is_trailing(&self, group: RaftGroupId, follower: PeerId) -> bool {
-        let trailing = self.context.trailing_followers.lock();
+        let trailing = self.trailing_followers.borrow();
         let followers = trailing.get(&group);
         followers.is_some_and(|followers| followers.contains(&follower))
     }
@@ -274,7 +274,7 @@ impl Leadership {
 
     fn is_in_sync(&self, group: RaftGroupId, broker: BrokerId) -> bool {
         let leader = self.leaders.get(group);
-        self.context.up.lock().contains_key(&broker)
+        self.liveness.is_connected(broker)
             && leader.is_some_and(|leader| leader.in_sync.contains(&broker))
     }
 }

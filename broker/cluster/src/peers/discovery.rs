@@ -6,9 +6,9 @@
 //! joining, it probes only while it has no connected peer. A discovered broker is dialed and
 //! authenticated like any other.
 
-use super::BrokerInfo;
-use crate::InitialController;
+use super::{BrokerInfo, Liveness, MetadataRoutes};
 use crate::context::Context;
+use crate::history::LocalHistory;
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker, json};
@@ -35,6 +35,13 @@ const UNREGISTERED_BROKER_TTL: Duration = Duration::from_secs(60);
 /// The maximum number of discovered brokers, and of addresses per broker. Any excess is ignored.
 const MAX_DISCOVERED_BROKERS: usize = 4096;
 const MAX_ADDRESSES: usize = 4;
+
+/// One of the initial controllers named in the configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InitialController {
+    pub id: BrokerId,
+    pub address: PeerAddress,
+}
 
 #[derive(Debug)]
 struct DiscoveredBroker {
@@ -110,6 +117,9 @@ struct ProbeOutcome {
 /// Finds the other brokers and keeps the peer connections dialing all of them.
 pub struct Discovery {
     context: Arc<Context>,
+    history: Arc<LocalHistory>,
+    liveness: Arc<Liveness>,
+    routes: Arc<MetadataRoutes>,
     pub(crate) controllers: Vec<InitialController>,
     /// The addresses in `controller.quorum.bootstrap.servers`.
     pub(crate) bootstrap: Vec<PeerAddress>,
@@ -123,11 +133,17 @@ pub struct Discovery {
 impl Discovery {
     pub(crate) fn new(
         context: Arc<Context>,
+        history: Arc<LocalHistory>,
+        liveness: Arc<Liveness>,
+        routes: Arc<MetadataRoutes>,
         controllers: Vec<InitialController>,
         bootstrap: Vec<PeerAddress>,
     ) -> Discovery {
         Discovery {
             context,
+            history,
+            liveness,
+            routes,
             controllers,
             bootstrap,
             book: AddressBook::default(),
@@ -155,19 +171,19 @@ impl Discovery {
         {
             // Hold the lock so that an older address list cannot overwrite a newer list.
             let _guard = self.dial_lock.lock();
-            self.context.peers().set_addresses(self.known_addresses());
+            self.context.peers.set_addresses(self.known_addresses());
         }
-        self.context.update_metadata_routes();
+        self.routes.update();
     }
 
     /// Returns the addresses of all other known brokers.
     pub(crate) fn known_addresses(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
-        let image = self.context.metadata.get().map(|metadata| metadata.image());
+        let image = self.context.metadata.image();
         let mut brokers = BTreeSet::from_iter(self.book.brokers.lock().keys().copied());
-        brokers.extend(image.iter().flat_map(|image| image.brokers.keys().copied()));
+        brokers.extend(image.brokers.keys().copied());
         brokers.extend(self.controllers.iter().map(|controller| controller.id));
         brokers.remove(&self.context.me);
-        let with_addresses = |broker| (broker, self.addresses_of(broker, image.as_deref()));
+        let with_addresses = |broker| (broker, self.addresses_of(broker, &image));
         brokers
             .into_iter()
             .map(with_addresses)
@@ -177,15 +193,16 @@ impl Discovery {
 
     /// Returns a broker's addresses, most recent source first: discovery, then the metadata, then
     /// the configuration.
-    fn addresses_of(&self, broker: BrokerId, image: Option<&MetadataImage>) -> Vec<PeerAddress> {
+    fn addresses_of(&self, broker: BrokerId, image: &MetadataImage) -> Vec<PeerAddress> {
         let registered = image
-            .and_then(|image| image.brokers.get(&broker)?.peer.as_ref())
+            .brokers
+            .get(&broker)
+            .and_then(|registered| registered.peer.as_ref())
             .map(|endpoint| PeerAddress {
                 host: endpoint.host.clone(),
                 port: endpoint.port,
             });
-        let is_removed = self.has_joined.load(Ordering::Relaxed)
-            && image.is_some_and(|image| was_removed(image, broker));
+        let is_removed = self.has_joined.load(Ordering::Relaxed) && was_removed(image, broker);
         let configured = self
             .controllers
             .iter()
@@ -233,7 +250,7 @@ async fn probe_loop(this: &Arc<Discovery>, server: &PeerAddress) {
     let mut last_errors = String::new();
     loop {
         let is_needed =
-            !this.has_joined.load(Ordering::Relaxed) || this.context.up.lock().is_empty();
+            !this.has_joined.load(Ordering::Relaxed) || !this.liveness.is_any_connected();
         if !is_needed {
             backoff = PROBE_BACKOFF.build();
             tokio::time::sleep(MAX_PROBE_BACKOFF).await;
@@ -254,7 +271,7 @@ async fn probe_loop(this: &Arc<Discovery>, server: &PeerAddress) {
 
 impl Discovery {
     async fn probe(&self, server: &PeerAddress) -> ProbeOutcome {
-        let probes = self.context.peers().probe(server).await;
+        let probes = self.context.peers.probe(server).await;
         let is_reachable = probes.iter().any(|probe| probe.outcome.is_ok());
         self.book.record_probe(server, is_reachable);
         let mut errors = Vec::new();
@@ -270,7 +287,7 @@ impl Discovery {
                 }) => {
                     let info = json::decode::<BrokerInfo>(broker, &info);
                     if let Some(claim) = info.as_ref().and_then(|info| info.history.as_ref()) {
-                        self.context.history.lock().record_if_older(claim);
+                        self.history.record_if_older(claim);
                     }
                     has_joined_cluster |= info.is_some_and(|info| info.has_joined_cluster);
                     if self.book.record(broker, addresses) {
@@ -306,9 +323,8 @@ impl Discovery {
                 all_responded &= outcome.errors.is_empty();
             }
             if self
-                .context
-                .up
-                .lock()
+                .liveness
+                .connected()
                 .values()
                 .any(|info| info.has_joined_cluster)
             {
@@ -330,20 +346,17 @@ impl Discovery {
             // This runs for every broker that connects, so it must not visit all the others.
             if broker != self.context.me && self.book.record(broker, addresses) {
                 let _guard = self.dial_lock.lock();
-                let image = self.context.metadata.get().map(|metadata| metadata.image());
-                let addresses = self.addresses_of(broker, image.as_deref());
-                self.context.peers().set_addresses_of(broker, addresses);
+                let image = self.context.metadata.image();
+                let addresses = self.addresses_of(broker, &image);
+                self.context.peers.set_addresses_of(broker, addresses);
             }
         }
     }
 
     /// Stops dialing brokers that are down and not registered in the metadata.
     pub(crate) fn expire_unregistered_brokers(&self) {
-        let Some(metadata) = self.context.metadata.get() else {
-            return;
-        };
-        let image = metadata.image();
-        let is_unregistered = |id| !image.brokers.contains_key(&id) && !self.context.is_up(id);
+        let image = self.context.metadata.image();
+        let is_unregistered = |id| !image.brokers.contains_key(&id) && !self.liveness.is_up(id);
         if self.book.expire(is_unregistered, UNREGISTERED_BROKER_TTL) {
             self.dial_known_brokers();
         }

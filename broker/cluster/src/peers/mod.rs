@@ -1,8 +1,15 @@
-//! The other brokers: how this broker finds them, and what they say about themselves.
+//! The other brokers: how this broker finds them (`discovery`), which of them are up (`liveness`),
+//! and which metadata replica each of them hosts (`routes`).
 
-pub(crate) mod discovery;
+mod discovery;
+mod liveness;
+mod routes;
 
-use crate::quorum::history::HistoryClaim;
+pub use discovery::{Discovery, InitialController};
+pub(crate) use liveness::Liveness;
+pub(crate) use routes::MetadataRoutes;
+
+use crate::history::HistoryClaim;
 use millrace_common::ports::PeerId;
 use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};

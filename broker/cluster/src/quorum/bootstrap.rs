@@ -11,8 +11,8 @@
 //! cluster. A replaced volume that returns has forgotten nothing, and joins again as a learner.
 
 use super::Quorum;
-use super::history::HistoryError;
 use super::voters::{self, BootstrapDecision, ControllerState};
+use crate::history::HistoryError;
 use crate::members;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId};
@@ -202,7 +202,7 @@ impl Quorum {
     async fn request_bootstrap_status(&self, broker: BrokerId) -> Option<BootstrapStatus> {
         let response = self
             .context
-            .peers()
+            .peers
             .call(broker, &BootstrapStatusRequest, REQUEST_TIMEOUT)
             .await;
         response.ok()
@@ -244,7 +244,7 @@ impl Quorum {
             }
             if last_discovery
                 .is_none_or(|last_discovery| last_discovery.elapsed() >= DISCOVERY_INTERVAL)
-                && !self.context.up.lock().is_empty()
+                && self.liveness.is_any_connected()
             {
                 last_discovery = Some(Instant::now());
                 self.discover_from_peers(next_peer).await;
@@ -253,7 +253,7 @@ impl Quorum {
             if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
                 last_logged = Instant::now();
                 tracing::warn!(
-                    up = ?self.context.peers().live_brokers(),
+                    up = ?self.context.peers.live_brokers(),
                     bootstrap = ?self.discovery.bootstrap,
                     "waiting for the metadata quorum to elect a leader and admit this broker"
                 );
@@ -272,7 +272,7 @@ impl Quorum {
     /// Sends a join request to each connected broker, likeliest first, until the active controller
     /// responds.
     async fn request_join(&self, attempts: &mut JoinAttempts) {
-        let mut brokers = Vec::from_iter(self.context.up.lock().clone());
+        let mut brokers = Vec::from_iter(self.liveness.connected());
         brokers.sort_by_key(|(id, info)| (attempts.controller != Some(*id), !info.is_controller));
         for (broker, _) in brokers {
             let request = JoinRequest {
@@ -281,7 +281,7 @@ impl Quorum {
             };
             let response = self
                 .context
-                .peers()
+                .peers
                 .call(broker, &request, REQUEST_TIMEOUT)
                 .await;
             match response {
@@ -303,7 +303,7 @@ impl Quorum {
     /// Learns broker addresses from connected peers, because the active controller may not be known
     /// to this broker yet. `first` selects the peers to ask.
     async fn discover_from_peers(&self, first: usize) {
-        let mut peers = self.context.peers().live_brokers();
+        let mut peers = self.context.peers.live_brokers();
         let first = first.checked_rem(peers.len()).unwrap_or(0);
         peers.rotate_left(first);
         for broker in peers.into_iter().take(PEERS_PER_DISCOVERY) {
@@ -321,13 +321,15 @@ impl Quorum {
     }
 
     pub(crate) async fn bootstrap_status(&self) -> BootstrapStatus {
-        let is_empty = match (self.context.engine(), self.context.metadata.get()) {
-            (Some(engine), Some(_)) if !engine.has_metadata() => Some(true),
-            (Some(_), Some(metadata)) => metadata
+        let is_empty = match self.context.engine() {
+            Some(engine) if !engine.has_metadata() => Some(true),
+            Some(_) => self
+                .context
+                .metadata
                 .status()
                 .await
                 .map(|status| status.last_index == 0 && status.membership.voters.is_empty()),
-            _ => None,
+            None => None,
         };
         BootstrapStatus {
             metadata_replica: self.context.metadata_replica,
@@ -340,9 +342,7 @@ impl Quorum {
     /// any.
     pub(crate) async fn handle_join(&self, broker: BrokerId, request: JoinRequest) -> JoinResponse {
         let replica = request.replica;
-        let Some(metadata) = self.context.metadata.get() else {
-            return JoinResponse::NotLeader;
-        };
+        let metadata = &self.context.metadata;
         let status = match metadata.status().await {
             Some(status) if status.role == RaftRole::Leader => status,
             _ => return JoinResponse::NotLeader,
@@ -400,7 +400,7 @@ impl Quorum {
 
     /// Returns the metadata replicas of the connected nodes that have never been in a cluster.
     fn new_nodes(&self, image: &metadata::MetadataImage) -> Vec<PeerId> {
-        let up = self.context.up.lock();
+        let up = self.liveness.connected();
         up.iter()
             .filter(|(broker, info)| {
                 !info.has_joined_cluster
@@ -415,9 +415,7 @@ impl Quorum {
     /// return together could otherwise form their own cluster. The notice is sent on connect and
     /// repeated until the broker disconnects.
     pub(crate) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
-        let Some(metadata) = self.context.metadata.get() else {
-            return;
-        };
+        let metadata = &self.context.metadata;
         if metadata.image().fenced_replicas.contains(&replica) {
             tracing::warn!(
                 broker,
@@ -426,7 +424,7 @@ impl Quorum {
                  old data; telling it to stop"
             );
             self.context
-                .peers()
+                .peers
                 .notify(broker, &FencedNotification { replica });
         }
     }

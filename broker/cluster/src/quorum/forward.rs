@@ -54,11 +54,11 @@ impl Quorum {
         let unknown = || RaftError::NotLeader {
             leader: PeerId::NONE,
         };
-        let broker = self.context.broker_of(leader).ok_or_else(unknown)?;
+        let broker = self.routes.broker_of(leader).ok_or_else(unknown)?;
         let request = ForwardCommandRequest { command };
         match self
             .context
-            .peers()
+            .peers
             .call(broker, &request, FORWARD_TIMEOUT)
             .await
         {

@@ -36,16 +36,14 @@ impl Quorum {
     }
 
     async fn maintain_quorum(&self, down_since: &mut BTreeMap<PeerId, Instant>) {
-        let Some(metadata) = self.context.metadata.get() else {
-            return;
-        };
+        let metadata = &self.context.metadata;
 
         self.stop_if_bootstrapped_twice(&metadata.image());
         self.discovery.expire_unregistered_brokers();
         // An update is dropped if the metadata worker's queue is full.
-        self.context.update_metadata_routes();
+        self.routes.update();
 
-        let up = self.context.up.lock().clone();
+        let up = self.liveness.connected();
         for (&broker, info) in &up {
             self.notify_if_fenced(broker, info.metadata_replica);
         }
@@ -96,7 +94,7 @@ impl Quorum {
 
         // Find the learners that could become voters.
         let image = metadata.image();
-        let hosts = BTreeMap::from_iter(self.context.metadata_members());
+        let hosts = BTreeMap::from_iter(self.routes.members());
         let ready: Vec<PeerId> = status
             .progress
             .iter()
@@ -188,7 +186,7 @@ impl Quorum {
     /// the active controller's.
     pub(crate) fn future_voters(&self, status: &RaftStatus) -> Vec<BrokerId> {
         let membership = &status.membership;
-        let up = self.context.up.lock().clone();
+        let up = self.liveness.connected();
         let mut eligible =
             BTreeMap::from_iter(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
         let learners = BTreeSet::from_iter(&membership.learners);
@@ -211,20 +209,9 @@ impl Quorum {
 
     /// Returns whether a node is up and may be chosen as a voter.
     pub(crate) fn may_vote(&self, broker: BrokerId) -> bool {
-        let is_controller = if broker == self.context.me {
-            self.context.is_controller
-        } else {
-            self.context
-                .up
-                .lock()
-                .get(&broker)
-                .is_some_and(|info| info.is_controller)
-        };
-        let image = self.context.metadata.get().map(|metadata| metadata.image());
-        is_controller
-            && image.is_some_and(|image| {
-                !image.excluded_from_voting.contains(&broker)
-                    && image.broker_state(broker) != BrokerState::Draining
-            })
+        let image = self.context.metadata.image();
+        self.liveness.is_controller(broker) == Some(true)
+            && !image.excluded_from_voting.contains(&broker)
+            && image.broker_state(broker) != BrokerState::Draining
     }
 }

@@ -9,6 +9,7 @@
 //! chunks need no checksum. Raft retries a failed transfer from the start.
 
 use crate::context::Context;
+use crate::peers::MetadataRoutes;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, GROUP};
@@ -92,6 +93,7 @@ impl Body for MetadataChunkResponse {
 
 pub(crate) struct MetadataSnapshots {
     context: Arc<Context>,
+    routes: Arc<MetadataRoutes>,
     runtime: tokio::runtime::Handle,
     max_inline_bytes: usize,
     outgoing: Semaphore,
@@ -100,9 +102,14 @@ pub(crate) struct MetadataSnapshots {
 
 impl MetadataSnapshots {
     /// Must be called within a Tokio runtime.
-    pub fn new(context: Arc<Context>, max_frame_bytes: usize) -> MetadataSnapshots {
+    pub fn new(
+        context: Arc<Context>,
+        routes: Arc<MetadataRoutes>,
+        max_frame_bytes: usize,
+    ) -> MetadataSnapshots {
         MetadataSnapshots {
             context,
+            routes,
             runtime: tokio::runtime::Handle::current(),
             max_inline_bytes: max_frame_bytes.saturating_sub(FRAME_RESERVE_BYTES),
             outgoing: Semaphore::new(MAX_OUTGOING_TRANSFERS),
@@ -140,12 +147,12 @@ impl MetadataSnapshots {
         let permit = self.outgoing.try_acquire();
         let _permit = permit.map_err(|_| "other transfers are in progress")?;
         let broker = self
-            .context
+            .routes
             .broker_of(PeerId(message.to))
             .ok_or("no known broker hosts the replica")?;
         let encoded = messages::encode(&[(GROUP, message)]);
         for chunk in chunks(uuid::Uuid::new_v4().as_u64_pair().0, &encoded) {
-            let peers = self.context.peers();
+            let peers = &self.context.peers;
             let response = peers
                 .call(broker, &chunk, CHUNK_TIMEOUT)
                 .await

@@ -23,7 +23,8 @@ pub(crate) use voter_admin::ChangeVotersRequest;
 pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
 use crate::context::Context;
-use crate::peers::discovery::Discovery;
+use crate::history::LocalHistory;
+use crate::peers::{Discovery, Liveness, MetadataRoutes};
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
@@ -35,6 +36,9 @@ use std::time::Duration;
 /// This broker's part in the metadata quorum.
 pub struct Quorum {
     context: Arc<Context>,
+    history: Arc<LocalHistory>,
+    liveness: Arc<Liveness>,
+    routes: Arc<MetadataRoutes>,
     discovery: Arc<Discovery>,
     /// A random id for this run of the broker process.
     pub(crate) incarnation: u64,
@@ -51,11 +55,17 @@ pub struct Quorum {
 impl Quorum {
     pub(crate) fn new(
         context: Arc<Context>,
+        history: Arc<LocalHistory>,
+        liveness: Arc<Liveness>,
+        routes: Arc<MetadataRoutes>,
         discovery: Arc<Discovery>,
         peer_timeout: Duration,
     ) -> Quorum {
         Quorum {
             context,
+            history,
+            liveness,
+            routes,
             discovery,
             incarnation: uuid::Uuid::new_v4().as_u64_pair().0,
             peer_timeout,
@@ -75,8 +85,7 @@ impl Quorum {
 
     /// Returns true if the broker is or was a member of a cluster.
     pub(crate) fn has_joined_cluster(&self) -> bool {
-        let metadata = self.context.metadata.get();
-        metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
+        !self.context.metadata.image().brokers.is_empty()
     }
 
     /// Makes the process exit with `reason` as its error.

@@ -61,10 +61,11 @@ impl Quorum {
     /// Returns the local view of the quorum, or `None` if the local replica's status is
     /// unavailable.
     pub async fn local_quorum_status(&self) -> Option<LocalQuorumStatus> {
-        let metadata = self.context.metadata.get()?;
+        let metadata = &self.context.metadata;
         let status = metadata.status().await?;
         let voters = status.membership.voters.iter().copied();
-        let alive = voters.filter(|peer| *peer == status.peer || self.context.is_connected(*peer));
+        let alive =
+            voters.filter(|peer| *peer == status.peer || self.liveness.is_replica_connected(*peer));
         Some(LocalQuorumStatus {
             is_leader: status.role == RaftRole::Leader,
             term: status.term,
@@ -78,33 +79,33 @@ impl Quorum {
 
     /// Returns the active controller, as far as the local replica knows.
     pub async fn known_leader(&self) -> Option<BrokerId> {
-        let status = self.context.metadata.get()?.status().await?;
-        self.context.broker_of(status.leader)
+        let status = self.context.metadata.status().await?;
+        self.routes.broker_of(status.leader)
     }
 
     /// Returns the active controller's view of the quorum, or `None` if there is no active
     /// controller or it is unreachable.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
-        let metadata = self.context.metadata.get()?;
+        let metadata = &self.context.metadata;
         let status = metadata.status().await?;
         if status.role == RaftRole::Leader {
             return self.describe_quorum_as_leader().await;
         }
-        let leader = self.context.broker_of(status.leader)?;
+        let leader = self.routes.broker_of(status.leader)?;
         let response = self
             .context
-            .peers()
+            .peers
             .call(leader, &DescribeQuorumRequest, REQUEST_TIMEOUT)
             .await;
         response.ok()?
     }
 
     pub(crate) async fn describe_quorum_as_leader(&self) -> Option<QuorumDescription> {
-        let status = self.context.metadata.get()?.status().await?;
+        let status = self.context.metadata.status().await?;
         if status.role != RaftRole::Leader {
             return None;
         }
-        let hosts = BTreeMap::from_iter(self.context.metadata_members());
+        let hosts = BTreeMap::from_iter(self.routes.members());
         let replicas = status.progress.iter().map(|progress| {
             let broker = hosts.get(&progress.peer).copied();
             QuorumReplica {
@@ -112,7 +113,7 @@ impl Quorum {
                 broker,
                 is_voter: progress.is_voter,
                 matched: progress.matched,
-                is_up: broker.is_some_and(|id| self.context.is_up(id)),
+                is_up: broker.is_some_and(|id| self.liveness.is_up(id)),
             }
         });
         Some(QuorumDescription {

@@ -94,22 +94,18 @@ impl Quorum {
     }
 
     async fn try_change_voters(&self, change: VoterChange) -> Result<(), VoterChangeError> {
-        let metadata = self
-            .context
-            .metadata
-            .get()
-            .ok_or(VoterChangeError::NotLeader)?;
+        let metadata = &self.context.metadata;
         let status = metadata.status().await.ok_or(VoterChangeError::NotLeader)?;
         if status.role == RaftRole::Leader {
             return self.change_voters_as_leader(change).await;
         }
         let leader = self
-            .context
+            .routes
             .broker_of(status.leader)
             .ok_or(VoterChangeError::NotLeader)?;
         let response = self
             .context
-            .peers()
+            .peers
             .call(leader, &ChangeVotersRequest { change }, REQUEST_TIMEOUT)
             .await;
         response.unwrap_or(Err(VoterChangeError::NotLeader))
@@ -120,11 +116,7 @@ impl Quorum {
         &self,
         change: VoterChange,
     ) -> Result<(), VoterChangeError> {
-        let metadata = self
-            .context
-            .metadata
-            .get()
-            .ok_or(VoterChangeError::NotLeader)?;
+        let metadata = &self.context.metadata;
         let status = metadata
             .status()
             .await
@@ -191,14 +183,14 @@ impl Quorum {
     ) -> Result<(), VoterChangeError> {
         let mut remaining = status.membership.voters.clone();
         remaining.retain(|voter| *voter != replica);
-        let is_up = |peer| peer == status.peer || self.context.is_connected(peer);
+        let is_up = |peer| peer == status.peer || self.liveness.is_replica_connected(peer);
         if has_live_majority(&remaining, is_up) {
             return Ok(());
         }
         remaining.retain(|voter| !is_up(*voter));
         let down = remaining
             .iter()
-            .filter_map(|voter| self.context.broker_of(*voter));
+            .filter_map(|voter| self.routes.broker_of(*voter));
         Err(VoterChangeError::Invalid(format!(
             "without the vote of broker {broker}, the metadata quorum would have no majority: \
              first start or remove the voters that are down, {:?}",
@@ -222,10 +214,8 @@ impl Quorum {
             ));
         };
         let replica = registered.metadata_replica;
-        let is_controller = match self.context.up.lock().get(&broker) {
-            Some(info) => info.is_controller,
-            None if broker == self.context.me => self.context.is_controller,
-            None => return retriable(format!("broker {broker} is down")),
+        let Some(is_controller) = self.liveness.is_controller(broker) else {
+            return retriable(format!("broker {broker} is down"));
         };
         if !is_controller {
             return Err(VoterChangeError::Invalid(format!(

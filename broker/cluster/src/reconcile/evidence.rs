@@ -5,7 +5,7 @@
 //! image that continues the same log contains that assignment. If it no longer assigns the peer,
 //! a committed record must have deleted, moved or replaced the replica, however long ago. After a
 //! rewind, this holds only for labels that were written since. It never holds for the labels of
-//! another [history](crate::quorum::history), which uses the same indexes and IDs.
+//! another [history](crate::history), which uses the same indexes and IDs.
 //!
 //! An unclean election can overrule that in both directions: it lists the old replicas that must be
 //! kept, and those that it has found to be superseded.

@@ -18,7 +18,7 @@ mod topic;
 pub use strays::{Stray, StrayError};
 pub use topic::{HostedTopic, HostedTopics};
 
-use crate::Cluster;
+use crate::cluster::Cluster;
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{Index, RaftGroupId};
 use millrace_config::BrokerConfig;

@@ -5,7 +5,7 @@ use super::changes::{Changes, UpdatedTopic};
 use super::directory_jobs::{DirectoryJobs, batches};
 use super::topic::{HostedTopic, HostedTopics, awaits_leader};
 use super::{evidence, labeling};
-use crate::Cluster;
+use crate::cluster::Cluster;
 use crate::effective_config::EffectiveConfig;
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
@@ -19,7 +19,6 @@ use millrace_transfer::{ReplicationThrottles, ThrottleSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
@@ -140,10 +139,7 @@ impl Reconciler {
         starting.retain(awaits_leader);
         self.hosted.starting = starting.into();
 
-        self.cluster
-            .context()
-            .replica_changes
-            .fetch_add(1, Ordering::Release);
+        self.cluster.leadership().record_replica_change();
         self.hosted.version = image.version;
         self.hosted.is_complete = is_complete;
         self.hosted.has_deferred = self.jobs.end();
@@ -162,7 +158,7 @@ impl Reconciler {
         mut local: BTreeSet<RaftGroupId>,
     ) -> BTreeSet<RaftGroupId> {
         let before = self.hosted.strays.clone();
-        let history_id = self.cluster.context().history_id();
+        let history_id = self.cluster.components.history.id();
         let is_stray = |this: &Reconciler, group: RaftGroupId| {
             if this.jobs.is_deferred(group) {
                 return before.contains(&group);
@@ -195,7 +191,9 @@ impl Reconciler {
 
         local.retain(|group| !strays.contains(group));
         self.hosted.strays = Arc::new(strays);
-        *self.cluster.context().strays.lock() = self.hosted.strays.clone();
+        self.cluster
+            .impact()
+            .record_strays(self.hosted.strays.clone());
         local
     }
 
@@ -203,7 +201,7 @@ impl Reconciler {
     /// retried.
     fn write_labels(&mut self, image: &MetadataImage, changed: &[UpdatedTopic]) -> bool {
         let may_run = |partition: &metadata::Partition| self.action(partition).may_run(true);
-        let history_id = self.cluster.context().history_id();
+        let history_id = self.cluster.components.history.id();
         let mut labels = labeling::assigned_labels(
             image,
             history_id,
@@ -331,12 +329,7 @@ impl Reconciler {
         if are_recorded {
             self.cluster.leadership().health.mark_losses_recorded();
         }
-        let mut rebuilding = self.cluster.context().rebuilding.lock();
-        rebuilding.extend(lost);
-        rebuilding.retain(|group, _| {
-            let partition = image.partition_of(*group);
-            partition.is_some_and(|partition| partition.replicas.contains(&self.broker))
-        });
+        self.cluster.impact().record_lost_replicas(lost, image);
     }
 
     /// Deletes the data of raft peers that were replaced. The new peer cannot reuse that log,

@@ -5,7 +5,7 @@ use super::{SHUTDOWN_GRACE_PERIOD, ServerError};
 use crate::identity::BrokerIdentity;
 use crate::memory;
 use millrace_api::{Broker, net};
-use millrace_cluster::Cluster;
+use millrace_cluster::ClusterBuilder;
 use millrace_common::memory_plan::MemoryHolder;
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
@@ -31,7 +31,7 @@ const CLEANER_MEMORY_DIVISOR: usize = 4;
 pub(super) async fn open_engine(
     config: &Arc<BrokerConfig>,
     identity: &BrokerIdentity,
-    cluster: &Cluster,
+    cluster: &ClusterBuilder,
 ) -> Result<Arc<Engine>, ServerError> {
     buffer::set_max_idle_bytes(memory::plan(config).max_idle_buffer_bytes());
 

@@ -6,7 +6,7 @@ use super::client_listeners::local_host_name;
 use crate::identity::BrokerIdentity;
 use crate::peer_listener::{self, PeerListener};
 use crate::peer_secrets;
-use millrace_cluster::{self as cluster, Cluster, InitialController};
+use millrace_cluster::{self as cluster, ClusterBuilder, InitialController};
 use millrace_config::{BrokerConfig, Listener};
 use millrace_metadata::Endpoint;
 use millrace_rpc::{self as rpc, PeerAddress};
@@ -26,7 +26,7 @@ pub(super) async fn start_cluster(
     listener: Option<&PeerListener>,
     stop: &CancellationToken,
     tasks: &TaskTracker,
-) -> Result<(Cluster, Option<Endpoint>), ServerError> {
+) -> Result<(ClusterBuilder, Option<Endpoint>), ServerError> {
     let controllers: Vec<InitialController> = identity
         .initial_controllers
         .iter()
@@ -117,7 +117,7 @@ pub(super) async fn start_cluster(
         catch_up_bytes_per_second: config.catch_up_bytes_per_second,
         max_catch_up_backpressure: Duration::from_millis(config.catch_up_backpressure_max_ms),
     };
-    let cluster = Cluster::start(settings, stop.clone(), tasks);
+    let cluster = ClusterBuilder::new(settings, stop.clone(), tasks);
     Ok((cluster, endpoint))
 }
 

@@ -103,7 +103,7 @@ impl Server {
 
         admin_state.set_starting("joining the cluster");
         let peer_listeners = Vec::from_iter(peer_listener.map(|listener| listener.socket));
-        cluster
+        let cluster = cluster
             .join(peer_listeners, engine.clone(), &metadata)
             .await?;
 
@@ -138,7 +138,7 @@ impl Server {
         let has_other_brokers = metadata.image().brokers.len() > 1;
         peer_listener::check_security(&config, peer_address, has_other_brokers)?;
 
-        cluster.spawn_tasks(&metadata);
+        cluster.spawn_tasks();
 
         admin_state.set_starting("starting the replicas");
         let replicas = Replicas::start(

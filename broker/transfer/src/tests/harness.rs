@@ -399,9 +399,13 @@ impl Harness {
         };
         let stop = CancellationToken::new();
         let _guard = self.runtime.enter();
-        let snapshot_transfer =
-            SnapshotTransfer::new(transport, settings, stop.clone(), &TaskTracker::new());
-        snapshot_transfer.set_engine(&engine);
+        let snapshot_transfer = SnapshotTransfer::new(
+            transport,
+            &engine,
+            settings,
+            stop.clone(),
+            &TaskTracker::new(),
+        );
         let node = Node {
             engine: Arc::downgrade(&engine),
             snapshot_transfer,

@@ -25,11 +25,10 @@ impl Leadership {
     pub(crate) fn spawn_leader_announcer(self: &Arc<Self>) {
         let this = self.clone();
         self.context.tasks.spawn(async move {
-            let (Some(engine), Some(metadata)) =
-                (this.context.engine(), this.context.metadata.get())
-            else {
+            let Some(engine) = this.context.engine() else {
                 return;
             };
+            let metadata = &this.context.metadata;
             loop {
                 let exists = |group| metadata.image().partition_of(group).is_some();
                 this.leaders.end_without_successor(exists);
@@ -46,7 +45,7 @@ impl Leadership {
                     tokio::task::yield_now().await;
                 }
                 this.record_from_progress(&engine, uncertain).await;
-                this.context.replica_changes.fetch_add(1, Ordering::Release);
+                this.record_replica_change();
                 this.leaders.prune_deleted(&metadata.image());
             }
         });

@@ -68,18 +68,18 @@ struct RemoteBroker {
 
 impl Recipient for RemoteBroker {
     fn is_up(&self) -> bool {
-        self.leadership.context.is_up(self.id)
+        self.leadership.liveness.is_up(self.id)
     }
 
     async fn send(&self, batch: AnnouncementBatch, timeout: Duration) -> Option<u64> {
         let context = &self.leadership.context;
         let batch = AnnouncementBatch {
             incarnation: self.leadership.incarnation,
-            metadata_version: context.metadata.get()?.image().version,
+            metadata_version: context.metadata.image().version,
             ..batch
         };
 
-        let response = context.peers().call(self.id, &batch, timeout);
+        let response = context.peers.call(self.id, &batch, timeout);
         drop(batch);
         response.await.ok()?
     }
@@ -91,8 +91,7 @@ impl Leadership {
         self.inbox
             .lock()
             .on_process(&self.leaders, broker, info.incarnation);
-        if let Some(metadata) = self.context.metadata.get()
-            && let Some(registered) = metadata.image().brokers.get(&broker)
+        if let Some(registered) = self.context.metadata.image().brokers.get(&broker)
             && registered.metadata_replica != info.metadata_replica
         {
             self.health.mark_wiped(broker);
@@ -131,7 +130,7 @@ impl Leadership {
 
         // The image is read under the lock, so that `confirm_announcements` cannot miss a batch.
         let mut inbox = self.inbox.lock();
-        let image = self.context.metadata.get()?.image();
+        let image = self.context.metadata.image();
         inbox.on_batch(&self.leaders, &image, from, batch)
     }
 

@@ -9,7 +9,7 @@ use std::assert_matches;
 use tempfile::{TempDir, tempdir};
 
 fn start(directory: &TempDir, contents: ReplicaContents) -> LocalHistory {
-    let mut local = LocalHistory::new(directory.path().to_owned());
+    let local = LocalHistory::new(directory.path().to_owned());
     local.load(contents).unwrap();
     local
 }
@@ -34,9 +34,9 @@ fn other_histories_are_rejected_after_a_restart() {
         (History::new(None), true),
         (History::UNRECORDED, true),
     ] {
-        let mut local = start(&directory, Used);
+        let local = start(&directory, Used);
         assert_matches!(local.accept(&claim(other)), Err(HistoryError::Conflict));
-        assert_eq!(local.older_claim.is_some(), is_older);
+        assert_eq!(local.take_older_claim().is_some(), is_older);
     }
 }
 
@@ -44,11 +44,11 @@ fn other_histories_are_rejected_after_a_restart() {
 fn broker_that_has_met_a_cluster_does_not_bootstrap() {
     let directory = tempdir().unwrap();
     let existing = claim(History::new(Some(10)));
-    let mut local = start(&directory, Empty);
+    let local = start(&directory, Empty);
     assert!(local.accept(&existing).unwrap());
     assert!(!local.bootstrap(20).unwrap());
-    assert_eq!(start(&directory, Used).history, Some(existing.history));
-    assert_eq!(start(&directory, Empty).history, None);
+    assert_eq!(start(&directory, Used).current(), Some(existing.history));
+    assert_eq!(start(&directory, Empty).current(), None);
 }
 
 #[test]
@@ -56,19 +56,19 @@ fn interrupted_bootstrap_is_repeated_with_its_history() {
     let directory = tempdir().unwrap();
     let mut interrupted = claim(History::new(Some(10)));
     interrupted.is_established = false;
-    let mut local = start(&directory, Empty);
+    let local = start(&directory, Empty);
     local.accept(&interrupted).unwrap();
     assert!(local.bootstrap(20).unwrap());
-    assert_eq!(local.history, Some(interrupted.history));
+    assert_eq!(local.current(), Some(interrupted.history));
 }
 
 #[test]
 fn brokers_without_the_file_share_a_history_but_two_restores_do_not() {
     let (first, second) = (tempdir().unwrap(), tempdir().unwrap());
-    assert_eq!(start(&first, Used).history, Some(History::UNRECORDED));
-    let restored = start(&first, Restored).history;
-    assert_eq!(start(&first, Restored).history, restored);
-    assert_ne!(start(&second, Restored).history, restored);
+    assert_eq!(start(&first, Used).current(), Some(History::UNRECORDED));
+    let restored = start(&first, Restored).current();
+    assert_eq!(start(&first, Restored).current(), restored);
+    assert_ne!(start(&second, Restored).current(), restored);
 }
 
 #[test]
