@@ -58,11 +58,11 @@ impl Cluster {
     /// Spawns the tasks that run until shutdown: following the metadata, announcing leaders, and
     /// monitoring the ISR, the quorum, disks and corrupt replicas.
     pub fn spawn_tasks(&self) {
-        let metadata = &self.context().metadata;
         self.quorum().mark_registered();
         // Startup may have waited long for a quorum, and only now are all brokers known.
         self.liveness().record_joined(Instant::now());
 
+        let metadata = &self.context().metadata;
         let cluster = self.clone();
         let mut images = metadata.watch();
         let stop = self.context().stop.clone();

@@ -1,7 +1,7 @@
 //! Typed requests and notifications. A request's type determines its kind, its lane and the type of
 //! its response, so the compiler checks that the caller and the handler agree:
 //!
-//! ```ignore
+//! ```text
 //! impl Request for JoinRequest {
 //!     const KIND: u16 = kinds::JOIN_QUORUM;
 //!     type Response = JoinResponse;

@@ -23,9 +23,9 @@ use serde::{Deserialize, Serialize};
 /// The maximum number of fenced replicas in a claim, which must fit in the handshake.
 const MAX_CLAIMED_FENCED_REPLICAS: usize = 256;
 
-pub(crate) const BOOTSTRAPPED_TWICE_ADVICE: &str = "the cluster was bootstrapped twice, and an older cluster \
-     with the same ID still exists. To join it, move this broker's log directories away, list the \
-     other brokers in controller.quorum.bootstrap.servers, and format with \
+pub(crate) const BOOTSTRAPPED_TWICE_ADVICE: &str = "the cluster was bootstrapped twice, and an \
+     older cluster with the same ID still exists. To join it, move this broker's log directories \
+     away, list the other brokers in controller.quorum.bootstrap.servers, and format with \
      --no-initial-controllers (see \"A cluster was bootstrapped twice\" in \
      docs/operations/cluster.md)";
 
