@@ -6,10 +6,10 @@
 //! or have changed. Otherwise it lists all.
 
 use super::changes::{LoadChanges, ReportedLoad};
-use crate::connections::dispatcher::{LOAD_REPORT, decode, encode};
 use crate::context::Context;
+use crate::effective_config::EffectiveConfig;
+use crate::isr::ReassignmentWaits;
 use crate::leadership::{LeaderCache, Leadership};
-use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
 use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::RaftGroupId;
@@ -17,12 +17,13 @@ use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::Engine;
+use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -30,6 +31,11 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LoadRequest {
     last_report: Option<u64>,
+}
+
+impl Request for LoadRequest {
+    const KIND: u16 = kinds::LOAD_REPORT;
+    type Response = Option<LoadReport>;
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -92,6 +98,7 @@ impl ReportHistory {
 pub(super) struct LoadReporter {
     context: Arc<Context>,
     leadership: Arc<Leadership>,
+    waits: watch::Receiver<ReassignmentWaits>,
     /// It is locked during a report, so that a hung disk occupies only one thread.
     state: Arc<Mutex<(EffectiveConfig, ReportHistory)>>,
 }
@@ -100,6 +107,7 @@ impl LoadReporter {
     pub fn new(
         context: Arc<Context>,
         leadership: Arc<Leadership>,
+        waits: watch::Receiver<ReassignmentWaits>,
         config: Arc<BrokerConfig>,
         incarnation: u64,
     ) -> LoadReporter {
@@ -110,6 +118,7 @@ impl LoadReporter {
         LoadReporter {
             context,
             leadership,
+            waits,
             state: Arc::new(Mutex::new(state)),
         }
     }
@@ -117,8 +126,8 @@ impl LoadReporter {
     pub async fn report(&self, request: LoadRequest) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let engine = self.context.engine()?;
-        let image = self.context.metadata.get()?.image();
-        let waits = self.context.reassignment_waits.lock().clone();
+        let image = self.context.metadata.image();
+        let waits = self.waits.borrow().clone();
         let leadership = self.leadership.clone();
         let report = tokio::task::spawn_blocking(move || {
             let (config, history) = &mut *state;
@@ -149,14 +158,8 @@ impl LoadReporter {
             if broker == self.context.me {
                 return Some((broker, self.report(request).await?));
             }
-            let response =
-                self.context
-                    .peers()
-                    .request(broker, LOAD_REPORT, encode(&request), REPORT_TIMEOUT);
-            Some((
-                broker,
-                decode::<Option<LoadReport>>(broker, &response.await.ok()?)??,
-            ))
+            let response = self.context.peers.call(broker, &request, REPORT_TIMEOUT);
+            Some((broker, response.await.ok()??))
         };
         let requests = Vec::from_iter(brokers.into_iter().map(request));
         join_all(requests).await.into_iter().flatten().collect()
@@ -179,7 +182,7 @@ fn available_bytes(engine: &Engine, config: &BrokerConfig) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LeaderAndIsr;
+    use crate::leadership::LeaderAndIsr;
     use millrace_partition::TopicConfig;
     use millrace_replica::test_util::{append, batch, options, wait_until};
 

@@ -7,10 +7,10 @@
 
 use super::Leadership;
 use super::failover::TransferTargets;
-use crate::connections::dispatcher::{decode, encode};
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;
+use millrace_rpc::json;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +105,7 @@ impl DiskHealth {
         if !is_slow && !may_have_losses && hung_threads == 0 {
             return Bytes::new();
         }
-        encode(&HealthReport {
+        json::encode(&HealthReport {
             is_stuck: self.is_stuck.load(Ordering::Relaxed),
             is_slow,
             is_leaving,
@@ -119,7 +119,7 @@ impl DiskHealth {
     pub(crate) fn on_keepalive(&self, from: BrokerId, body: &[u8]) -> bool {
         let report = match body {
             [] => Some(HealthReport::default()),
-            body => decode::<HealthReport>(from, body),
+            body => json::decode::<HealthReport>(from, body),
         };
         let Some(report) = report else {
             return false;
@@ -193,10 +193,10 @@ impl Leadership {
     /// Returns true if `broker` is known to be working, although it may be busy: it is up, reports
     /// no hung thread, is not late with a keepalive, and can be sent the partitions' messages.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
-        self.context.is_up(broker)
+        self.liveness.is_up(broker)
             && !self.health.has_hung_threads(broker)
-            && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
-            && !self.context.peers().is_bulk_lane_broken(broker)
+            && self.context.peers.silence(broker) < MAX_RESPONSIVE_SILENCE
+            && !self.context.peers.is_bulk_lane_broken(broker)
     }
 
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
@@ -216,10 +216,10 @@ impl Leadership {
     /// Checks the disks and transfers leaderships away from unhealthy disks. `checks` counts the
     /// checks since a disk became unhealthy.
     async fn check_disks(&self, checks: &mut usize) {
-        let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
-        else {
+        let Some(engine) = self.context.engine() else {
             return;
         };
+        let metadata = &self.context.metadata;
 
         let write_duration = engine.current_write_duration();
         let hung_workers = engine

@@ -3,11 +3,11 @@
 
 use super::LeaderAndIsr;
 use super::Leadership;
-use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataHandle, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
+use millrace_rpc::{Notification, kinds};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,10 +33,15 @@ pub enum PreferredElectionError {
     TimedOut,
 }
 
+/// Asks a partition's leader to transfer its leadership.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct TransferRequest {
+pub(crate) struct TransferNotification {
     group: RaftGroupId,
     to: PeerId,
+}
+
+impl Notification for TransferNotification {
+    const KIND: u16 = kinds::TRANSFER_LEADERSHIP;
 }
 
 impl Leadership {
@@ -66,7 +71,7 @@ impl Leadership {
 
     pub(crate) fn live_leader(&self, group: RaftGroupId) -> Option<LeaderAndIsr> {
         let leader = self.leaders.get(group);
-        leader.filter(|leader| self.context.is_up(leader.broker))
+        leader.filter(|leader| self.liveness.is_up(leader.broker))
     }
 
     /// Transfers leadership to the partition's first replica. Calls `on_start` before any change.
@@ -101,16 +106,14 @@ impl Leadership {
     ) -> Result<BrokerId, PreferredElectionError> {
         let ((to, broker), leader) = self.check_preferred_leader(partition)?;
         on_start();
-        let transfer = TransferRequest {
+        let transfer = TransferNotification {
             group: partition.group,
             to,
         };
         if leader == self.context.me {
             self.transfer(&transfer)
         } else {
-            self.context
-                .peers()
-                .notify(leader, TRANSFER_LEADERSHIP, encode(&transfer));
+            self.context.peers.notify(leader, &transfer);
         }
         Ok(broker)
     }
@@ -128,7 +131,7 @@ impl Leadership {
         if leader.broker == broker {
             return Err(PreferredElectionError::NotNeeded);
         }
-        let is_eligible = self.context.is_up(broker) && !self.health.is_slow(broker);
+        let is_eligible = self.liveness.is_up(broker) && !self.health.is_slow(broker);
         let is_caught_up =
             leader.in_sync.contains(&broker) && !self.is_trailing(partition.group, to);
         if !is_eligible || !is_caught_up {
@@ -210,7 +213,7 @@ impl Leadership {
 
     /// Starts a transfer, unless its target trails. Raft rejects writes while it waits for the
     /// target, so each attempt would stall the partition for an election timeout, and then fail.
-    pub(crate) fn transfer(&self, transfer: &TransferRequest) {
+    pub(crate) fn transfer(&self, transfer: &TransferNotification) {
         if !self.is_trailing(transfer.group, transfer.to)
             && let Some(engine) = self.context.engine()
         {
@@ -221,7 +224,7 @@ impl Leadership {
     /// Returns true if this broker leads the group, and `follower` trails: it lacks entries that
     /// the leader had at the previous ISR check. Other brokers do not know that.
     fn is_trailing(&self, group: RaftGroupId, follower: PeerId) -> bool {
-        let trailing = self.context.trailing_followers.lock();
+        let trailing = self.trailing_followers.borrow();
         let followers = trailing.get(&group);
         followers.is_some_and(|followers| followers.contains(&follower))
     }
@@ -264,14 +267,14 @@ impl Leadership {
             && !self.is_trailing(group, to)
             && !self.health.is_slow(broker);
         if should_transfer {
-            self.transfer(&TransferRequest { group, to });
+            self.transfer(&TransferNotification { group, to });
         }
         should_transfer
     }
 
     fn is_in_sync(&self, group: RaftGroupId, broker: BrokerId) -> bool {
         let leader = self.leaders.get(group);
-        self.context.up.lock().contains_key(&broker)
+        self.liveness.is_connected(broker)
             && leader.is_some_and(|leader| leader.in_sync.contains(&broker))
     }
 }

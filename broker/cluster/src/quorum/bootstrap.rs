@@ -11,17 +11,14 @@
 //! cluster. A replaced volume that returns has forgotten nothing, and joins again as a learner.
 
 use super::Quorum;
-use super::history::HistoryError;
 use super::voters::{self, BootstrapDecision, ControllerState};
-use crate::connections::dispatcher::{
-    BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode,
-};
-use crate::isr::members;
+use crate::history::HistoryError;
+use crate::members;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus, Reply};
 use millrace_replica::{self as replica, Engine};
-use millrace_rpc::PeerAddress;
+use millrace_rpc::{Notification, PeerAddress, Request, kinds};
 use raft::eraftpb::{ConfChangeSingle, ConfState};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +52,15 @@ pub enum Error {
     Stopped,
 }
 
-/// A broker's response to a `BOOTSTRAP_STATUS` request.
+/// Asks a broker whether it knows of a cluster, and which other brokers it knows.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct BootstrapStatusRequest;
+
+impl Request for BootstrapStatusRequest {
+    const KIND: u16 = kinds::BOOTSTRAP_STATUS;
+    type Response = BootstrapStatus;
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct BootstrapStatus {
     metadata_replica: PeerId,
@@ -75,11 +80,17 @@ impl BootstrapStatus {
     }
 }
 
+/// Asks the active controller to admit the sender's metadata replica.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     replica: PeerId,
     /// A running broker only asks whether it is still a member.
     is_running: bool,
+}
+
+impl Request for JoinRequest {
+    const KIND: u16 = kinds::JOIN_QUORUM;
+    type Response = JoinResponse;
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -90,6 +101,17 @@ pub(crate) enum JoinResponse {
     Failed(String),
     /// The broker must exit for this reason.
     MustStop(String),
+}
+
+/// Tells a broker that its metadata replica was fenced, so that it stops.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct FencedNotification {
+    pub replica: PeerId,
+}
+
+impl Notification for FencedNotification {
+    const KIND: u16 = kinds::REPLICA_FENCED;
 }
 
 /// The state that a broker keeps between its join requests.
@@ -180,10 +202,10 @@ impl Quorum {
     async fn request_bootstrap_status(&self, broker: BrokerId) -> Option<BootstrapStatus> {
         let response = self
             .context
-            .peers()
-            .request(broker, BOOTSTRAP_STATUS, encode(&()), REQUEST_TIMEOUT)
+            .peers
+            .call(broker, &BootstrapStatusRequest, REQUEST_TIMEOUT)
             .await;
-        decode(broker, &response.ok()?)
+        response.ok()
     }
 
     /// Returns the raft status of the local metadata replica.
@@ -222,7 +244,7 @@ impl Quorum {
             }
             if last_discovery
                 .is_none_or(|last_discovery| last_discovery.elapsed() >= DISCOVERY_INTERVAL)
-                && !self.context.up.lock().is_empty()
+                && self.liveness.is_any_connected()
             {
                 last_discovery = Some(Instant::now());
                 self.discover_from_peers(next_peer).await;
@@ -231,7 +253,7 @@ impl Quorum {
             if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
                 last_logged = Instant::now();
                 tracing::warn!(
-                    up = ?self.context.peers().live_brokers(),
+                    up = ?self.context.peers.live_brokers(),
                     bootstrap = ?self.discovery.bootstrap,
                     "waiting for the metadata quorum to elect a leader and admit this broker"
                 );
@@ -250,28 +272,28 @@ impl Quorum {
     /// Sends a join request to each connected broker, likeliest first, until the active controller
     /// responds.
     async fn request_join(&self, attempts: &mut JoinAttempts) {
-        let mut brokers = Vec::from_iter(self.context.up.lock().clone());
+        let mut brokers = Vec::from_iter(self.liveness.connected());
         brokers.sort_by_key(|(id, info)| (attempts.controller != Some(*id), !info.is_controller));
         for (broker, _) in brokers {
-            let body = encode(&JoinRequest {
+            let request = JoinRequest {
                 replica: self.context.metadata_replica,
                 is_running: self.has_registered(),
-            });
+            };
             let response = self
                 .context
-                .peers()
-                .request(broker, JOIN_QUORUM, body, REQUEST_TIMEOUT)
+                .peers
+                .call(broker, &request, REQUEST_TIMEOUT)
                 .await;
-            match response.ok().and_then(|response| decode(broker, &response)) {
-                Some(JoinResponse::Member) => {}
-                Some(JoinResponse::MustStop(reason)) => self.stop_broker(&reason),
-                Some(JoinResponse::Failed(reason)) => {
+            match response {
+                Ok(JoinResponse::Member) => {}
+                Ok(JoinResponse::MustStop(reason)) => self.stop_broker(&reason),
+                Ok(JoinResponse::Failed(reason)) => {
                     if attempts.last_rejection.as_ref() != Some(&reason) {
                         tracing::warn!(broker, reason, "join request rejected; retrying");
                         attempts.last_rejection = Some(reason);
                     }
                 }
-                Some(JoinResponse::NotLeader) | None => continue,
+                Ok(JoinResponse::NotLeader) | Err(_) => continue,
             }
             attempts.controller = Some(broker);
             return;
@@ -281,7 +303,7 @@ impl Quorum {
     /// Learns broker addresses from connected peers, because the active controller may not be known
     /// to this broker yet. `first` selects the peers to ask.
     async fn discover_from_peers(&self, first: usize) {
-        let mut peers = self.context.peers().live_brokers();
+        let mut peers = self.context.peers.live_brokers();
         let first = first.checked_rem(peers.len()).unwrap_or(0);
         peers.rotate_left(first);
         for broker in peers.into_iter().take(PEERS_PER_DISCOVERY) {
@@ -299,13 +321,15 @@ impl Quorum {
     }
 
     pub(crate) async fn bootstrap_status(&self) -> BootstrapStatus {
-        let is_empty = match (self.context.engine(), self.context.metadata.get()) {
-            (Some(engine), Some(_)) if !engine.has_metadata() => Some(true),
-            (Some(_), Some(metadata)) => metadata
+        let is_empty = match self.context.engine() {
+            Some(engine) if !engine.has_metadata() => Some(true),
+            Some(_) => self
+                .context
+                .metadata
                 .status()
                 .await
                 .map(|status| status.last_index == 0 && status.membership.voters.is_empty()),
-            _ => None,
+            None => None,
         };
         BootstrapStatus {
             metadata_replica: self.context.metadata_replica,
@@ -318,9 +342,7 @@ impl Quorum {
     /// any.
     pub(crate) async fn handle_join(&self, broker: BrokerId, request: JoinRequest) -> JoinResponse {
         let replica = request.replica;
-        let Some(metadata) = self.context.metadata.get() else {
-            return JoinResponse::NotLeader;
-        };
+        let metadata = &self.context.metadata;
         let status = match metadata.status().await {
             Some(status) if status.role == RaftRole::Leader => status,
             _ => return JoinResponse::NotLeader,
@@ -378,7 +400,7 @@ impl Quorum {
 
     /// Returns the metadata replicas of the connected nodes that have never been in a cluster.
     fn new_nodes(&self, image: &metadata::MetadataImage) -> Vec<PeerId> {
-        let up = self.context.up.lock();
+        let up = self.liveness.connected();
         up.iter()
             .filter(|(broker, info)| {
                 !info.has_joined_cluster
@@ -393,9 +415,7 @@ impl Quorum {
     /// return together could otherwise form their own cluster. The notice is sent on connect and
     /// repeated until the broker disconnects.
     pub(crate) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
-        let Some(metadata) = self.context.metadata.get() else {
-            return;
-        };
+        let metadata = &self.context.metadata;
         if metadata.image().fenced_replicas.contains(&replica) {
             tracing::warn!(
                 broker,
@@ -404,8 +424,8 @@ impl Quorum {
                  old data; telling it to stop"
             );
             self.context
-                .peers()
-                .notify(broker, REPLICA_FENCED, encode(&replica));
+                .peers
+                .notify(broker, &FencedNotification { replica });
         }
     }
 

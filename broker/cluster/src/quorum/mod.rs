@@ -7,17 +7,24 @@ mod duplicate_ids;
 mod forward;
 pub(crate) mod history;
 mod maintenance;
+pub(crate) mod metadata_snapshot;
 mod stale_disk;
 mod status;
 mod voter_admin;
 pub mod voters;
 
+pub(crate) use bootstrap::{BootstrapStatusRequest, FencedNotification, JoinRequest};
 pub use bootstrap::{Error as BootstrapError, FENCED_REASON};
+pub(crate) use forward::ForwardCommandRequest;
+pub(crate) use stale_disk::SyncedPositionsNotification;
+pub(crate) use status::DescribeQuorumRequest;
 pub use status::{LocalQuorumStatus, QuorumDescription, QuorumReplica};
+pub(crate) use voter_admin::ChangeVotersRequest;
 pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 
-use crate::connections::discovery::Discovery;
 use crate::context::Context;
+use crate::history::LocalHistory;
+use crate::peers::{Discovery, Liveness, MetadataRoutes};
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
@@ -29,6 +36,9 @@ use std::time::Duration;
 /// This broker's part in the metadata quorum.
 pub struct Quorum {
     context: Arc<Context>,
+    history: Arc<LocalHistory>,
+    liveness: Arc<Liveness>,
+    routes: Arc<MetadataRoutes>,
     discovery: Arc<Discovery>,
     /// A random id for this run of the broker process.
     pub(crate) incarnation: u64,
@@ -45,11 +55,17 @@ pub struct Quorum {
 impl Quorum {
     pub(crate) fn new(
         context: Arc<Context>,
+        history: Arc<LocalHistory>,
+        liveness: Arc<Liveness>,
+        routes: Arc<MetadataRoutes>,
         discovery: Arc<Discovery>,
         peer_timeout: Duration,
     ) -> Quorum {
         Quorum {
             context,
+            history,
+            liveness,
+            routes,
             discovery,
             incarnation: uuid::Uuid::new_v4().as_u64_pair().0,
             peer_timeout,
@@ -69,8 +85,7 @@ impl Quorum {
 
     /// Returns true if the broker is or was a member of a cluster.
     pub(crate) fn has_joined_cluster(&self) -> bool {
-        let metadata = self.context.metadata.get();
-        metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
+        !self.context.metadata.image().brokers.is_empty()
     }
 
     /// Makes the process exit with `reason` as its error.

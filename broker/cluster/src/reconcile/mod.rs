@@ -9,18 +9,16 @@
 pub mod action;
 mod changes;
 mod directory_jobs;
-mod effective_config;
 pub mod evidence;
 mod labeling;
 mod reconciler;
 mod strays;
 mod topic;
 
-pub use effective_config::EffectiveConfig;
 pub use strays::{Stray, StrayError};
 pub use topic::{HostedTopic, HostedTopics};
 
-use crate::Cluster;
+use crate::cluster::Cluster;
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{Index, RaftGroupId};
 use millrace_config::BrokerConfig;

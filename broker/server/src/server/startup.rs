@@ -19,7 +19,8 @@ use crate::peer_listener;
 use crate::pending_loss;
 use millrace_api::MemoryPools;
 use millrace_api::{self as api, Broker, BrokerParts};
-use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
+use millrace_cluster::EffectiveConfig;
+use millrace_cluster::reconcile::Replicas;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
@@ -111,7 +112,7 @@ impl Server {
 
         admin_state.set_starting("joining the cluster");
         let peer_listeners = Vec::from_iter(peer_listener.map(|listener| listener.socket));
-        cluster
+        let cluster = cluster
             .join(peer_listeners, engine.clone(), &metadata)
             .await?;
 
@@ -146,7 +147,7 @@ impl Server {
         let has_other_brokers = metadata.image().brokers.len() > 1;
         peer_listener::check_security(&config, peer_address, has_other_brokers)?;
 
-        cluster.spawn_tasks(&metadata);
+        cluster.spawn_tasks();
 
         admin_state.set_starting("starting the replicas");
         let replicas = Replicas::start(

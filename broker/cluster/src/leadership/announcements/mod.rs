@@ -23,13 +23,43 @@ pub use batch::{Announcement, AnnouncementBatch};
 pub(super) use inbox::AnnouncementInbox;
 
 use super::Leadership;
-use crate::connections::dispatcher::{BrokerInfo, LEADER_CHANGES, decode};
+use crate::peers::BrokerInfo;
+use bytes::Bytes;
 use delivery::Recipient;
 use millrace_metadata::{BrokerId, MetadataImage};
+use millrace_rpc::{Body, Request, kinds};
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+
+impl Request for AnnouncementBatch {
+    const KIND: u16 = kinds::LEADER_CHANGES;
+
+    /// The position from which the sender should continue, if the recipient knows it.
+    type Response = Option<u64>;
+
+    fn response_if_malformed() -> Option<Option<u64>> {
+        Some(None)
+    }
+}
+
+impl Body for AnnouncementBatch {
+    fn encode(&self) -> Bytes {
+        self.to_binary()
+    }
+
+    fn decode(from: BrokerId, body: Bytes) -> Option<AnnouncementBatch> {
+        let batch = AnnouncementBatch::from_binary(from, &body);
+        if batch.is_none() {
+            tracing::warn!(
+                from,
+                "cannot decode the leader announcements of another broker"
+            );
+        }
+        batch
+    }
+}
 
 struct RemoteBroker {
     leadership: Arc<Leadership>,
@@ -38,22 +68,20 @@ struct RemoteBroker {
 
 impl Recipient for RemoteBroker {
     fn is_up(&self) -> bool {
-        self.leadership.context.is_up(self.id)
+        self.leadership.liveness.is_up(self.id)
     }
 
     async fn send(&self, batch: AnnouncementBatch, timeout: Duration) -> Option<u64> {
         let context = &self.leadership.context;
         let batch = AnnouncementBatch {
             incarnation: self.leadership.incarnation,
-            metadata_version: context.metadata.get()?.image().version,
+            metadata_version: context.metadata.image().version,
             ..batch
         };
 
-        let body = batch.into_binary();
-        let response = context
-            .peers()
-            .request(self.id, LEADER_CHANGES, body, timeout);
-        decode::<Option<u64>>(self.id, &response.await.ok()?)?
+        let response = context.peers.call(self.id, &batch, timeout);
+        drop(batch);
+        response.await.ok()?
     }
 }
 
@@ -63,8 +91,7 @@ impl Leadership {
         self.inbox
             .lock()
             .on_process(&self.leaders, broker, info.incarnation);
-        if let Some(metadata) = self.context.metadata.get()
-            && let Some(registered) = metadata.image().brokers.get(&broker)
+        if let Some(registered) = self.context.metadata.image().brokers.get(&broker)
             && registered.metadata_replica != info.metadata_replica
         {
             self.health.mark_wiped(broker);
@@ -93,20 +120,17 @@ impl Leadership {
             .spawn(stop.run_until_cancelled_owned(delivery));
     }
 
-    /// Handles a `LEADER_CHANGES` request. Returns the position from which `from` should continue.
-    pub(crate) fn on_leader_changes(&self, from: BrokerId, body: &[u8]) -> Option<u64> {
-        let Some(batch) = AnnouncementBatch::from_binary(from, body) else {
-            tracing::warn!(
-                from,
-                "cannot decode the leader announcements of another broker"
-            );
-            return None;
-        };
+    /// Handles another broker's announcements. Returns the position from which it should continue.
+    pub(crate) fn on_leader_changes(
+        &self,
+        from: BrokerId,
+        batch: AnnouncementBatch,
+    ) -> Option<u64> {
         self.end_outdated_leaderships(&batch.announcements);
 
         // The image is read under the lock, so that `confirm_announcements` cannot miss a batch.
         let mut inbox = self.inbox.lock();
-        let image = self.context.metadata.get()?.image();
+        let image = self.context.metadata.image();
         inbox.on_batch(&self.leaders, &image, from, batch)
     }
 

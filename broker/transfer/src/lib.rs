@@ -34,20 +34,19 @@ mod protocol;
 mod rate_limit;
 mod receiver;
 mod sender;
+mod transport;
 
 #[cfg(test)]
 mod tests;
 
 pub use progress::StallReason;
+pub use transport::{ResponseFuture, SnapshotTransferRequest, SnapshotTransport};
 
-use bytes::Bytes;
 use incoming::IncomingTransfers;
 use limits::{MAX_CONCURRENT_READS, TransferLimits};
 use millrace_common::ports::RaftGroupId;
-use millrace_metadata::BrokerId;
 use millrace_process::log_limiter::LogLimiter;
 use millrace_replica::{Engine, PartitionHandle};
-use millrace_rpc::RpcError;
 use pacing::ProducerPacing;
 use parking_lot::Mutex;
 use progress::CatchUps;
@@ -55,10 +54,8 @@ use raft::eraftpb::{Message, MessageType};
 use rate_limit::{RateLimiter, ReplicationThrottle};
 use sender::{SendWindows, TransferQueue};
 use std::collections::HashSet;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -70,7 +67,7 @@ use tokio_util::task::TaskTracker;
 const BACKLOG_BURST: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct TransferSettings {
+pub struct TransferSettings {
     /// The rate limit for the backlogs of all outgoing transfers together.
     pub bytes_per_second: u64,
     /// How long one follower may slow the producers of its partition.
@@ -86,16 +83,6 @@ impl TransferSettings {
             limits: TransferLimits::DEFAULT,
         }
     }
-}
-
-pub(super) type ResponseFuture<'a> =
-    Pin<Box<dyn Future<Output = Result<Bytes, RpcError>> + Send + 'a>>;
-
-/// The network interface for snapshot transfers.
-pub(super) trait SnapshotTransport: Send + Sync {
-    fn request(&self, to: BrokerId, body: Bytes, timeout: Duration) -> ResponseFuture<'_>;
-    /// Sends a raft message. Its delivery status is reported to the engine.
-    fn send_raft_message(&self, to: BrokerId, group: RaftGroupId, message: Message);
 }
 
 /// A rate in bytes per second, and the partitions that share it.
@@ -133,7 +120,7 @@ pub struct SnapshotTransferStats {
 
 /// A handle to the sending and receiving sides of snapshot transfer. It is cheap to clone.
 #[derive(Clone)]
-pub(super) struct SnapshotTransfer {
+pub struct SnapshotTransfer {
     inner: Arc<Inner>,
 }
 
@@ -142,7 +129,7 @@ struct Inner {
     settings: TransferSettings,
     /// A weak reference, because the code that closes the engine must hold the last strong
     /// reference.
-    engine: OnceLock<Weak<Engine>>,
+    engine: Weak<Engine>,
     queue: Mutex<TransferQueue>,
     catch_ups: Mutex<CatchUps>,
     windows: SendWindows,
@@ -166,6 +153,7 @@ impl SnapshotTransfer {
     /// Must be called within a Tokio runtime.
     pub fn new(
         transport: Box<dyn SnapshotTransport>,
+        engine: &Arc<Engine>,
         settings: TransferSettings,
         stop: CancellationToken,
         tasks: &TaskTracker,
@@ -173,7 +161,7 @@ impl SnapshotTransfer {
         SnapshotTransfer {
             inner: Arc::new(Inner {
                 transport,
-                engine: OnceLock::new(),
+                engine: Arc::downgrade(engine),
                 queue: Mutex::new(TransferQueue::new(settings.limits)),
                 catch_ups: Mutex::default(),
                 windows: SendWindows::default(),
@@ -192,11 +180,6 @@ impl SnapshotTransfer {
                 tasks: tasks.clone(),
             }),
         }
-    }
-
-    /// Sets the engine whose replicas are transferred.
-    pub fn set_engine(&self, engine: &Arc<Engine>) {
-        let _ = self.inner.engine.set(Arc::downgrade(engine));
     }
 
     /// Returns true for a raft snapshot, which must not be sent or installed before the follower
@@ -242,7 +225,7 @@ impl SnapshotTransfer {
 
 impl Inner {
     fn engine(&self) -> Option<Arc<Engine>> {
-        self.engine.get()?.upgrade()
+        self.engine.upgrade()
     }
 
     fn handle(&self, group: RaftGroupId) -> Option<PartitionHandle> {
