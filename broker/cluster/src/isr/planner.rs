@@ -145,7 +145,13 @@ impl MembershipPlanner {
             return self.switch_to_target(group, &incoming, &surplus);
         }
         if !promoted.is_empty() {
-            return propose(&[(AddNode, &promoted)]);
+            // A voter that was lost with its disk never votes again, but counts toward the size of
+            // the majority. If it stayed, each promotion would make one more replica indispensable.
+            let mut lost = select(&status.membership.voters, |peer| {
+                peer != status.peer && !partition.peers.contains(&peer)
+            });
+            lost.truncate(promoted.len());
+            return propose(&[(AddNode, &promoted), (RemoveNode, &lost)]);
         }
 
         let abandoned = select(&surplus, |peer| {

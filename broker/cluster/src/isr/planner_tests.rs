@@ -211,6 +211,12 @@ fn lost_voter_is_removed_together_with_the_promotion_of_its_replacement() {
 }
 
 #[test]
+fn lost_voter_is_replaced_although_a_move_is_blocked() {
+    let mut moving = group(3, &[1, 3, 4], &[1, 2, 9], &[3, 4]).with(4, Down);
+    assert_eq!(moving.step(), swap(&[3], &[9]));
+}
+
+#[test]
 fn leaving_voter_of_two_is_demoted_until_it_returns_even_during_a_move() {
     let moving = |voters, learners| group(2, &[1, 3], voters, learners).with(3, CatchingUp);
     let mut leaving = moving(&[1, 2], &[3]).with(2, ShuttingDown);
