@@ -78,6 +78,7 @@ use history::LocalHistory;
 use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::PeerId;
 use millrace_metadata::MetadataHandle;
 use millrace_replica::{Engine, Network};
@@ -185,6 +186,12 @@ impl ClusterBuilder {
             None
         };
         quorum.load_history(status.as_ref(), &metadata.image())?;
+
+        if injected::is_active(InjectedBug::PrematureDeletion) {
+            let image = metadata.image();
+            let is_unknown = |group: &_| image.partition_of(*group).is_none();
+            engine.delete_many(&engine.dormant().into_iter().filter(is_unknown).collect());
+        }
 
         cluster.peers().listen(listeners);
         discovery.dial_known_brokers();

@@ -35,6 +35,14 @@ pub enum InjectedBug {
     BulkFailureIgnored,
     /// The group coordinators' timers and settings wait until an offset expiry has committed.
     ExpiryBlocksSettings,
+    /// The first controller bootstraps a cluster without asking whether one exists.
+    SecondCluster,
+    /// A starting broker deletes the replicas that its stale metadata does not list.
+    PrematureDeletion,
+    /// A reassignment removes voters although the remaining ones have no live majority.
+    UncheckedRemoval,
+    /// A reassignment that cannot proceed does not report what it waits for.
+    UnreportedBlocker,
 }
 
 #[cfg(not(feature = "fault-injection"))]
@@ -58,7 +66,7 @@ mod enabled {
     use std::sync::OnceLock;
     use std::time::{Duration, Instant};
 
-    const ALL: [InjectedBug; 11] = [
+    const ALL: [InjectedBug; 15] = [
         InjectedBug::AckBeforeSync,
         InjectedBug::ReadAboveCommit,
         InjectedBug::EmptyVoter,
@@ -70,6 +78,10 @@ mod enabled {
         InjectedBug::DelayedAnnouncementWins,
         InjectedBug::BulkFailureIgnored,
         InjectedBug::ExpiryBlocksSettings,
+        InjectedBug::SecondCluster,
+        InjectedBug::PrematureDeletion,
+        InjectedBug::UncheckedRemoval,
+        InjectedBug::UnreportedBlocker,
     ];
 
     const SYNC_INTERVAL: Duration = Duration::from_secs(1);

@@ -17,6 +17,7 @@
 
 use crate::members::{change, has_live_majority, needs_demotion, single};
 use millrace_balancer::{ReassignmentWait, WaitReason};
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::{Index, PeerId};
 use millrace_metadata::{BrokerId, Partition};
 use millrace_raft::RaftStatus;
@@ -311,6 +312,10 @@ impl GroupView<'_> {
         let ready_before = select(before, |peer| self.is_ready(peer) && self.is_original(peer));
         let ready_after = select(&after, |peer| self.is_ready(peer));
         let mut added = self.target.iter().filter(|peer| self.is_added(**peer));
+        if injected::is_active(InjectedBug::UncheckedRemoval) {
+            return added.all(|peer| self.is_ready(*peer));
+        }
+
         added.all(|peer| self.is_ready(*peer))
             && has_live_majority(&after, |peer| self.is_ready(peer))
             && after.len() >= before.len().min(self.target.len())

@@ -383,7 +383,9 @@ impl IsrManager {
             let step = tracker.plan_membership(&status, partition, broker_problem);
             let is_converged =
                 step == MembershipStep::Idle && members::is_converged(&status, &partition.peers);
-            if let MembershipStep::Wait(wait) = step {
+            if let MembershipStep::Wait(wait) = step
+                && !injected::is_active(InjectedBug::UnreportedBlocker)
+            {
                 waits.push((group, self.with_transfer_state(partition, wait)));
             }
             self.take_step(&engine, &image, group, step, &mut led.metadata_refresh);

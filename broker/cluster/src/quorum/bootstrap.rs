@@ -14,6 +14,7 @@ use super::Quorum;
 use super::voters::{self, BootstrapDecision, ControllerState};
 use crate::history::HistoryError;
 use crate::members;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus, Reply};
@@ -163,6 +164,10 @@ impl Quorum {
     /// Returns all initial controllers' replicas if none of them knows of a cluster, or an empty
     /// list if a cluster already exists.
     async fn initial_voters(&self) -> Result<Vec<PeerId>, Error> {
+        if injected::is_active(InjectedBug::SecondCluster) && self.bootstrap_history()? {
+            return Ok(vec![self.context.metadata_replica]);
+        }
+
         let mut last_logged = Instant::now();
         loop {
             let mut states = BTreeMap::new();

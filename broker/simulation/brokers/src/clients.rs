@@ -38,7 +38,7 @@ fn address_of(broker: BrokerId) -> Address {
     Address::new(host_of(broker).to_string(), CLIENT_PORT)
 }
 
-pub fn client_config(brokers: impl IntoIterator<Item = BrokerId>) -> ClientConfig {
+fn client_config(brokers: impl IntoIterator<Item = BrokerId>) -> ClientConfig {
     ClientConfig {
         request_timeout: REQUEST_TIMEOUT,
         connect_timeout: CONNECT_TIMEOUT,
@@ -50,6 +50,13 @@ pub fn client_config(brokers: impl IntoIterator<Item = BrokerId>) -> ClientConfi
 
 pub fn new_client(brokers: impl IntoIterator<Item = BrokerId>) -> Client {
     Client::new(client_config(brokers))
+}
+
+/// Returns a client that sends to `broker` all requests that any broker can serve.
+pub fn client_of(broker: BrokerId) -> Client {
+    let client = new_client([broker]);
+    client.prefer(address_of(broker));
+    client
 }
 
 pub async fn connect(broker: BrokerId) -> Result<Connection, Error> {

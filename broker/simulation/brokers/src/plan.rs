@@ -164,7 +164,10 @@ fn choose_settings(rng: &mut StdRng) -> Vec<String> {
     let choices: [(&str, &[&str]); 10] = [
         ("millrace.raft.workers", &["1", "2", "3"]),
         ("millrace.balancer.enabled", &["true", "false"]),
-        ("millrace.erase.delay.ms", &["10000", "21600000"]),
+        (
+            "millrace.erase.delay.ms",
+            &["20000", "21600000", "21600000"],
+        ),
         ("leader.imbalance.check.interval.seconds", &["5", "300"]),
         ("replica.lag.time.max.ms", &["3000", "10000"]),
         ("log.retention.check.interval.ms", &["1000", "300000"]),

@@ -73,7 +73,7 @@ pub fn run(options: &Options) -> Result<(), String> {
 
     prepare_thread(0);
     // The child has printed its verdict itself, unless it has crashed.
-    let verdict = run_child(options, seed, Stdio::inherit());
+    let verdict = run_child(options, seed, options.bug.as_deref(), Stdio::inherit());
     verdict
         .map(drop)
         .map_err(|crash| format!("seed {seed} failed. {crash}"))
@@ -117,21 +117,25 @@ fn run_remaining_seeds(options: &Options, slot: usize, progress: &Mutex<Progress
         };
         drop(state);
 
+        let verdict = run_and_repeat(options, seed);
         // Every seed gets a line, so that an interrupted range can be resumed.
-        match run_and_repeat(options, seed) {
-            Ok(verdict) => println!("seed {seed}: {verdict}"),
-            Err(verdict) => {
-                println!("seed {seed}: {verdict}");
-                progress.lock().failed.push(seed);
-            }
+        let (Ok(line) | Err(line)) = &verdict;
+        println!("seed {seed}: {line}");
+
+        // A seed detects a bug only if it passes without it.
+        let passes_without_bug = || run_child(options, seed, None, Stdio::piped()).is_ok();
+        if verdict.is_err() && (options.bug.is_none() || passes_without_bug()) {
+            progress.lock().failed.push(seed);
         }
     }
 }
 
 fn run_and_repeat(options: &Options, seed: u64) -> Verdict {
-    let first = run_child(options, seed, Stdio::piped())?;
+    let run = || run_child(options, seed, options.bug.as_deref(), Stdio::piped());
+    let first = run()?;
+
     if options.twice || seed.is_multiple_of(REPEAT_INTERVAL) {
-        let (Ok(second) | Err(second)) = run_child(options, seed, Stdio::piped());
+        let (Ok(second) | Err(second)) = run();
         if second != first {
             return Err(format!("FAILED to repeat: first {first}, then {second}"));
         }
@@ -145,7 +149,7 @@ fn prepare_thread(slot: usize) {
     }
 }
 
-fn run_child(options: &Options, seed: u64, stdout: Stdio) -> Verdict {
+fn run_child(options: &Options, seed: u64, bug: Option<&str>, stdout: Stdio) -> Verdict {
     let failed = |error: std::io::Error| format!("FAILED to start: {error}");
     let directory = if Path::new(MEMORY_FILE_SYSTEM).is_dir() {
         tempfile::tempdir_in(MEMORY_FILE_SYSTEM)
@@ -161,7 +165,7 @@ fn run_child(options: &Options, seed: u64, stdout: Stdio) -> Verdict {
         .args(fault_names(options).map(|name| format!("--faults={name}")))
         .env_clear()
         .envs(crate::bucket::CLIENT_ENVIRONMENT)
-        .envs(options.bug.iter().map(|bug| ("MILLRACE_INJECTED_BUG", bug)))
+        .envs(bug.map(|bug| ("MILLRACE_INJECTED_BUG", bug)))
         .envs(std::env::var_os("LLVM_PROFILE_FILE").map(|path| ("LLVM_PROFILE_FILE", path)))
         .current_dir(directory.path())
         .stdout(stdout)

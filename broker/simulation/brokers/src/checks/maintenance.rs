@@ -2,7 +2,7 @@
 //! replicas are in sync, and elect the preferred leaders.
 
 use super::settled::wait_until_settled;
-use crate::clients::{new_client, random_duration};
+use crate::clients::{client_of, random_duration};
 use crate::plan::BrokerId;
 use crate::run::World;
 use futures_util::future::join_all;
@@ -54,7 +54,7 @@ async fn elect_preferred_leaders(world: &World) {
 
 /// Tools must not see a partition without a leader during a planned election, as on Kafka.
 async fn check_has_leaders(world: &World, broker: BrokerId) {
-    let client = new_client([broker]);
+    let client = client_of(broker);
     let names = Vec::from_iter(world.plan.topics.iter().map(|topic| topic.name.to_owned()));
 
     loop {

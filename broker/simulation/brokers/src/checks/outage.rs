@@ -4,7 +4,7 @@
 use super::settled::agreed_partitions;
 use super::{ReportedPartition, ask_broker};
 use crate::clients::{
-    CoordinatorKind, client_config, connect, connect_to_coordinator, eventually, new_client, text,
+    CoordinatorKind, client_of, connect, connect_to_coordinator, eventually, text,
 };
 use crate::faults::{Fault, FaultKind};
 use crate::plan::{BrokerId, IDLE_TOPIC, PAIRS_TOPIC};
@@ -12,11 +12,12 @@ use crate::run::World;
 use crate::workload::offsets;
 use futures_util::future::join_all;
 use millrace_client::admin::{AlterConfig, ConfigResource};
-use millrace_client::{Error, TopicPartition};
+use millrace_client::{Client, Error, TopicPartition};
 use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use millrace_wire::messages::{InitProducerIdRequest, ProduceRequest, TopicName, TransactionalId};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use rand::seq::IndexedRandom as _;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -30,6 +31,9 @@ const OUTAGES: [(FaultKind, Duration); 6] = [
     (FaultKind::Isolation, Duration::from_secs(20)),
     (FaultKind::NoNewConnections, Duration::from_secs(50)),
 ];
+
+/// How long an administrative request may need, with its retries.
+const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long an acknowledged setting may take to apply.
 const SETTING_LIMIT: Duration = Duration::from_secs(3);
@@ -68,8 +72,12 @@ pub async fn check_majority_carries_on(world: &'static World) {
         outage.write(world.plan.partitions()).await
     })
     .await;
+
     if rand::random() {
         outage.check_settings_apply().await;
+    }
+    if rand::random_bool(0.3) {
+        outage.check_blocked_reassignment().await;
     }
 
     fault.heal();
@@ -167,29 +175,80 @@ impl Outage {
         let write = async || self.write(partitions.clone()).await;
 
         self.set_min_isr("3").await;
-        let _ = tokio::join!(write(), async {
-            sleep(Duration::from_secs(1)).await;
+        let keep_writing = async {
+            loop {
+                let _ = write().await;
+                sleep(Duration::from_millis(200)).await;
+            }
+        };
+        let lower_later = async {
+            sleep(Duration::from_millis(1_500)).await;
             self.set_min_isr("2").await;
-            eventually("a lower min.insync.replicas applies", SETTING_LIMIT, write).await;
-        });
+        };
+        tokio::select! {
+            () = keep_writing => {}
+            () = lower_later => {}
+        }
+
+        eventually("a lower min.insync.replicas applies", SETTING_LIMIT, write).await;
     }
 
     async fn set_min_isr(&self, value: &str) {
         let change = [AlterConfig::Set(MIN_ISR.to_owned(), value.to_owned())];
-        for topic in MIN_ISR_TOPICS {
-            eventually(
-                "a setting is changed",
-                Duration::from_secs(20),
-                async || {
-                    let broker = self.random_survivor();
-                    let client = new_client([broker]);
-                    client.prefer(client_config([broker]).bootstrap.remove(0));
-                    client
-                        .alter_configs(&ConfigResource::topic(topic), &change, false)
-                        .await
-                },
-            )
-            .await;
+        for topic in MIN_ISR_TOPICS.map(ConfigResource::topic) {
+            let alter = async || self.client().alter_configs(&topic, &change, false).await;
+            eventually("a setting is changed", REQUEST_LIMIT, alter).await;
         }
+    }
+
+    /// Asks for replicas of which only half are up. The reassignment must wait and say why, and the
+    /// partition must accept writes meanwhile.
+    async fn check_blocked_reassignment(&self) {
+        let partition = TopicPartition::new(IDLE_TOPIC, 0);
+        let describe = async || ask_broker(self.random_survivor()).await;
+        let reported = eventually("a survivor responds", REQUEST_LIMIT, describe).await;
+        let mut original = reported[&partition].replicas.clone();
+        original.truncate(3);
+
+        let survivor = original.iter().find(|id| **id != self.broken);
+        let survivor = *survivor.expect("only one broker is broken");
+        self.reassign(&partition, vec![survivor, self.broken]).await;
+
+        eventually(
+            "the blocked reassignment is reported",
+            REQUEST_LIMIT,
+            async || {
+                let balancer = self.client().describe_balancer(false).await;
+                let blocked = balancer
+                    .map_err(|error| error.to_string())?
+                    .blocked_reassignments;
+                if !blocked
+                    .iter()
+                    .any(|text| text.contains(&partition.to_string()))
+                {
+                    return Err(format!("the blocked reassignments are {blocked:?}"));
+                }
+                self.write(vec![partition.clone()]).await
+            },
+        )
+        .await;
+
+        self.reassign(&partition, original).await;
+    }
+
+    async fn reassign(&self, partition: &TopicPartition, replicas: Vec<BrokerId>) {
+        tracing::info!(%partition, ?replicas, "reassigning");
+        let targets = BTreeMap::from([(partition.clone(), Some(replicas))]);
+
+        eventually("a reassignment is accepted", REQUEST_LIMIT, async || {
+            let results = self.client().alter_reassignments(&targets, true).await?;
+            results.into_values().collect::<Result<(), Error>>()
+        })
+        .await;
+    }
+
+    /// Returns a client that sends its requests to a survivor.
+    fn client(&self) -> Client {
+        client_of(self.random_survivor())
     }
 }

@@ -1,7 +1,7 @@
 //! Without faults, the cluster settles: all brokers give the same answers, every replica is in sync,
 //! and no move is left.
 
-use super::{ReportedPartitions, ask_broker};
+use super::{ReportedPartition, ReportedPartitions, ask_broker};
 use crate::clients::{RECOVERY_LIMIT, eventually};
 use crate::plan::BrokerId;
 use crate::run::World;
@@ -27,10 +27,17 @@ pub(super) async fn agreed_partitions(
     let first = brokers.next().expect("there are brokers");
     let expected = ask_broker(first).await?;
 
+    // A broker that has started since a partition lost its leader does not know the last epoch.
+    let comparable = |state: &ReportedPartition| ReportedPartition {
+        epoch: state.leader.map_or(-1, |_| state.epoch),
+        ..state.clone()
+    };
+
     for broker in brokers {
         let found = ask_broker(broker).await?;
         for partition in expected.keys().chain(found.keys()) {
-            let (expected, found) = (expected.get(partition), found.get(partition));
+            let expected = expected.get(partition).map(comparable);
+            let found = found.get(partition).map(comparable);
             if expected != found {
                 return Err(format!(
                     "{partition} is {expected:?} on broker {first}, but {found:?} on broker {broker}"

@@ -161,16 +161,20 @@ impl Administrator {
         results.into_values().collect()
     }
 
-    /// Begins to drain a broker, or ends the drain. Only one broker is drained at a time.
+    /// Begins to drain a broker, or ends the drain. A drained broker also leaves the metadata quorum,
+    /// so three other brokers must be controllers.
     async fn toggle_drain(&mut self) -> Result<(), Error> {
+        let plan = self.world.plan;
+        let broker = rand::random_range(plan.brokers());
+        let is_spare = plan.controller_count > 3 || broker > plan.controller_count;
+
         if let Some(broker) = self.draining {
             tracing::info!(broker, "ending a drain");
             self.client
                 .alter_broker_states(&[broker], BrokerState::Active, false)
                 .await?;
             self.draining = None;
-        } else if self.world.plan.broker_count > 3 {
-            let broker = rand::random_range(self.world.plan.brokers());
+        } else if is_spare {
             tracing::info!(broker, "draining");
             self.draining = Some(broker);
             self.client
