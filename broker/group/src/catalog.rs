@@ -213,7 +213,7 @@ mod tests {
         let [first, second, id] = [1, 2, 3].map(Uuid::from_u128);
         let mark_created = MetadataCommand::MarkCreated {
             broker: 0,
-            topics: [(id, vec![0])].into(),
+            topics: [(id, [(0, millrace_common::ports::PeerId(1))].into())].into(),
         };
         let move_to = |broker| MetadataCommand::Reassign {
             id,

@@ -14,6 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// Replicas of one broker: the peer ID of each, by topic ID and partition. A command about them may
+/// be delayed until a partition has another replica on that broker, to which it must not apply.
+pub type ReplicasByTopic = BTreeMap<Uuid, BTreeMap<u32, PeerId>>;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum MetadataCommand {
     /// Registers a broker and its endpoints. Idempotent.
@@ -55,17 +59,17 @@ pub enum MetadataCommand {
         /// `None` removes the setting.
         changes: BTreeMap<String, Option<String>>,
     },
-    /// Records that a broker has created its replicas of these partitions, by topic. From then on,
-    /// a missing replica is treated as lost rather than new.
+    /// Records that a broker has created these replicas. From then on, a missing replica is treated
+    /// as lost rather than new.
     MarkCreated {
         broker: BrokerId,
-        topics: BTreeMap<Uuid, Vec<u32>>,
+        topics: ReplicasByTopic,
     },
-    /// Records that a broker has permanently lost its replicas of these partitions. It creates new
-    /// ones, which join their groups and are rebuilt from the other replicas.
+    /// Records that a broker has permanently lost these replicas. It creates new ones, which join
+    /// their groups and are rebuilt from the other replicas.
     ReplaceReplicas {
         broker: BrokerId,
-        topics: BTreeMap<Uuid, Vec<u32>>,
+        topics: ReplicasByTopic,
     },
     /// Reassigns a partition to these brokers, preferred leader first. `None` cancels the
     /// reassignment in progress.

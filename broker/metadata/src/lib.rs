@@ -38,7 +38,9 @@ mod usage;
 pub use adoption::Adoption;
 pub use broker_state::BrokerState;
 pub use chunked_vec::ChunkedVec;
-pub use command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
+pub use command::{
+    MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement, ReplicasByTopic,
+};
 pub use controller_settings::{ControllerSettings, MisplacedSetting};
 pub use decide::preview;
 pub use handle::{CommandResponse, ForwardFn, MetadataError, MetadataHandle, StatusFn, SubmitFn};

@@ -9,6 +9,7 @@
 //! from that of the active controller, which may be a small dedicated one.
 
 use super::BrokerId;
+use super::ReplicasByTopic;
 use super::acls::{AclRecord, Permission};
 use super::change::{ChangeKind, ConfigsChanged, MetadataChange, PartitionRecord};
 use super::command::{MetadataCommand, MetadataRejection};
@@ -26,7 +27,7 @@ use uuid::Uuid;
 /// that results from it. It is well below the size of a log segment and of an RPC frame.
 pub const MAX_COMMAND_BYTES: usize = 4 << 20;
 
-/// The number of replicas per command that [`split`] produces. Each takes at most 52 bytes.
+/// The number of replicas per command that [`split`] produces. Each takes at most 75 bytes.
 const MAX_REPLICAS_PER_COMMAND: usize = 50_000;
 
 /// How far ACLs that deny access may exceed `millrace.metadata.max.bytes`. An offender can thus be
@@ -274,14 +275,14 @@ pub(super) fn split(command: MetadataCommand) -> Vec<MetadataCommand> {
     }
 }
 
-fn batches(topics: BTreeMap<Uuid, Vec<u32>>) -> impl Iterator<Item = BTreeMap<Uuid, Vec<u32>>> {
+fn batches(topics: ReplicasByTopic) -> impl Iterator<Item = ReplicasByTopic> {
     let mut replicas = topics
         .into_iter()
-        .flat_map(|(id, partitions)| partitions.into_iter().map(move |index| (id, index)));
+        .flat_map(|(id, partitions)| partitions.into_iter().map(move |replica| (id, replica)));
     std::iter::from_fn(move || {
-        let mut batch: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
-        for (id, index) in replicas.by_ref().take(MAX_REPLICAS_PER_COMMAND) {
-            batch.entry(id).or_default().push(index);
+        let mut batch = ReplicasByTopic::new();
+        for (id, (index, peer)) in replicas.by_ref().take(MAX_REPLICAS_PER_COMMAND) {
+            batch.entry(id).or_default().insert(index, peer);
         }
         (!batch.is_empty()).then_some(batch)
     })

@@ -127,8 +127,8 @@ fn command_is_measured_as_it_is_forwarded_and_as_it_is_logged() {
 
 #[test]
 fn any_number_of_replicas_is_reported_in_commands_within_the_limit() {
-    let topics: BTreeMap<Uuid, Vec<u32>> = (0..110_000)
-        .map(|n| (Uuid::from_u128(n), vec![u32::MAX]))
+    let topics: crate::ReplicasByTopic = (0..110_000)
+        .map(|n| (Uuid::from_u128(n), [(u32::MAX, PeerId(u64::MAX))].into()))
         .collect();
     let command = MetadataCommand::MarkCreated {
         broker: 0,

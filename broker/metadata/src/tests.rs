@@ -78,8 +78,8 @@ impl TestController {
                 .unwrap(),
         );
         for (index, partition) in (0..).zip(&created.partitions) {
-            for broker in partition.replicas.iter().copied() {
-                let topics = [(created.id, vec![index])].into();
+            for (peer, broker) in partition.members() {
+                let topics = [(created.id, [(index, peer)].into())].into();
                 self.submit(MetadataCommand::MarkCreated { broker, topics })
                     .unwrap();
             }
@@ -304,9 +304,10 @@ fn configs_are_set_and_removed() {
 fn created_replicas_are_recorded() {
     let mut controller = TestController::new();
     let id = topic(controller.submit(create("a", 3)).unwrap()).id;
-    let mark = |partitions: &[u32]| MetadataCommand::MarkCreated {
-        broker: 0,
-        topics: BTreeMap::from([(id, partitions.to_vec()), (Uuid::from_u128(5), vec![0])]),
+    let mark = |partitions: &[u32]| {
+        let replicas = BTreeMap::from_iter(partitions.iter().map(|index| (*index, PeerId(1))));
+        let topics = [(id, replicas.clone()), (Uuid::from_u128(5), replicas)].into();
+        MetadataCommand::MarkCreated { broker: 0, topics }
     };
     controller.submit(mark(&[0, 2, 77])).unwrap();
     controller.submit(mark(&[2])).unwrap();
@@ -339,7 +340,7 @@ fn partition_without_created_replicas_cannot_be_reassigned() {
     controller
         .submit(MetadataCommand::MarkCreated {
             broker: on,
-            topics: BTreeMap::from([(created.id, vec![0])]),
+            topics: BTreeMap::from([(created.id, [(0, PeerId(1))].into())]),
         })
         .unwrap();
     controller.submit(reassign()).unwrap();

@@ -10,7 +10,7 @@
 use super::IsrManager;
 use crate::statuses::WORKER_TIMEOUT;
 use millrace_common::ports::{PeerId, RaftGroupId};
-use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
+use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage, ReplicasByTopic};
 use millrace_raft::ReplicaFault;
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::Engine;
@@ -187,7 +187,7 @@ impl IsrManager {
         });
 
         let approved = self.request_approval(&corrupt).await;
-        let mut topics: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
+        let mut topics = ReplicasByTopic::new();
         for replica in &corrupt {
             let attempts = attempts.entry(replica.group).or_default();
             if !approved.contains(&replica.group) {
@@ -215,13 +215,13 @@ impl IsrManager {
             topics
                 .entry(replica.topic)
                 .or_default()
-                .push(replica.partition);
+                .insert(replica.partition, replica.peer);
         }
 
         if topics.is_empty() {
             return;
         }
-        let replicas: usize = topics.values().map(Vec::len).sum();
+        let replicas: usize = topics.values().map(BTreeMap::len).sum();
         let broker = self.context.me;
         let command = MetadataCommand::ReplaceReplicas { broker, topics };
         match metadata.submit(command).await {

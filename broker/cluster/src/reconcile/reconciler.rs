@@ -11,6 +11,7 @@ use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{PeerId, RaftGroupId, Term};
 use millrace_config::{self as config, BrokerConfig, ThrottledReplicas};
+use millrace_metadata::ReplicasByTopic;
 use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_partition::{Role, TopicConfig};
@@ -354,7 +355,7 @@ impl Reconciler {
     /// Creates new replicas, and requests replacements for lost replicas.
     fn create_replicas(&mut self, changed: &[UpdatedTopic], config: &BrokerConfig) -> bool {
         let mut new = Vec::new();
-        let mut lost: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
+        let mut lost = ReplicasByTopic::new();
         for updated @ UpdatedTopic { topic, .. } in changed {
             for (index, partition) in updated.partitions() {
                 match self.action(partition) {
@@ -362,7 +363,10 @@ impl Reconciler {
                     ReplicaAction::Replace if injected::is_active(InjectedBug::EmptyVoter) => {
                         new.push((partition.group, partition.peers.clone()));
                     }
-                    ReplicaAction::Replace => lost.entry(topic.id).or_default().push(index as u32),
+                    ReplicaAction::Replace => {
+                        let replica = self.own_replica(index, partition);
+                        lost.entry(topic.id).or_default().extend(replica);
+                    }
                     ReplicaAction::StayOffline => {
                         tracing::error!(
                             topic = topic.name,
@@ -408,11 +412,11 @@ impl Reconciler {
     /// Requests replacements for replicas that are missing although all directories are online,
     /// because their disk was lost or wiped. The other replicas will fill them. They get new peer
     /// ids, because the lost replicas may have voted.
-    fn replace_lost(&mut self, lost: BTreeMap<Uuid, Vec<u32>>) -> bool {
+    fn replace_lost(&mut self, lost: ReplicasByTopic) -> bool {
         if lost.is_empty() {
             return true;
         }
-        let replicas: usize = lost.values().map(Vec::len).sum();
+        let replicas: usize = lost.values().map(BTreeMap::len).sum();
         tracing::warn!(
             replicas,
             "replicas were lost with their log directory; replacing them"
@@ -428,11 +432,12 @@ impl Reconciler {
     /// Records newly created replicas in the metadata, which is required before they can run.
     /// Returns false if this must be retried.
     fn mark_created(&mut self, changed: &[UpdatedTopic]) -> bool {
-        let mut topics: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
+        let mut topics = ReplicasByTopic::new();
         for updated @ UpdatedTopic { topic, .. } in changed {
             for (index, partition) in updated.partitions() {
                 if self.action(partition) == ReplicaAction::MarkCreated {
-                    topics.entry(topic.id).or_default().push(index as u32);
+                    let replica = self.own_replica(index, partition);
+                    topics.entry(topic.id).or_default().extend(replica);
                 }
             }
         }
@@ -444,6 +449,11 @@ impl Reconciler {
             MetadataCommand::MarkCreated { broker, topics },
             "created replicas",
         )
+    }
+
+    /// Returns the entry of [`ReplicasByTopic`] for this broker's replica of the partition.
+    fn own_replica(&self, index: usize, partition: &metadata::Partition) -> Option<(u32, PeerId)> {
+        Some((index as u32, partition.peer_of(self.broker)?))
     }
 
     fn action(&self, partition: &metadata::Partition) -> ReplicaAction {

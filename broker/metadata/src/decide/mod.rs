@@ -114,10 +114,10 @@ fn change_for(
         }
 
         MarkCreated { broker, topics } => Some(ChangeKind::ReplicasCreated(replicas::on_broker(
-            broker, topics,
+            image, broker, topics,
         ))),
         ReplaceReplicas { broker, topics } => Some(ChangeKind::ReplicasReplaced(
-            replicas::on_broker(broker, topics),
+            replicas::on_broker(image, broker, topics),
         )),
         Reassign {
             id,

@@ -2,12 +2,12 @@
 //! the balancer, and the emptying of a mirror's partition.
 
 use super::topic_of;
+use crate::ReplicasByTopic;
 use crate::change::{
     ChangeKind, PartitionElected, PartitionReassigned, ReplicasCreated, TopicReplicas,
 };
 use crate::{BrokerId, MetadataImage, MetadataRejection, Partition, placement, unclean_election};
 use millrace_common::ports::{PeerId, Term};
-use std::collections::BTreeMap;
 use uuid::Uuid;
 
 pub(super) fn reassign(
@@ -98,15 +98,27 @@ pub(super) fn discard(
     })))
 }
 
-pub(super) fn on_broker(broker: BrokerId, topics: BTreeMap<Uuid, Vec<u32>>) -> ReplicasCreated {
-    let topics = topics
-        .into_iter()
-        .map(|(id, partitions)| TopicReplicas {
+/// Returns the record that lists those of the replicas which are still assigned to `broker`.
+pub(super) fn on_broker(
+    image: &MetadataImage,
+    broker: BrokerId,
+    topics: ReplicasByTopic,
+) -> ReplicasCreated {
+    let mut assigned = Vec::new();
+    for (id, mut replicas) in topics {
+        replicas.retain(|index, peer| {
+            let partition = partition_of(image, &id, *index);
+            partition.is_ok_and(|partition| partition.peer_of(broker) == Some(*peer))
+        });
+        assigned.push(TopicReplicas {
             id: id.as_bytes().to_vec(),
-            partitions,
-        })
-        .collect();
-    ReplicasCreated { broker, topics }
+            partitions: replicas.into_keys().collect(),
+        });
+    }
+    ReplicasCreated {
+        broker,
+        topics: assigned,
+    }
 }
 
 fn partition_of<'a>(

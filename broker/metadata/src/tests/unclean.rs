@@ -19,7 +19,7 @@ fn cluster() -> TestController {
         .submit(MetadataCommand::CreateTopic(topic))
         .unwrap();
     for broker in 0..3 {
-        let topics = [(TOPIC, vec![0])].into();
+        let topics = [(TOPIC, [(0, PeerId(broker as u64 + 1))].into())].into();
         controller
             .submit(MetadataCommand::MarkCreated { broker, topics })
             .unwrap();
@@ -93,10 +93,29 @@ fn unclean_election_renumbers_every_replica_once() {
 }
 
 #[test]
+fn delayed_command_about_a_replica_does_not_apply_to_its_replacement() {
+    let mut controller = cluster();
+    let replica = |peer| [(TOPIC, [(0, PeerId(peer))].into())].into();
+    let replace = |topics| MetadataCommand::ReplaceReplicas { broker: 2, topics };
+    let mark = |topics| MetadataCommand::MarkCreated { broker: 2, topics };
+    let mut submit = |command| {
+        controller.submit(command).unwrap();
+        let image = controller.image();
+        let partition = &image.topic_by_id(&TOPIC).unwrap().partitions[0];
+        (partition.peer_of(2), partition.created.contains(&2))
+    };
+
+    assert_eq!(submit(replace(replica(3))), (Some(PeerId(4)), false));
+    assert_eq!(submit(mark(replica(3))), (Some(PeerId(4)), false));
+    assert_eq!(submit(mark(replica(4))), (Some(PeerId(4)), true));
+    assert_eq!(submit(replace(replica(3))), (Some(PeerId(4)), true));
+}
+
+#[test]
 fn unclean_election_is_rejected_if_a_replica_changed_since_the_survey() {
     let mut controller = cluster();
     let command = elect(&controller, 1);
-    let topics = [(TOPIC, vec![0])].into();
+    let topics = [(TOPIC, [(0, PeerId(3))].into())].into();
     controller
         .propose(MetadataCommand::ReplaceReplicas { broker: 2, topics })
         .unwrap();
