@@ -174,7 +174,7 @@ impl PeerHandler for Dispatcher {
         match kind {
             TransferNotification::KIND => {
                 if let Some(transfer) = TransferNotification::decode(from, body) {
-                    cluster.leadership.transfer(&transfer);
+                    cluster.leadership.on_transfer_requested(transfer);
                 }
             }
             FencedNotification::KIND => {

@@ -17,6 +17,10 @@ use tokio::time::Instant;
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// How long a requested transfer waits for its target to catch up. The rest of
+/// `LEADER_WAIT_TIMEOUT` is left for the transfer itself.
+const TRAILING_TARGET_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Leaderships return in batches of this size, with a pause in between. If all were requested at
 /// once, they would wait in the workers' election queues, ahead of the elections after a failure,
 /// and would start even if their target had failed in the meantime.
@@ -211,9 +215,26 @@ impl Leadership {
         });
     }
 
+    /// Starts the transfer that another broker has asked for. That broker cannot know whether the
+    /// target trails, as it briefly does after a restart, so the transfer waits for the target.
+    pub(crate) fn on_transfer_requested(self: &Arc<Self>, transfer: TransferNotification) {
+        if !self.is_trailing(transfer.group, transfer.to) {
+            return self.transfer(&transfer);
+        }
+
+        let this = self.clone();
+        let mut checks = self.trailing_followers.clone();
+        let deferred = async move {
+            while this.is_trailing(transfer.group, transfer.to) && checks.changed().await.is_ok() {}
+            this.transfer(&transfer);
+        };
+        let deferred = tokio::time::timeout(TRAILING_TARGET_TIMEOUT, deferred);
+        self.context.tasks.spawn(deferred);
+    }
+
     /// Starts a transfer, unless its target trails. Raft rejects writes while it waits for the
     /// target, so each attempt would stall the partition for an election timeout, and then fail.
-    pub(crate) fn transfer(&self, transfer: &TransferNotification) {
+    fn transfer(&self, transfer: &TransferNotification) {
         if !self.is_trailing(transfer.group, transfer.to)
             && let Some(engine) = self.context.engine()
         {
