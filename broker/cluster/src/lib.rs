@@ -188,9 +188,9 @@ impl ClusterBuilder {
         quorum.load_history(status.as_ref(), &metadata.image())?;
 
         if injected::is_active(InjectedBug::PrematureDeletion) {
-            let image = metadata.image();
-            let is_unknown = |group: &_| image.partition_of(*group).is_none();
-            engine.delete_many(&engine.dormant().into_iter().filter(is_unknown).collect());
+            let stale =
+                reconcile::action::unassigned(&metadata.image(), cluster.me(), engine.dormant());
+            engine.delete_many(&stale.into_iter().collect());
         }
 
         cluster.peers().listen(listeners);

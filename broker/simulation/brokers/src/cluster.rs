@@ -34,6 +34,8 @@ const COMMON_SETTINGS: &[&str] = &[
     "millrace.metrics.listener=",
     "millrace.control.listener=",
     "millrace.memory.bytes=536870912",
+    // Otherwise the default depends on the machine's limit on open files.
+    "millrace.log.budget.bytes=1073741824",
     "millrace.min.free.bytes=33554432",
     "millrace.balancer.interval.ms=3000",
     "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
@@ -204,7 +206,7 @@ impl Cluster {
 
     /// Stops the broker, and gives it empty volumes.
     pub fn replace_volumes(&self, broker: BrokerId) {
-        self.cut_power(broker);
+        self.kill(broker);
         let mut machine = self.machine(broker);
         for path in machine.volumes.keys() {
             let _ = std::fs::remove_dir_all(path);

@@ -2,17 +2,20 @@
 //!
 //! Faults overlap, so a majority is often down. When two of them affect the same broker or link,
 //! the one that ends first may heal both.
+//!
+//! Half of the faults strike a broker just after it has logged an event, because bugs hide in the
+//! few milliseconds between two steps, which a random time seldom hits.
 
-use crate::bucket;
 use crate::clients::{CLIENT_HOST, random_duration};
 use crate::cluster::host_of;
 use crate::os::{self, Host, LinkFault};
 use crate::plan::BrokerId;
 use crate::run::World;
+use crate::{bucket, output};
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Short faults end before the other brokers have noticed them, and long ones after.
 const MAX_DURATIONS_MS: [u64; 3] = [100, 2_000, 10_000];
@@ -241,8 +244,15 @@ pub async fn inject_for(
             continue;
         };
 
-        // Three replicas survive the loss of data on only one broker.
         let mut broker = plan.brokers().choose(&mut rand::rng()).expect("brokers");
+        if rand::random()
+            && let Ok(active_broker) = timeout(max_interval, output::next_active_broker()).await
+        {
+            broker = active_broker;
+            sleep(plan.max_sync_time.mul_f64(rand::random())).await;
+        }
+
+        // Three replicas survive the loss of data on only one broker.
         if matches!(kind, FaultKind::LostDisk | FaultKind::DamagedBlock) {
             broker = world.broker_with_lost_data.get().unwrap_or(broker);
             world.broker_with_lost_data.set(Some(broker));

@@ -3,14 +3,27 @@
 use crate::checks::warnings::ExpectedWarnings;
 use crate::cluster::broker_on;
 use crate::os;
+use crate::plan::BrokerId;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
+use std::sync::atomic::{AtomicI32, Ordering};
+use tokio::sync::Notify;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
+
+/// The last broker that has logged an event of its own work.
+static ACTIVE_BROKER: AtomicI32 = AtomicI32::new(0);
+static BROKER_ACTIVITY: Notify = Notify::const_new();
+
+/// Waits until a broker logs an event, and returns that broker.
+pub async fn next_active_broker() -> BrokerId {
+    BROKER_ACTIVITY.notified().await;
+    ACTIVE_BROKER.load(Ordering::Relaxed)
+}
 
 /// Prints all logs. A warning of a broker that is not expected fails the run, and so does a panic.
 pub fn install(expected: ExpectedWarnings) {
@@ -70,9 +83,16 @@ impl<S: Subscriber> Layer<S> for Printer {
         let source = broker.map_or("clients".to_owned(), |id| format!("broker {id}"));
         print(&format!("{seconds:>10.6} {source:<8} {level:<5} {text}"));
 
-        if broker.is_some() && level <= Level::WARN {
-            let is_expected = self.expected.includes(text);
-            check!(is_expected, "unexpected warning of {source}: {text}");
+        let Some(broker) = broker else {
+            return;
+        };
+        let is_expected = level > Level::WARN || self.expected.includes(text);
+        check!(is_expected, "unexpected warning of {source}: {text}");
+
+        // Connections open and close all the time during a fault.
+        if level == Level::INFO && !event.metadata().target().starts_with("millrace_rpc") {
+            ACTIVE_BROKER.store(broker, Ordering::Relaxed);
+            BROKER_ACTIVITY.notify_waiters();
         }
     }
 }

@@ -120,8 +120,8 @@ impl Plan {
             clients,
             faults,
             has_faults_during_bootstrap: rng.random_bool(0.25),
-            fault_period: Duration::from_secs(rng.random_range(10..=30)),
-            max_fault_interval: Duration::from_secs(pick(rng, &[2, 4, 8])),
+            fault_period: Duration::from_secs(rng.random_range(8..=24)),
+            max_fault_interval: Duration::from_secs(pick(rng, &[1, 2, 5])),
         }
     }
 

@@ -1,55 +1,64 @@
-//! Planned maintenance on a healthy cluster, as a rollout does it: restart a broker, wait until its
-//! replicas are in sync, and elect the preferred leaders.
+//! Planned maintenance on a healthy cluster, as a rollout does it: restart a broker, perhaps with
+//! new volumes, and return its leaderships as soon as its replicas are in sync.
 
-use super::settled::wait_until_settled;
-use crate::clients::{client_of, random_duration};
+use crate::clients::{RECOVERY_LIMIT, client_of, eventually, random_duration};
+use crate::faults::FaultKind;
 use crate::plan::BrokerId;
 use crate::run::World;
 use futures_util::future::join_all;
+use millrace_client::Client;
 use millrace_client::admin::ElectionType;
 use millrace_wire::ErrorCode;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const DESCRIBE_INTERVAL: Duration = Duration::from_millis(3);
+const DESCRIBE_INTERVAL: Duration = Duration::from_millis(20);
 
 pub async fn check_restart_and_elections(world: &World) {
-    let broker = rand::random_range(world.plan.brokers());
-    tracing::info!(broker, "restarting");
-    world.cluster.stop(broker).await;
-    sleep(random_duration(if rand::random() { 50 } else { 3_000 })).await;
-    world.cluster.start(broker);
-    wait_until_settled(world).await;
+    let plan = world.plan;
+    let restarted = rand::random_range(plan.brokers());
+    let has_new_volumes = plan.faults.contains(&FaultKind::LostDisk) && rand::random();
+    tracing::info!(broker = restarted, has_new_volumes, "restarting");
 
-    let watchers = world
-        .plan
-        .brokers()
-        .map(|broker| check_has_leaders(world, broker));
+    world.cluster.stop(restarted).await;
+    if has_new_volumes {
+        world.cluster.replace_volumes(restarted);
+    }
+    sleep(random_duration(if rand::random_bool(0.7) {
+        50
+    } else {
+        3_000
+    }))
+    .await;
+    world.cluster.start(restarted);
+
+    let client = client_of(restarted);
+    let elect = async || elect_preferred_leaders(&client).await;
+    let others = plan.brokers().filter(|broker| *broker != restarted);
     tokio::select! {
-        () = elect_preferred_leaders(world) => {}
-        _ = join_all(watchers) => {}
+        () = eventually("the preferred leaders lead", RECOVERY_LIMIT, elect) => {}
+        _ = join_all(others.map(|broker| check_has_leaders(world, broker))) => {}
     }
 }
 
-/// An election may find that the balancer has begun a move, but it must not fail otherwise.
-async fn elect_preferred_leaders(world: &World) {
-    tracing::info!("electing the preferred leaders");
-    let client = world.new_client();
-    let results = match client.elect_leaders(ElectionType::Preferred, None).await {
-        Ok(results) => results,
-        Err(error) => fail!("cannot elect the preferred leaders: {error}"),
-    };
+/// A broker may refuse to elect a replica that is not in sync yet. If it agrees, the election must
+/// succeed.
+async fn elect_preferred_leaders(client: &Client) -> Result<(), String> {
+    let results = client.elect_leaders(ElectionType::Preferred, None).await;
 
-    let partitions_in_motion = client.list_reassignments().await.unwrap_or_default();
-    for (partition, result) in results {
-        if let Err(error) = result {
-            let is_not_needed = error.code() == Some(ErrorCode::ElectionNotNeeded);
-            check!(
-                is_not_needed || partitions_in_motion.contains_key(&partition),
-                "cannot elect the in-sync preferred leader of {partition}: {error}"
-            );
+    let mut outcome = Ok(());
+    for (partition, result) in results.map_err(|error| error.to_string())? {
+        match result {
+            Err(error) if error.code() == Some(ErrorCode::RequestTimedOut) => {
+                fail!("cannot elect the in-sync preferred leader of {partition}: {error}")
+            }
+            Err(error) if error.code() != Some(ErrorCode::ElectionNotNeeded) => {
+                outcome = Err(format!("{partition}: {error}"));
+            }
+            _ => {}
         }
     }
+    outcome
 }
 
 /// Tools must not see a partition without a leader during a planned election, as on Kafka.

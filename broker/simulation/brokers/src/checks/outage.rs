@@ -10,14 +10,15 @@ use crate::faults::{Fault, FaultKind};
 use crate::plan::{BrokerId, IDLE_TOPIC, PAIRS_TOPIC};
 use crate::run::World;
 use crate::workload::offsets;
-use futures_util::future::join_all;
-use millrace_client::admin::{AlterConfig, ConfigResource};
+use futures_util::future::{Either, join_all, select};
+use millrace_client::admin::{AlterConfig, BrokerState, ConfigResource};
 use millrace_client::{Client, Error, TopicPartition};
 use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use millrace_wire::messages::{InitProducerIdRequest, ProduceRequest, TopicName, TransactionalId};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use rand::seq::IndexedRandom as _;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -36,7 +37,7 @@ const OUTAGES: [(FaultKind, Duration); 6] = [
 const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long an acknowledged setting may take to apply.
-const SETTING_LIMIT: Duration = Duration::from_secs(3);
+const SETTING_LIMIT: Duration = Duration::from_secs(2);
 
 const MIN_ISR: &str = "min.insync.replicas";
 const MIN_ISR_TOPICS: [&str; 3] = [IDLE_TOPIC, "__consumer_offsets", "__transaction_state"];
@@ -175,22 +176,21 @@ impl Outage {
         let write = async || self.write(partitions.clone()).await;
 
         self.set_min_isr("3").await;
-        let keep_writing = async {
-            loop {
-                let _ = write().await;
-                sleep(Duration::from_millis(200)).await;
-            }
-        };
+        sleep(Duration::from_millis(500)).await;
+
+        // Writes that are waiting must end too, although no new request reaches their broker.
         let lower_later = async {
-            sleep(Duration::from_millis(1_500)).await;
+            sleep(Duration::from_millis(500)).await;
             self.set_min_isr("2").await;
+            sleep(SETTING_LIMIT).await;
         };
-        tokio::select! {
-            () = keep_writing => {}
-            () = lower_later => {}
+        let lowered = pin!(lower_later);
+        match select(pin!(write()), lowered).await {
+            Either::Left((_, lowered)) => lowered.await,
+            Either::Right(_) => fail!("a write still waits although min.insync.replicas is lower"),
         }
 
-        eventually("a lower min.insync.replicas applies", SETTING_LIMIT, write).await;
+        eventually("writes resume", REQUEST_LIMIT, write).await;
     }
 
     async fn set_min_isr(&self, value: &str) {
@@ -209,6 +209,15 @@ impl Outage {
         let reported = eventually("a survivor responds", REQUEST_LIMIT, describe).await;
         let mut original = reported[&partition].replicas.clone();
         original.truncate(3);
+
+        // A broker that is being drained accepts no new replicas.
+        let all = Vec::from_iter(self.world.plan.brokers());
+        eventually("no broker is drained", REQUEST_LIMIT, async || {
+            self.client()
+                .alter_broker_states(&all, BrokerState::Active, false)
+                .await
+        })
+        .await;
 
         let survivor = original.iter().find(|id| **id != self.broken);
         let survivor = *survivor.expect("only one broker is broken");

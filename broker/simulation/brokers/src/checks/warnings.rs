@@ -26,6 +26,8 @@ const BROKER_DOWN: &[&str] = &[
     "the log's end marker is invalid",
     // A replica has moved away and back without its broker noticing.
     "deleted the data of a replica that was replaced",
+    // A paused broker finds that its last write has taken long.
+    "log directory stalled or full",
     "slow request",
     "failed to create __",
     "failed to append coordinator records",
@@ -36,6 +38,7 @@ const BROKER_DOWN: &[&str] = &[
     "cannot move all replicas off a draining or dead broker",
     "reassignments are blocked",
     "snapshot transfer to a follower failed",
+    "follower is not catching up",
     "topic has replication factor 2",
 ];
 
@@ -48,8 +51,9 @@ const DISK_LOST: &[&str] = &[
 const DISK_FAILED: &[&str] = &[
     "injected sync failure",
     "is offline, and the broker cannot run without it",
+    // A new broker cannot tell whether the directory that has failed is empty.
+    "the metadata is missing, but partitions exist",
     "replica is offline: its data is not in any directory that could be opened",
-    "log directory stalled or full",
 ];
 
 const DISK_FULL: &[&str] = &[
@@ -57,10 +61,7 @@ const DISK_FULL: &[&str] = &[
     "disk is full",
     "need more disk space",
     "no storage space",
-    "log directory stalled or full",
 ];
-
-const DISK_SLOW: &[&str] = &["log directory stalled or full"];
 
 const DATA_DAMAGED: &[&str] = &["corrupt"];
 
@@ -79,7 +80,6 @@ impl ExpectedWarnings {
                 FaultKind::LostDisk => DISK_LOST,
                 FaultKind::FailingDisk => DISK_FAILED,
                 FaultKind::FullDisk => DISK_FULL,
-                FaultKind::SlowDisk => DISK_SLOW,
                 FaultKind::DamagedBlock => DATA_DAMAGED,
                 FaultKind::BucketOutage => BUCKET_UNREACHABLE,
                 _ => &[],
@@ -89,6 +89,8 @@ impl ExpectedWarnings {
     }
 
     pub fn includes(&self, warning: &str) -> bool {
-        self.fragments.iter().any(|fragment| warning.contains(fragment))
+        self.fragments
+            .iter()
+            .any(|fragment| warning.contains(fragment))
     }
 }
