@@ -183,8 +183,25 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.node.raft.check_quorum = !skips_check;
         learners::tick_leader(&mut self.node);
         self.node.raft.check_quorum = true;
+        self.repeat_timeout_now();
         self.check_state_change()?;
         self.membership.propose_confirmation(&mut self.node)
+    }
+
+    /// Tells the target of a transfer once more to campaign. Raft does that only once, and the
+    /// message is lost if the target's broker has restarted and has not opened the replica yet. The
+    /// group would then reject writes, and requests for the same transfer, for an election timeout.
+    fn repeat_timeout_now(&mut self) {
+        let last_index = self.node.raft.raft_log.last_index();
+        let raft = &mut self.node.raft;
+        if let Some(target) = raft.lead_transferee
+            && raft
+                .prs()
+                .get(target)
+                .is_some_and(|progress| progress.matched == last_index)
+        {
+            raft.send_timeout_now(target);
+        }
     }
 
     /// See [`quiescence::recheck`].

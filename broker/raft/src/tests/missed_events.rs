@@ -63,6 +63,19 @@ fn follower_learns_of_a_transfer_to_an_unreachable_replica() {
 }
 
 #[test]
+fn transfer_completes_although_its_target_missed_the_first_message() {
+    let mut cluster = quiesced_cluster();
+    cluster.blocked.extend([(PeerId(1), PeerId(2))]);
+    cluster.worker(PeerId(1)).transfer_leader(GROUP, PeerId(2));
+    cluster.settle();
+    assert_eq!(cluster.leaders(), [1]);
+
+    cluster.blocked.clear();
+    cluster.tick(1);
+    assert_eq!(cluster.leaders(), [2]);
+}
+
+#[test]
 fn leader_stays_awake_until_a_reconnected_follower_responds() {
     let mut cluster = cluster_with_two_leaders();
     cluster.worker(PeerId(1)).peer_reconnected(GROUP, PeerId(3));
