@@ -4,16 +4,16 @@
 //! Each part owns its state behind private locks, and defines the inter-broker messages that it
 //! handles. **A module imports only modules that are listed before it:**
 //!
-//! 1. `context` has this broker's identity and its handles, and no state. [`members`], `statuses`
+//! 1. `context` has this broker's identity and its handles, and no state. `members`, `statuses`
 //!    and `effective_config` are helpers. `services` has the request handlers of higher crates.
 //! 2. `history` keeps apart clusters that have the same ID but were bootstrapped separately.
 //! 3. `peers` discovers brokers, and tracks which are up and which metadata replicas they host.
-//! 4. [`quorum`] bootstraps and joins the metadata quorum, manages its voters, forwards commands to
+//! 4. `quorum` bootstraps and joins the metadata quorum, manages its voters, forwards commands to
 //!    the active controller, and rejects brokers whose disks were rolled back.
 //! 5. [`leadership`] tracks and announces partition leaders, fails over when a broker goes down,
 //!    transfers leadership away from a stalled disk or a broker that is shutting down, and restores
 //!    preferred leaders.
-//! 6. [`isr`] tracks in-sync replicas, keeps each partition's raft membership in line with the
+//! 6. `isr` tracks in-sync replicas, keeps each partition's raft membership in line with the
 //!    metadata, and rebuilds corrupt replicas.
 //! 7. [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
 //! 8. [`impact`] reports the cluster's health and which brokers can be restarted safely.
@@ -27,7 +27,7 @@
 //! catch up from the raft log get their records from the crate `millrace-transfer`.
 //!
 //! The decisions about bootstrap, voters, membership changes and election slots are pure functions
-//! without sockets or clocks, so the simulation can run them under injected faults.
+//! without sockets or clocks, so unit tests can call them directly.
 //!
 //! **Invariant:** only raft decides what is committed. Leader announcements never do. A wrong
 //! announcement sends a client to the wrong broker, which responds with an error. A broker's claim
@@ -40,13 +40,13 @@ mod dispatcher;
 mod effective_config;
 mod history;
 pub mod impact;
-pub mod isr;
+mod isr;
 pub mod leadership;
 mod log_ranges;
-pub mod members;
+mod members;
 mod next_records;
 mod peers;
-pub mod quorum;
+mod quorum;
 pub mod reconcile;
 mod services;
 mod slot;
@@ -78,7 +78,6 @@ use history::LocalHistory;
 use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
-use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::PeerId;
 use millrace_metadata::MetadataHandle;
 use millrace_replica::{Engine, Network};
@@ -186,12 +185,6 @@ impl ClusterBuilder {
             None
         };
         quorum.load_history(status.as_ref(), &metadata.image())?;
-
-        if injected::is_active(InjectedBug::PrematureDeletion) {
-            let stale =
-                reconcile::action::unassigned(&metadata.image(), cluster.me(), engine.dormant());
-            engine.delete_many(&stale.into_iter().collect());
-        }
 
         cluster.peers().listen(listeners);
         discovery.dial_known_brokers();

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 const MAX_PROMOTION_LAG: u64 = 1_000;
 
 /// Returns true if a replica is close enough to the leader's log end to become a voter.
-pub fn is_caught_up(replica: &PeerProgress, leader: &RaftStatus) -> bool {
+pub(crate) fn is_caught_up(replica: &PeerProgress, leader: &RaftStatus) -> bool {
     replica.matched + MAX_PROMOTION_LAG >= leader.last_index
 }
 
 /// Returns true if the voters are exactly `desired`, there are no learners, and the group no longer
 /// depends on removed members.
-pub fn is_converged(status: &RaftStatus, desired: &[PeerId]) -> bool {
+pub(crate) fn is_converged(status: &RaftStatus, desired: &[PeerId]) -> bool {
     let current = &status.membership;
     let voters: BTreeSet<PeerId> = current.voters.iter().copied().collect();
     let is_settled = current.learners.is_empty()
@@ -26,14 +26,14 @@ pub fn is_converged(status: &RaftStatus, desired: &[PeerId]) -> bool {
 
 /// Returns true if more than half of `voters` are live. Every change that takes a vote away checks
 /// this for the voters that would remain.
-pub fn has_live_majority(voters: &[PeerId], is_live: impl Fn(PeerId) -> bool) -> bool {
+pub(crate) fn has_live_majority(voters: &[PeerId], is_live: impl Fn(PeerId) -> bool) -> bool {
     voters.iter().filter(|voter| is_live(**voter)).count() > voters.len() / 2
 }
 
 /// Returns true if the group loses its majority when `leaving` stops as a voter, but keeps it if
 /// `leaving` is demoted first. That is the case for one of two voters, and for one of four while
 /// another is down. `is_staying` tells whether a peer is up and not shutting down.
-pub fn needs_demotion(
+pub(crate) fn needs_demotion(
     voters: &[PeerId],
     leaving: PeerId,
     is_staying: impl Fn(PeerId) -> bool,
@@ -44,7 +44,7 @@ pub fn needs_demotion(
 
 /// Returns true if a broker that is shutting down should keep the replica with this `status`
 /// running, because the group needs it for a membership change after which it can do without it.
-pub fn delays_shutdown(status: &RaftStatus, is_staying: impl Fn(PeerId) -> bool) -> bool {
+pub(crate) fn delays_shutdown(status: &RaftStatus, is_staying: impl Fn(PeerId) -> bool) -> bool {
     let membership = &status.membership;
     let can_take_over = |replica: &PeerProgress| {
         is_staying(replica.peer) && replica.matched > 0 && is_caught_up(replica, status)
@@ -55,13 +55,13 @@ pub fn delays_shutdown(status: &RaftStatus, is_staying: impl Fn(PeerId) -> bool)
 }
 
 /// Combines `changes` into one atomic membership change.
-pub fn change(changes: Vec<ConfChangeSingle>) -> ConfChangeV2 {
+pub(crate) fn change(changes: Vec<ConfChangeSingle>) -> ConfChangeV2 {
     let mut change = ConfChangeV2::default();
     change.set_changes(changes.into());
     change
 }
 
-pub fn single(kind: ConfChangeType, peer: PeerId) -> ConfChangeSingle {
+pub(crate) fn single(kind: ConfChangeType, peer: PeerId) -> ConfChangeSingle {
     let mut single = ConfChangeSingle::default();
     single.set_change_type(kind);
     single.node_id = peer.0;

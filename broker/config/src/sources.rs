@@ -27,17 +27,9 @@ const NOT_SETTINGS: &[&str] = &[
     // Images and installation scripts conventionally name the release in this variable.
     "MILLRACE_VERSION",
     // CONTRIBUTING.md has developers set these for tests.
-    "MILLRACE_ADMINISTRATION",
-    "MILLRACE_BALANCER",
-    "MILLRACE_BROKERS",
     "MILLRACE_FROM",
-    "MILLRACE_FULL_CLUSTER",
-    "MILLRACE_QUEUES",
     "MILLRACE_SEED",
     "MILLRACE_SEEDS",
-    "MILLRACE_TIERED",
-    "MILLRACE_TRANSACTIONS",
-    "MILLRACE_UNCOMMITTED_TAIL",
     // A build that cannot inject the bug must not appear to have survived it.
     #[cfg(feature = "fault-injection")]
     "MILLRACE_INJECTED_BUG",

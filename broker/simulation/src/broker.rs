@@ -1,7 +1,6 @@
 //! A simulated broker. Its disk and column families survive restarts. Its log directory, raft
 //! worker and the queues between them exist only while it is running.
 
-use crate::cluster::ProcessState;
 use crate::plan::{InjectedBug, Plan};
 use crate::state_machine::{Observations, ObservedStateMachine, State};
 use bytes::Bytes;
@@ -91,8 +90,6 @@ pub struct RunningBroker {
     pub positions: BTreeMap<RaftGroupId, Positions>,
     /// Set when any replica goes offline.
     has_faults: Rc<Cell<bool>>,
-    /// Cluster-level state, used only in full-cluster mode.
-    pub process: ProcessState,
 }
 
 pub struct Broker {
@@ -100,13 +97,8 @@ pub struct Broker {
     pub column_families: FakeColumnFamilies,
     /// The number of times the broker has been started. Identifies its current process.
     pub incarnation: u64,
-    /// The peer ID of each group's replica on this broker. In full-cluster mode, only running
-    /// replicas are included.
+    /// The peer ID of each group's replica on this broker.
     pub local_replicas: BTreeMap<RaftGroupId, PeerId>,
-    /// Full-cluster mode: the replicas created here and not yet deleted, whether running or not.
-    pub created_replicas: BTreeMap<RaftGroupId, PeerId>,
-    /// The peer ID of this broker's metadata replica, which is stored on its volume.
-    pub metadata_replica: PeerId,
     pub running: Option<RunningBroker>,
     /// The operation counts of the disk and the column families after which every operation fails.
     pub fail_after_ops: Option<(u64, u64)>,
@@ -124,8 +116,6 @@ pub struct Broker {
     pub stalled_until: usize,
     /// How far its clock is ahead of the clients' clock.
     pub skew_ms: i64,
-    /// The step at which it exits, if a shutdown was requested.
-    pub shutdown_at: Option<usize>,
 }
 
 /// The reason a broker failed to start.
@@ -135,14 +125,12 @@ pub enum OpenError {
 }
 
 impl Broker {
-    pub fn new(metadata_replica: PeerId) -> Broker {
+    pub fn new() -> Broker {
         Broker {
             disk: FakeDisk::new(),
             column_families: FakeColumnFamilies::new(),
             incarnation: 0,
             local_replicas: BTreeMap::new(),
-            created_replicas: BTreeMap::new(),
-            metadata_replica,
             running: None,
             fail_after_ops: None,
             is_corrupted: false,
@@ -152,21 +140,19 @@ impl Broker {
             paused_until: 0,
             stalled_until: 0,
             skew_ms: 0,
-            shutdown_at: None,
         }
     }
 
-    /// Replaces the volume with an empty one, formatted with the given metadata peer ID.
-    pub fn lose_volume(&mut self, metadata_replica: PeerId) {
+    /// Replaces the volume with an empty one.
+    pub fn lose_volume(&mut self) {
         let incarnation = self.incarnation;
-        *self = Broker::new(metadata_replica);
+        *self = Broker::new();
         self.incarnation = incarnation;
     }
 
     /// Simulates a power loss or a process kill. Whether unsynced data survives is random.
     pub fn crash(&mut self, rng: &mut SmallRng) {
         self.running = None;
-        self.shutdown_at = None;
         let mode = rng.random_range(0..5);
         let mut pick = |below: usize| rng.random_range(0..below);
         self.disk = match mode {
@@ -239,15 +225,11 @@ impl Broker {
             tap: Observations::default(),
             positions: BTreeMap::new(),
             has_faults,
-            process: ProcessState::default(),
         };
         self.running = Some(running);
 
         let stored_groups: BTreeSet<RaftGroupId> =
             self.running().log_dir.groups.ids().into_iter().collect();
-        if plan.is_full_cluster {
-            return self.start_metadata_replica(&stored_groups, seed);
-        }
 
         // These groups were partly created or deleted when the broker crashed, so no other
         // component knows about them.
@@ -264,29 +246,6 @@ impl Broker {
                 return Err(OpenError::Group(format!("group {group} is missing")));
             }
             self.add(group, peer, &configs[&group], seed)?;
-        }
-        Ok(())
-    }
-
-    /// Starts the metadata replica. In full-cluster mode, it is the only replica that starts on its
-    /// own, because the metadata determines the identity of the others.
-    fn start_metadata_replica(
-        &mut self,
-        stored_groups: &BTreeSet<RaftGroupId>,
-        seed: u64,
-    ) -> Result<(), OpenError> {
-        if let Some(group) = self
-            .created_replicas
-            .keys()
-            .find(|group| !stored_groups.contains(group))
-        {
-            return Err(OpenError::Group(format!("group {group} is missing")));
-        }
-        self.local_replicas.clear();
-        if stored_groups.contains(&metadata::GROUP) {
-            let replica = self.metadata_replica;
-            self.local_replicas.insert(metadata::GROUP, replica);
-            self.add(metadata::GROUP, replica, &TopicConfig::default(), seed)?;
         }
         Ok(())
     }

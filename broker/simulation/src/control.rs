@@ -60,9 +60,6 @@ impl World {
 
     /// Returns whether the group has the desired membership and no change is in progress.
     pub fn is_membership_stable(&self, group: RaftGroupId) -> bool {
-        if self.plan.is_full_cluster {
-            return self.matches_metadata(group);
-        }
         let Some(members) = self.members(group) else {
             return false;
         };
@@ -80,10 +77,6 @@ impl World {
     /// A membership is safe only once the other replicas have stored it durably. The commit index
     /// is not synced, so a voter that restarts may still need a quorum of the previous membership.
     pub fn can_lose_volume(&mut self, broker: usize) -> CheckResult<bool> {
-        // A group with two replicas cannot recover from losing one of them.
-        if self.plan.is_full_cluster && self.plan.replicas < 3 {
-            return Ok(false);
-        }
         let groups = self.groups();
         let is_stable = !self.brokers[broker].local_replicas.is_empty()
             && self
@@ -252,7 +245,7 @@ impl World {
         Ok(())
     }
 
-    pub fn delete_replica(&mut self, broker: usize, group: RaftGroupId) -> CheckResult {
+    fn delete_replica(&mut self, broker: usize, group: RaftGroupId) -> CheckResult {
         // Queued log writes may still refer to the group after the log directory has dropped it.
         self.record_applied(broker);
         // A later replica of this group must not be sealed with this replica's checkpoint.
@@ -262,7 +255,6 @@ impl World {
         let running = self.running(broker);
         running.worker.remove(group);
         running.positions.remove(&group);
-        running.process.members.remove(&group);
         let deleted = running.log_dir.delete(group);
         self.brokers[broker].local_replicas.remove(&group);
         match deleted {

@@ -11,33 +11,11 @@ use std::collections::BTreeSet;
 
 impl World {
     pub fn send(&mut self, from: usize, group: RaftGroupId, message: Message) -> CheckResult {
-        if self.lost_peers.contains(&(group, PeerId(message.from))) {
+        let Some(&(_, to)) = self.peer_locations.get(&PeerId(message.to)) else {
             return violation(format!(
-                "peer {} of group {group} was lost with its volume, but sent {:?}",
-                message.from,
-                message.get_msg_type()
+                "message sent to peer {}, which never existed",
+                message.to
             ));
-        }
-
-        let destination = if self.plan.is_full_cluster {
-            self.locate_peer(from, group, PeerId(message.to))
-        } else {
-            self.peer_locations
-                .get(&PeerId(message.to))
-                .map(|(_, destination)| *destination)
-        };
-        let to = match destination {
-            Some(to) => to,
-            // The sender does not know the peer's location yet, or no longer knows it.
-            None if self.plan.is_full_cluster => {
-                return self.report_unroutable(from, group, &message);
-            }
-            None => {
-                return violation(format!(
-                    "message sent to peer {}, which never existed",
-                    message.to
-                ));
-            }
         };
 
         let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
@@ -68,33 +46,18 @@ impl World {
         }
     }
 
-    fn report_unroutable(
-        &mut self,
-        from: usize,
-        group: RaftGroupId,
-        message: &Message,
-    ) -> CheckResult {
-        if message.get_msg_type() == MessageType::MsgSnapshot {
-            let worker = &mut self.running(from).worker;
-            worker.report_snapshot(group, PeerId(message.to), SnapshotStatus::Failure);
+    /// Delivers one message. A message to a paused broker is queued again.
+    pub fn deliver_one(&mut self) -> CheckResult {
+        let Some(in_flight) = self.network.take(&mut self.rng, self.plan.reorder) else {
+            return Ok(());
+        };
+        if !self.is_paused(in_flight.to) {
+            return self.deliver(in_flight);
         }
-        Ok(())
-    }
-
-    /// Delivers some messages. Messages to paused brokers are queued again.
-    pub fn deliver_some(&mut self) -> CheckResult {
-        for _ in 0..self.plan.deliveries {
-            match self.network.take(&mut self.rng, self.plan.reorder) {
-                Some(in_flight) if self.is_paused(in_flight.to) => {
-                    if let Some(lost) = self.network.put(in_flight) {
-                        self.report_lost(lost)?;
-                    }
-                }
-                Some(in_flight) => self.deliver(in_flight)?,
-                None => return Ok(()),
-            }
+        match self.network.put(in_flight) {
+            Some(lost) => self.report_lost(lost),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Reports a lost message to its sender: always for a snapshot, and at random for other

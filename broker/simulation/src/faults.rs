@@ -6,7 +6,6 @@ use crate::oracle::{CheckResult, violation};
 use crate::plan::InjectedBug;
 use crate::world::World;
 use millrace_common::ports::{PeerId, RaftGroupId};
-use millrace_metadata::GROUP;
 use millrace_storage::Error;
 use millrace_storage::column_families;
 use millrace_storage::disk::Disk as _;
@@ -141,12 +140,11 @@ impl World {
     }
 
     pub fn open(&mut self, broker: usize) -> CheckResult {
-        if !self.plan.is_full_cluster {
-            // A real broker sees a peer go down before it accepts the peer's next process.
-            for other in self.running_brokers() {
-                self.refresh_liveness(other)?;
-            }
+        // A real broker sees a peer go down before it accepts the peer's next process.
+        for other in self.running_brokers() {
+            self.refresh_liveness(other)?;
         }
+
         let seed = self.seed ^ self.rng.random::<u64>();
         let opened = self.brokers[broker].open(&self.plan, &self.configs, seed);
         let fault = match opened {
@@ -174,12 +172,8 @@ impl World {
             .keys()
             .map(|group| (*group, self.members(*group).unwrap_or_default().voters))
             .collect();
-        let replica = self.new_peer_id(GROUP, broker);
-        if self.plan.is_full_cluster {
-            let replicas = replicas.iter().map(|(group, peer)| (*group, *peer));
-            self.lost_peers.extend(replicas);
-        }
-        self.brokers[broker].lose_volume(replica);
+
+        self.brokers[broker].lose_volume();
         self.process_responses()?;
         self.open(broker)?;
         if self.plan.has_bug(InjectedBug::EmptyVoter) {

@@ -27,7 +27,6 @@ impl World {
         }
         self.heal()?;
         self.settle("after faults stopped")?;
-        self.finish_balancing()?;
         self.finish_mirror()?;
         self.produce_final_records()?;
         self.settle("after the final produce")?;
@@ -52,7 +51,6 @@ impl World {
             self.free_disk(broker);
             let broker = &mut self.brokers[broker];
             (broker.paused_until, broker.stalled_until, broker.skew_ms) = (0, 0, 0);
-            broker.shutdown_at = None;
         }
         for broker in 0..self.brokers.len() {
             // Restart the broker to expose pending failures and undetected corruption.
@@ -97,7 +95,22 @@ impl World {
                 "broker {broker} is down although faults have stopped"
             ));
         }
-        self.round_of_running_brokers()
+
+        for broker in self.running_brokers() {
+            self.refresh_liveness(broker)?;
+            self.running(broker).worker.tick();
+            self.drive_worker(broker)?;
+        }
+        self.deliver_all()?;
+
+        for producer in 0..self.clients.producers.len() {
+            self.produce_more(producer, false)?;
+        }
+        self.run_admin_client(false)?;
+        for group in self.groups() {
+            self.reconcile(group)?;
+        }
+        Ok(())
     }
 
     pub fn running_brokers(&self) -> Vec<usize> {
@@ -119,39 +132,8 @@ impl World {
         Ok(())
     }
 
-    pub fn round_of_running_brokers(&mut self) -> CheckResult {
-        for broker in self.running_brokers() {
-            if self.plan.is_full_cluster {
-                self.refresh_cluster_liveness(broker)?
-            } else {
-                self.refresh_liveness(broker)?
-            }
-            self.running(broker).worker.tick();
-            self.drive_worker(broker)?;
-        }
-        self.deliver_all()?;
-        for producer in 0..self.clients.producers.len() {
-            self.produce_more(producer, false)?;
-        }
-        self.run_admin_client(false)?;
-        if self.plan.is_full_cluster {
-            return self
-                .running_brokers()
-                .into_iter()
-                .try_for_each(|broker| self.run_cluster_tasks(broker));
-        }
-        for group in self.groups() {
-            self.reconcile(group)?;
-        }
-        Ok(())
-    }
-
     pub fn groups(&self) -> Vec<RaftGroupId> {
-        if self.plan.is_full_cluster {
-            self.known_groups().into_iter().collect()
-        } else {
-            self.configs.keys().copied().collect()
-        }
+        self.configs.keys().copied().collect()
     }
 
     /// Returns whether every group has a leader whose log is fully replicated, and all client

@@ -1,21 +1,20 @@
-//! Deterministic simulation of 1, 3 and 5 replicas. It runs the real raft worker, log directory and
-//! partition code on top of a fake disk and fake column families, which lose data that is not
-//! durable, and an unreliable network. Each run uses one thread, one seeded random number generator
-//! and no real clock.
+//! The simulation of replicas. It runs the real raft worker, log directory and partition code of 1,
+//! 3 and 5 replicas on top of a fake disk and fake column families, which lose data that is not
+//! durable, and an unreliable network. The simulation itself places the replicas. Each run is
+//! deterministic: it uses one thread, one seeded random number generator and no real clock.
 //!
-//! In the default mode, the simulation itself places the replicas. In full-cluster mode, the
-//! brokers bootstrap a cluster and the cluster metadata determines the placement.
+//! Whole brokers run in a separate simulation, in `brokers/`.
 //!
-//! A failure prints its seed. To replay it:
+//! `MILLRACE_SEED=n` makes a scenario's test run only that seed. A failure prints the command that
+//! replays it, such as:
 //!
 //! ```text
-//! MILLRACE_SEED=n cargo test -p millrace-simulation replay
+//! MILLRACE_SEED=42 cargo test -p millrace-simulation three_replicas_keep_acknowledged_writes
 //! ```
 //!
-//! Add `MILLRACE_FULL_CLUSTER=1 MILLRACE_BROKERS=n` for a full-cluster run, or
-//! `MILLRACE_BALANCER=1` for one with the balancer. `MILLRACE_SEEDS=k` sets the number of seeds per
-//! test, and `MILLRACE_TEST_FULL=1` raises it to 10,000. `make test` sets
-//! `MILLRACE_TEST_QUICK=1`, which runs only a few seeds, because its build is not optimized.
+//! `MILLRACE_SEEDS=k` sets the number of seeds per test, and `MILLRACE_TEST_FULL=1` raises it to
+//! 10,000. `make test` sets `MILLRACE_TEST_QUICK=1`, which runs only a few seeds, because its build
+//! is not optimized.
 //!
 //! - `world.rs` holds the cluster and the event loop. `plan.rs` derives the parameters of a run
 //!   from its seed and lists the injected bugs.
@@ -24,8 +23,6 @@
 //! - The events are in `produce.rs`, `reads.rs`, `delivery.rs`, `maintenance.rs` (log writes,
 //!   sealing, compaction), `control.rs` (membership), `metadata.rs` (topics and producer IDs),
 //!   `snapshot_transfer.rs`, `faults.rs` and `corruption.rs`.
-//! - `cluster/` implements full-cluster mode. Its `balancing.rs` balances and drains brokers, and
-//!   its `administration.rs` checks that membership changes keep partitions available.
 //! - `oracle/` checks the safety invariants. Its `history.rs` tracks every record, key and
 //!   transaction.
 //! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
@@ -42,7 +39,6 @@
 
 mod broker;
 mod clients;
-mod cluster;
 mod control;
 mod corruption;
 mod delivery;
@@ -79,9 +75,6 @@ use world::World;
 /// Number of seeds per test in `make verify`.
 const SEEDS: u64 = 500;
 const SEEDS_EXHAUSTIVE: u64 = 10_000;
-/// A full-cluster run does much more work per seed, so it uses fewer seeds.
-const SEEDS_FULL_CLUSTER: u64 = 10;
-const SEEDS_ADMINISTRATION: u64 = 60;
 const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
 const SEEDS_TRANSACTIONS: u64 = 150;
 const SEEDS_TIERED_STORAGE: u64 = 200;
@@ -111,11 +104,7 @@ fn seed_count(scenario: Scenario) -> u64 {
 }
 
 fn default_seed_count(scenario: Scenario) -> u64 {
-    if scenario.has_administration {
-        SEEDS_ADMINISTRATION
-    } else if scenario.is_full_cluster {
-        SEEDS_FULL_CLUSTER
-    } else if scenario.has_uncommitted_tail {
+    if scenario.has_uncommitted_tail {
         SEEDS_UNCOMMITTED_TAIL
     } else if scenario.has_transactions {
         SEEDS_TRANSACTIONS
@@ -137,8 +126,6 @@ fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
         let mut world = World::new(seed, scenario, trace.clone())?;
         if scenario.has_transactions {
             transactions::run(&mut world)?;
-        } else if scenario.has_administration {
-            world.run_administration()?;
         } else {
             world.run()?;
         }
@@ -146,7 +133,7 @@ fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
             world.run_with_uncommitted_tail()?;
         }
         world.finish()?;
-        if scenario.brokers == Some(3) && !scenario.is_full_cluster {
+        if scenario.brokers == Some(3) {
             world.run_idle_fault()?;
         }
         Ok(())
@@ -190,82 +177,70 @@ fn first_failure(from: u64, count: u64, scenario: Scenario) -> Option<(u64, Stri
     failure.into_inner()
 }
 
+/// Runs the scenario's seeds, or only `MILLRACE_SEED` if it is set, and panics if a seed fails.
 fn check(scenario: Scenario) {
-    let from = env_number("MILLRACE_FROM").unwrap_or(0);
+    let (from, count) = match env_number("MILLRACE_SEED") {
+        Some(seed) => (seed, 1),
+        None => (
+            env_number("MILLRACE_FROM").unwrap_or(0),
+            seed_count(scenario),
+        ),
+    };
+
     let started = Instant::now();
-    let count = seed_count(scenario);
     if let Some((seed, message, trace)) = first_failure(from, count, scenario) {
+        // libtest names each test's thread after the test.
+        let thread = std::thread::current();
+        let test = thread.name().unwrap_or_default();
         panic!(
-            "seed {seed} ({scenario:?}): {message}\nmost recent events:\n{}",
+            "seed {seed}: {message}\nmost recent events:\n{}\nTo replay this failure:\n\
+             MILLRACE_SEED={seed} cargo test -p millrace-simulation {test}",
             trace.text()
         );
     }
     println!("{count} seeds in {:?}", started.elapsed());
 }
 
-/// Returns a scenario in which the simulation places the replicas.
-fn simulated_placement(brokers: Option<usize>) -> Scenario {
+/// Returns the basic scenario with this number of brokers, or with a random number for `None`.
+fn cluster_of(brokers: Option<usize>) -> Scenario {
     Scenario {
         brokers,
         ..Scenario::default()
     }
 }
 
-/// Returns a scenario in which the cluster metadata places the replicas.
-fn full_cluster(brokers: usize) -> Scenario {
-    Scenario {
-        brokers: Some(brokers),
-        is_full_cluster: true,
-        ..Scenario::default()
-    }
-}
-
-fn with_balancer() -> Scenario {
-    Scenario {
-        has_balancer: true,
-        ..full_cluster(5)
-    }
-}
-
-fn administration() -> Scenario {
-    Scenario {
-        has_administration: true,
-        ..with_balancer()
-    }
-}
-
 fn uncommitted_tail() -> Scenario {
     Scenario {
         has_uncommitted_tail: true,
-        ..simulated_placement(Some(3))
+        ..cluster_of(Some(3))
     }
 }
 
 fn transactions() -> Scenario {
     Scenario {
         has_transactions: true,
-        ..simulated_placement(None)
+        ..cluster_of(None)
     }
 }
 
 fn tiered_storage() -> Scenario {
     Scenario {
         has_tiered_storage: true,
-        ..simulated_placement(None)
+        ..cluster_of(None)
     }
 }
 
 fn share_group() -> Scenario {
     Scenario {
         has_share_group: true,
-        ..simulated_placement(None)
+        ..cluster_of(None)
     }
 }
 
 fn mirror() -> Scenario {
     Scenario {
         has_mirror: true,
-        ..simulated_placement(None)
+        ..cluster_of(None)
     }
 }
 
@@ -296,84 +271,30 @@ fn log_stays_within_its_limit_despite_an_uncommitted_tail() {
 
 #[test]
 fn single_replica_keeps_acknowledged_writes() {
-    check(simulated_placement(Some(1)));
+    check(cluster_of(Some(1)));
 }
 
 #[test]
 fn three_replicas_keep_acknowledged_writes() {
-    check(simulated_placement(Some(3)));
+    check(cluster_of(Some(3)));
 }
 
 #[test]
 fn random_cluster_sizes_with_reassignment_keep_acknowledged_writes() {
-    check(simulated_placement(None));
+    check(cluster_of(None));
 }
 
 #[test]
-fn full_cluster_of_three_brokers_keeps_acknowledged_writes() {
-    check(full_cluster(3));
-}
-
-#[test]
-fn full_cluster_of_five_brokers_keeps_acknowledged_writes() {
-    check(full_cluster(5));
-}
-
-#[test]
-fn balancing_and_draining_keep_acknowledged_writes() {
-    check(with_balancer());
-}
-
-#[test]
-fn membership_changes_keep_a_live_majority_and_finish_or_name_their_blocker() {
-    check(administration());
-}
-
-/// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
-/// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_ADMINISTRATION`,
-/// `MILLRACE_UNCOMMITTED_TAIL`, `MILLRACE_TRANSACTIONS`, `MILLRACE_TIERED`, `MILLRACE_TEST_MIRROR`
-/// or `MILLRACE_QUEUES` (the share group) for those scenarios.
-///
-/// Without a seed, checks determinism by running several seeds twice and comparing their traces.
-#[test]
-fn replay() {
-    let mut scenario =
-        simulated_placement(env_number("MILLRACE_BROKERS").map(|brokers| brokers as usize));
-    scenario.is_full_cluster = env_number("MILLRACE_FULL_CLUSTER").is_some();
-    scenario.has_uncommitted_tail = env_number("MILLRACE_UNCOMMITTED_TAIL").is_some();
-    scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
-    scenario.has_tiered_storage = env_number("MILLRACE_TIERED").is_some();
-    scenario.has_share_group = env_number("MILLRACE_QUEUES").is_some();
-    scenario.has_mirror = env_number("MILLRACE_TEST_MIRROR").is_some();
-    if env_number("MILLRACE_BALANCER").is_some() {
-        scenario = with_balancer();
-    }
-    if env_number("MILLRACE_ADMINISTRATION").is_some() {
-        scenario = administration();
-    }
-    match env_number("MILLRACE_SEED") {
-        Some(seed) => {
-            if let Err((message, trace)) = run(seed, scenario) {
-                panic!(
-                    "seed {seed}: {message}\nmost recent events:\n{}",
-                    trace.text()
-                );
-            }
-        }
-        None => {
-            let scenarios = (0..10).map(|seed| (seed, simulated_placement(None)));
-            let full_clusters = [full_cluster(3), full_cluster(5), with_balancer()];
-            for (seed, scenario) in scenarios.chain((0..).zip(full_clusters)) {
-                let trace = || {
-                    let trace = Trace::default();
-                    let mut world = World::new(seed, scenario, trace.clone())
-                        .unwrap_or_else(|Violation(message)| panic!("seed {seed}: {message}"));
-                    let _ = world.run();
-                    trace.text()
-                };
-                assert_eq!(trace(), trace(), "seed {seed} is not deterministic");
-            }
-        }
+fn same_seed_produces_the_same_trace() {
+    for seed in 0..10 {
+        let trace = || {
+            let trace = Trace::default();
+            let mut world = World::new(seed, cluster_of(None), trace.clone())
+                .unwrap_or_else(|Violation(message)| panic!("seed {seed}: {message}"));
+            let _ = world.run();
+            trace.text()
+        };
+        assert_eq!(trace(), trace(), "seed {seed} is not deterministic");
     }
 }
 
@@ -388,11 +309,10 @@ fn assert_detected(bug: InjectedBug) {
         | InjectedBug::LostValue
         | InjectedBug::ForgottenAborts
         | InjectedBug::EarlyTombstoneRemoval
-        | InjectedBug::ReadAboveStable => simulated_placement(None),
+        | InjectedBug::ReadAboveStable => cluster_of(None),
         InjectedBug::ReadAboveCommit | InjectedBug::ForgottenVote | InjectedBug::EmptyVoter => {
-            simulated_placement(Some(3))
+            cluster_of(Some(3))
         }
-        InjectedBug::UncheckedRemoval | InjectedBug::UnreportedBlocker => administration(),
         InjectedBug::DropBeforeCommit | InjectedBug::DeletedLiveObject => tiered_storage(),
         InjectedBug::ConfirmBeforeCommit
         | InjectedBug::ArchiveBeforeDeadLetter
@@ -406,9 +326,6 @@ fn assert_detected(bug: InjectedBug) {
         | InjectedBug::SkipEpochBump
         | InjectedBug::LastStableOffByOne
         | InjectedBug::UnguardedMarker => transactions(),
-        InjectedBug::ReusedPeerId | InjectedBug::SecondCluster | InjectedBug::PrematureDeletion => {
-            full_cluster(3)
-        }
     };
     scenario.injected_bug = Some(bug);
     match first_failure(0, count, scenario) {
@@ -473,21 +390,6 @@ fn detects_read_above_last_stable_offset() {
 }
 
 #[test]
-fn detects_lost_replica_reusing_its_peer_id() {
-    assert_detected(InjectedBug::ReusedPeerId);
-}
-
-#[test]
-fn detects_bootstrap_of_second_cluster() {
-    assert_detected(InjectedBug::SecondCluster);
-}
-
-#[test]
-fn detects_replica_deletion_based_on_stale_metadata() {
-    assert_detected(InjectedBug::PrematureDeletion);
-}
-
-#[test]
 fn detects_log_growth_behind_an_uncommitted_tail() {
     assert_detected(InjectedBug::PinnedSegment);
 }
@@ -510,16 +412,6 @@ fn detects_last_stable_offset_off_by_one() {
 #[test]
 fn detects_delayed_marker_ending_the_next_transaction() {
     assert_detected(InjectedBug::UnguardedMarker);
-}
-
-#[test]
-fn detects_membership_change_that_removes_the_live_majority() {
-    assert_detected(InjectedBug::UncheckedRemoval);
-}
-
-#[test]
-fn detects_reassignment_that_hangs_without_a_blocker() {
-    assert_detected(InjectedBug::UnreportedBlocker);
 }
 
 #[test]

@@ -18,10 +18,6 @@ use uuid::Uuid;
 
 const ADMIN_CLIENT_COUNT: usize = 3;
 
-/// The topic that producers write to in full-cluster mode. It is created first, so its group IDs
-/// are known in advance.
-const MAIN_TOPIC_ID: Uuid = Uuid::from_u128(u128::MAX);
-
 type Response = Result<MetadataOutput, RaftError<MetadataRejection>>;
 type ResponseQueue = Arc<Mutex<Vec<(usize, u64, Response)>>>;
 
@@ -85,9 +81,7 @@ impl World {
             client.is_retry |= client.request.take().is_some();
         }
 
-        let lacks_main =
-            self.plan.is_full_cluster && !self.admin_clients.created.contains_key(&MAIN_TOPIC_ID);
-        if (new || lacks_main)
+        if new
             && self.admin_clients.all[client_index]
                 .pending_command
                 .is_none()
@@ -123,26 +117,9 @@ impl World {
     }
 
     fn random_admin_command(&mut self) -> MetadataCommand {
-        if self.plan.is_full_cluster && !self.admin_clients.created.contains_key(&MAIN_TOPIC_ID) {
-            return MetadataCommand::CreateTopic(self.new_topic(
-                "main",
-                MAIN_TOPIC_ID,
-                self.plan.groups as u32,
-            ));
-        }
-
         let brokers = self.brokers.len() as i32;
-        let mut created: Vec<Uuid> = self.admin_clients.created.keys().copied().collect();
-        created.retain(|id| *id != MAIN_TOPIC_ID);
+        let created: Vec<Uuid> = self.admin_clients.created.keys().copied().collect();
         match self.rng.random_range(0..10) {
-            0..=1 if self.plan.is_full_cluster => MetadataCommand::Reassign {
-                id: MAIN_TOPIC_ID,
-                partition: self.rng.random_range(0..self.plan.groups as u32),
-                replicas: self
-                    .rng
-                    .random_bool(0.7)
-                    .then(|| self.random_assignment(self.plan.replicas)),
-            },
             0..=1 => MetadataCommand::RegisterBroker(metadata::Broker {
                 id: self.rng.random_range(0..brokers),
                 endpoints: Vec::new(),
@@ -178,15 +155,8 @@ impl World {
             name: name.to_owned(),
             id,
             partitions,
-            placement: Placement::automatic(
-                // Outside full-cluster mode, these replicas are never created.
-                if self.plan.is_full_cluster {
-                    self.plan.replicas as u16
-                } else {
-                    1
-                },
-                self.admin_clients.topics,
-            ),
+            // The simulation never creates the replicas of these topics.
+            placement: Placement::automatic(1, self.admin_clients.topics),
             configs: BTreeMap::new(),
         }
     }
@@ -241,11 +211,10 @@ impl World {
                 admins.deleted.insert(id);
             }
             (MetadataCommand::AllocateProducerIds, Ok(MetadataOutput::ProducerIds(_)))
-            | (MetadataCommand::RegisterBroker(_) | MetadataCommand::Reassign { .. }, Ok(MetadataOutput::Done))
-            | (MetadataCommand::Reassign { .. }, Err(RaftError::Rejected(MetadataRejection::NotCreated(_) | MetadataRejection::NoReassignment)))
+            | (MetadataCommand::RegisterBroker(_), Ok(MetadataOutput::Done))
             // Some brokers were not registered yet.
             | (
-                MetadataCommand::CreateTopic(_) | MetadataCommand::Reassign { .. },
+                MetadataCommand::CreateTopic(_),
                 Err(RaftError::Rejected(MetadataRejection::Placement(_))),
             ) => {}
             (_, Err(RaftError::Rejected(rejection))) if !matches!(rejection, MetadataRejection::NotLeader { .. }) => {

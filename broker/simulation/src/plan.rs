@@ -29,12 +29,6 @@ pub enum InjectedBug {
     EarlyTombstoneRemoval,
     /// `read_committed` consumers read beyond the last stable offset.
     ReadAboveStable,
-    /// A lost replica is recreated with its old peer ID.
-    ReusedPeerId,
-    /// The first broker bootstraps a cluster without checking whether one already exists.
-    SecondCluster,
-    /// A starting broker deletes replicas that its stale metadata does not contain yet.
-    PrematureDeletion,
     /// An uncommitted tail is not relocated, so it pins its log segment.
     PinnedSegment,
     /// The leader appends a V1 transactional batch without asking the coordinator.
@@ -45,10 +39,6 @@ pub enum InjectedBug {
     LastStableOffByOne,
     /// The leader does not recognize a delayed marker of an earlier transaction.
     UnguardedMarker,
-    /// A leader removes a voter without checking that the remaining voters are alive.
-    UncheckedRemoval,
-    /// A leader does not report what a reassignment waits for.
-    UnreportedBlocker,
     /// A leader lets the replicas drop records before the store has confirmed their object.
     DropBeforeCommit,
     /// A leader deletes an object that an earlier leader committed.
@@ -74,17 +64,10 @@ pub enum InjectedBug {
 pub struct Scenario {
     /// The number of brokers, or `None` for a random number.
     pub brokers: Option<usize>,
-    /// Whether the brokers bootstrap and join a cluster whose metadata places the replicas.
-    /// Otherwise the simulation places them.
-    pub is_full_cluster: bool,
-    /// Whether a full cluster of five brokers runs the balancer, and has brokers drained.
-    pub has_balancer: bool,
     /// Whether the run continues with the scenario of `uncommitted_tail.rs`.
     pub has_uncommitted_tail: bool,
     /// Whether the workload is that of `transactions/`.
     pub has_transactions: bool,
-    /// Whether the events are those of `cluster/administration.rs`.
-    pub has_administration: bool,
     /// Whether two partitions use the bucket of `tiered.rs`.
     pub has_tiered_storage: bool,
     /// Whether the share group of `share/` consumes two partitions.
@@ -129,12 +112,6 @@ pub enum Event {
     FillDisk,
     FreeDisk,
     Check,
-    /// A broker runs its cluster-level background tasks.
-    RunClusterTasks,
-    /// A broker starts a graceful shutdown.
-    ShutDown,
-    /// An administrator drains, cordons or reactivates a broker, or unpins the main topic.
-    BalancerRequest,
     /// A broker works on its tiered partitions, and the store executes requests.
     TieredStorage,
     /// A broker serves the share group in the partitions that it leads.
@@ -143,31 +120,10 @@ pub enum Event {
     Mirror,
 }
 
-/// The parameters of a run with the balancer.
-#[derive(Clone, Copy, Debug)]
-pub struct BalancerPlan {
-    /// Only this broker and the next one are drained or cordoned, so three brokers always remain.
-    pub first_drainable: usize,
-    pub has_racks: bool,
-    pub max_moves_per_broker: usize,
-    /// The number of steps after which a broker that is down counts as dead.
-    pub dead_after_steps: usize,
-}
-
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub brokers: usize,
-    /// See [`Scenario`].
-    pub is_full_cluster: bool,
-    /// The number of initial controllers in full-cluster mode.
-    pub controllers: usize,
-    /// Whether faults are held back until the cluster has bootstrapped.
-    pub fault_free_bootstrap: bool,
-    /// The number of messages delivered per `Deliver` event.
-    pub deliveries: usize,
     pub replicas: usize,
-    /// The replication factors that reassignments may choose.
-    pub replication_factors: std::ops::RangeInclusive<usize>,
     pub groups: u64,
     pub steps: usize,
     pub weights: Vec<(Event, u32)>,
@@ -187,7 +143,6 @@ pub struct Plan {
     /// How many groups a worker ticks at once, and how many elections it runs at once.
     pub worker_limit: usize,
     pub append_bytes: u64,
-    pub balancer: Option<BalancerPlan>,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -195,12 +150,7 @@ impl Plan {
     /// Generates a plan using swarm testing: each seed gets its own event mix with many faults
     /// disabled, so that the remaining ones can reach deep states.
     pub fn generate(rng: &mut SmallRng, scenario: Scenario) -> Plan {
-        let Scenario {
-            is_full_cluster,
-            has_balancer,
-            injected_bug,
-            ..
-        } = scenario;
+        let injected_bug = scenario.injected_bug;
         let brokers = scenario
             .brokers
             .unwrap_or_else(|| match rng.random_range(0..10) {
@@ -210,9 +160,7 @@ impl Plan {
                 _ => 5,
             });
         let replicas = match brokers {
-            _ if scenario.has_administration => rng.random_range(1..=3),
             4 => 3,
-            _ if is_full_cluster => [3, 3, 2][rng.random_range(0..3)],
             brokers => brokers,
         };
         let is_cluster = brokers > 1;
@@ -295,51 +243,21 @@ impl Plan {
             Some(
                 InjectedBug::ReadAboveCommit
                 | InjectedBug::ReadAboveStable
-                | InjectedBug::ReusedPeerId
-                | InjectedBug::SecondCluster
                 | InjectedBug::PinnedSegment
                 | InjectedBug::SkipTransactionVerification
                 | InjectedBug::SkipEpochBump
                 | InjectedBug::LastStableOffByOne
                 | InjectedBug::UnguardedMarker
-                | InjectedBug::UncheckedRemoval
-                | InjectedBug::UnreportedBlocker
                 | InjectedBug::DropBeforeCommit
                 | InjectedBug::DeletedLiveObject
                 | InjectedBug::ArchiveBeforeDeadLetter
                 | InjectedBug::SkippedSourceBatch
                 | InjectedBug::UndonePromotion
-                | InjectedBug::WritableNewMirror
-                | InjectedBug::PrematureDeletion,
+                | InjectedBug::WritableNewMirror,
             )
             | None => {}
         }
 
-        if is_full_cluster {
-            let excluded = [
-                Event::Reconcile,
-                Event::Reassign,
-                Event::LoseVolume,
-                Event::FlipBit,
-                Event::RefreshLiveness,
-            ];
-            weights.retain(|(event, _)| !excluded.contains(event));
-            weights.extend([
-                (Event::RunClusterTasks, rng.random_range(60..200)),
-                (Event::RefreshLiveness, rng.random_range(20..80)),
-                (Event::LoseVolume, u32::from(rng.random_bool(0.6))),
-                (Event::FlipBit, u32::from(rng.random_bool(0.2))),
-                (Event::ShutDown, rng.random_range(0..3)),
-            ]);
-        }
-        if has_balancer {
-            // Every new topic adds moves, which must fit in the final phase.
-            weights.retain(|(event, _)| *event != Event::AdminRequest);
-            weights.extend([
-                (Event::AdminRequest, rng.random_range(0..15)),
-                (Event::BalancerRequest, rng.random_range(3..12)),
-            ]);
-        }
         if scenario.has_tiered_storage {
             weights.push((Event::TieredStorage, rng.random_range(50..600)));
         }
@@ -353,31 +271,17 @@ impl Plan {
         let total_weight = weights.iter().map(|(_, weight)| weight).sum();
         let segment_kib = [12, 16, 24, 32][rng.random_range(0..4)];
         let run_kib = [2, 8, 64][rng.random_range(0..3)];
+
         Plan {
             brokers,
-            is_full_cluster,
-            controllers: match rng.random_range(0..3) {
-                0 => 3.min(brokers),
-                _ => brokers,
-            },
-            fault_free_bootstrap: rng.random_bool(0.7),
-            deliveries: if is_full_cluster { 8 } else { 1 },
             replicas,
-            replication_factors: if scenario.has_administration {
-                1..=3
-            } else {
-                replicas..=replicas
-            },
             groups: match rng.random_range(0..12) {
-                _ if scenario.has_administration => 6,
-                _ if is_full_cluster => [6, 20][rng.random_range(0..2)],
                 0 => 20,
                 _ => rng
                     .random_range(2..=6)
                     .min(if brokers == 5 { 3 } else { 6 }),
             },
-            // A move takes many steps, and several should complete while there are faults.
-            steps: rng.random_range(600..2600) * if has_balancer { 2 } else { 1 },
+            steps: rng.random_range(600..2600),
             weights,
             total_weight,
             drop_permille: [0, 0, 10, 50, 150][rng.random_range(0..5)],
@@ -401,12 +305,6 @@ impl Plan {
             quiet_ticks: rng.random_range(1..=5),
             worker_limit: [1, 2, 512, 512][rng.random_range(0..4)],
             append_bytes: [600, 4 << 10, 1 << 20][rng.random_range(0..3)],
-            balancer: has_balancer.then(|| BalancerPlan {
-                first_drainable: rng.random_range(0..brokers),
-                has_racks: rng.random_bool(0.5),
-                max_moves_per_broker: [2, 8][rng.random_range(0..2)],
-                dead_after_steps: [100, 400, usize::MAX][rng.random_range(0..3)],
-            }),
             indexing_probability: [0.0, 0.5, 1.0][rng.random_range(0..3)],
             wake_ups_per_tick: rng.random_range(0..=1),
             injected_bug,

@@ -55,14 +55,9 @@ impl World {
         self.produce_more(producer, true)
     }
 
-    /// Picks how many voters must store a record before it is acknowledged. With two replicas, one
-    /// may be down for a long time. A request that waited for both could then be acknowledged after
-    /// later requests, which never happens to a real client.
+    /// Picks how many voters must store a record before it is acknowledged.
     fn random_ack_count(&mut self) -> usize {
-        match *self.plan.replication_factors.start() {
-            2 => 1,
-            replicas => self.rng.random_range(1..=replicas / 2 + 1),
-        }
+        self.rng.random_range(1..=self.plan.replicas / 2 + 1)
     }
 
     /// Returns whether the broker has space for new records. `PartitionHandle` makes the same check
@@ -278,7 +273,6 @@ impl World {
 
     pub fn process_responses(&mut self) -> CheckResult {
         self.process_admin_responses()?;
-        self.process_controller_responses()?;
         let mut responses = std::mem::take(&mut self.clients.delayed_responses);
         responses.extend(self.clients.take_responses());
         for (id, response) in responses {

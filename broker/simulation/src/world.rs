@@ -3,7 +3,6 @@
 
 use crate::broker::{Broker, OpenError, RunningBroker};
 use crate::clients::{Clients, Producer, TransactionState};
-use crate::cluster::ControllerRequests;
 use crate::metadata::AdminClients;
 use crate::mirror::MirrorSource;
 use crate::network::Network;
@@ -21,7 +20,6 @@ use millrace_storage::seal::Checkpoint;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 const START_MS: i64 = 1_000_000;
 
@@ -42,13 +40,6 @@ pub struct World {
     pub desired: BTreeMap<RaftGroupId, BTreeSet<usize>>,
     /// The group and broker of every replica incarnation, past or present.
     pub peer_locations: BTreeMap<PeerId, (RaftGroupId, usize)>,
-    /// Replicas that were lost with their volume. In full-cluster mode, they must never send a
-    /// message again.
-    pub lost_peers: BTreeSet<(RaftGroupId, PeerId)>,
-    /// Requests from brokers to the active controller.
-    pub controller_requests: ControllerRequests,
-    /// The base for simulated `Instant` values.
-    pub start_time: Instant,
     next_peer: PeerId,
     /// The highest index applied by replicas that have since crashed or been deleted.
     pub applied: BTreeMap<RaftGroupId, Index>,
@@ -91,10 +82,7 @@ impl World {
         let mut world = World {
             seed,
             rng,
-            brokers: (1..=plan.brokers as u64)
-                .map(PeerId)
-                .map(Broker::new)
-                .collect(),
+            brokers: (0..plan.brokers).map(|_| Broker::new()).collect(),
             network: Network::default(),
             oracle: Oracle::new(configs.keys().copied(), compacted),
             clients: Clients::default(),
@@ -102,10 +90,7 @@ impl World {
             configs,
             desired: BTreeMap::new(),
             peer_locations: BTreeMap::new(),
-            lost_peers: BTreeSet::new(),
-            controller_requests: ControllerRequests::default(),
-            start_time: Instant::now(),
-            next_peer: PeerId(plan.brokers as u64 + 1),
+            next_peer: PeerId(1),
             applied: BTreeMap::new(),
             stale_checkpoints: BTreeMap::new(),
             bucket,
@@ -124,14 +109,10 @@ impl World {
         for broker in 0..world.plan.brokers {
             world.open(broker)?;
         }
-        if !world.plan.is_full_cluster {
-            world.create_group(metadata::GROUP)?;
-        }
+        world.create_group(metadata::GROUP)?;
 
         for group in groups {
-            if !world.plan.is_full_cluster {
-                world.create_group(group)?;
-            }
+            world.create_group(group)?;
             let producers = world.rng.random_range(1..=2);
             for _ in 0..producers {
                 let id = 100 + world.clients.producers.len() as i64;
@@ -145,9 +126,6 @@ impl World {
             }
         }
 
-        if world.plan.is_full_cluster && world.plan.fault_free_bootstrap {
-            world.converge()?;
-        }
         Ok(world)
     }
 
@@ -226,9 +204,6 @@ impl World {
     pub fn run(&mut self) -> CheckResult {
         while self.step < self.plan.steps {
             self.step += 1;
-            if self.plan.is_full_cluster {
-                self.complete_shutdowns()?;
-            }
             let event = self.plan.random_event(&mut self.rng);
             self.apply_event(event)?;
         }
@@ -269,10 +244,7 @@ impl World {
                 self.running(broker).worker.tick();
                 self.drive_worker(broker)
             }
-            Event::Deliver => self.deliver_some(),
-            Event::RunClusterTasks => self.run_cluster_tasks(broker),
-            Event::ShutDown => self.shut_down(broker),
-            Event::BalancerRequest => self.send_balancer_request(broker),
+            Event::Deliver => self.deliver_one(),
             Event::Write | Event::Sync if self.is_disk_stalled(broker) => Ok(()),
             Event::Write => {
                 let batches = self.rng.random_range(1..=3);
@@ -306,9 +278,6 @@ impl World {
                 self.network.blocked.clear();
                 Ok(())
             }
-            Event::RefreshLiveness if self.plan.is_full_cluster => {
-                self.refresh_cluster_liveness(broker)
-            }
             Event::RefreshLiveness => self.refresh_liveness(broker),
             Event::Pause => {
                 let steps = self.rng.random_range(1..300);
@@ -341,11 +310,6 @@ impl World {
                 Ok(())
             }
             Event::LoseVolume | Event::FlipBit => {
-                if self.plan.is_full_cluster {
-                    // Let the cluster converge first, because it is rarely healthy enough for these
-                    // faults by chance.
-                    self.converge()?;
-                }
                 if !self.can_lose_volume(broker)? {
                     return Ok(());
                 }

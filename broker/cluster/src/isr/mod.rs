@@ -1,7 +1,7 @@
 //! The replicas of each partition: tracking which are in sync, keeping the raft membership in line
 //! with the metadata, and rebuilding corrupt replicas.
 
-pub mod planner;
+mod planner;
 mod queries;
 mod rebuild;
 mod reconfigure;

@@ -36,7 +36,7 @@ const MAX_SILENT_CHECKS: u32 = 20;
 const MAX_PROBE_AGE: u32 = 10;
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum MembershipStep {
+pub(crate) enum MembershipStep {
     /// No change is needed, or one is in progress.
     Idle,
     /// Catch up with the active controller, then call `MembershipPlanner::metadata_refreshed`.
@@ -50,7 +50,7 @@ pub enum MembershipStep {
 
 /// The planning state of one partition's leader, for one term.
 #[derive(Debug, Default)]
-pub struct MembershipPlanner {
+pub(crate) struct MembershipPlanner {
     has_fresh_metadata: bool,
     /// A replica has caught up if it has this entry, which is usually the commit index at the
     /// previous check.
@@ -78,7 +78,7 @@ struct GroupView<'a> {
 
 impl MembershipPlanner {
     /// Records that the metadata image now has every change that was committed before this term.
-    pub fn metadata_refreshed(&mut self) {
+    pub(crate) fn metadata_refreshed(&mut self) {
         self.has_fresh_metadata = true;
     }
 
@@ -89,7 +89,7 @@ impl MembershipPlanner {
 
     /// Returns the next step. The leader calls this periodically. `broker_problem` tells why a
     /// broker cannot be relied on, if there is a reason.
-    pub fn next_step(
+    pub(crate) fn next_step(
         &mut self,
         status: &RaftStatus,
         partition: &Partition,

@@ -6,7 +6,12 @@ use millrace_common::ports::PeerId;
 
 /// Returns true if `own` should campaign in `slot`. `alive` lists the live replicas, preferred
 /// replica first. The other replicas skip their slots during the first `reserved_slots`.
-pub fn is_own_slot(slot: usize, reserved_slots: usize, alive: &[PeerId], own: PeerId) -> bool {
+pub(crate) fn is_own_slot(
+    slot: usize,
+    reserved_slots: usize,
+    alive: &[PeerId],
+    own: PeerId,
+) -> bool {
     let others = alive.len().saturating_sub(1).max(1);
     let rank = match slot % 2 {
         0 => 0,

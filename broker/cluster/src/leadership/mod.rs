@@ -3,7 +3,7 @@
 //! leaders.
 
 pub(crate) mod announcements;
-pub mod election_slots;
+mod election_slots;
 pub(crate) mod elections;
 mod failover;
 pub(crate) mod health;

@@ -11,7 +11,7 @@ pub(crate) mod metadata_snapshot;
 mod stale_disk;
 mod status;
 mod voter_admin;
-pub mod voters;
+mod voters;
 
 pub(crate) use bootstrap::{BootstrapStatusRequest, FencedNotification, JoinRequest};
 pub use bootstrap::{Error as BootstrapError, FENCED_REASON};

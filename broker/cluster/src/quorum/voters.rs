@@ -12,7 +12,7 @@ const MAX_VOTERS: usize = 5;
 
 /// The state reported by one of the initial controllers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ControllerState {
+pub(crate) enum ControllerState {
     /// It has not responded, or cannot tell yet.
     Unknown,
     InCluster,
@@ -22,7 +22,7 @@ pub enum ControllerState {
 
 /// The next action of the broker that chooses the initial voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BootstrapDecision {
+pub(crate) enum BootstrapDecision {
     /// Wait for these brokers.
     Wait(Vec<BrokerId>),
     /// Join the existing cluster.
@@ -33,7 +33,7 @@ pub enum BootstrapDecision {
 
 /// Decides whether to bootstrap a cluster. `own` is this broker's replica, and `others` has the
 /// states of all other initial controllers.
-pub fn decide_bootstrap(
+pub(crate) fn decide_bootstrap(
     own: PeerId,
     others: &BTreeMap<BrokerId, ControllerState>,
 ) -> BootstrapDecision {
@@ -59,7 +59,7 @@ pub fn decide_bootstrap(
 }
 
 /// Returns the changes that add `replica` as a learner and remove the broker's `previous` replica.
-pub fn admit(
+pub(crate) fn admit(
     members: &BTreeSet<PeerId>,
     replica: PeerId,
     previous: Option<PeerId>,
@@ -73,7 +73,7 @@ pub fn admit(
 /// Returns the changes that add the replicas of new nodes as learners along with `replica`.
 /// Membership changes run one at a time, and each needs a new snapshot, so nodes that start
 /// together are admitted together.
-pub fn admit_together(
+pub(crate) fn admit_together(
     members: &BTreeSet<PeerId>,
     replica: PeerId,
     new_nodes: Vec<PeerId>,
@@ -84,13 +84,13 @@ pub fn admit_together(
 }
 
 /// The rack of each metadata replica whose broker is registered with one.
-pub type Racks<'a> = BTreeMap<PeerId, &'a str>;
+pub(crate) type Racks<'a> = BTreeMap<PeerId, &'a str>;
 
 /// Returns the changes that grow the voters to the largest possible odd number and replace `lost`
 /// voters with `ready` learners, preferring racks that have few voters. Replaced voters are demoted
 /// instead of removed. A voter that returns with its data still considers itself a member and does
 /// not ask to join, so it would never be contacted again.
-pub fn plan_voter_changes(
+pub(crate) fn plan_voter_changes(
     voters: &[PeerId],
     lost: &[PeerId],
     ready: &[PeerId],
@@ -119,7 +119,7 @@ pub fn plan_voter_changes(
 
 /// Returns the changes that replace one voter with a `ready` learner, if that spreads the voters
 /// more evenly across racks. The `leader` and replicas without a rack keep their roles.
-pub fn plan_rack_swap(
+pub(crate) fn plan_rack_swap(
     voters: &[PeerId],
     leader: PeerId,
     ready: &[PeerId],
@@ -146,14 +146,14 @@ pub fn plan_rack_swap(
 
 /// The next step in taking the votes of draining nodes away.
 #[derive(Clone, Debug, PartialEq)]
-pub enum VoteHandover {
+pub(crate) enum VoteHandover {
     Change(Vec<ConfChangeSingle>),
     TransferLeadership(PeerId),
 }
 
 /// Demotes one `draining` voter at a time, and replaces it with a `ready` learner if there is one.
 /// Waits if the remaining voters that are up would not be a majority.
-pub fn plan_handover(
+pub(crate) fn plan_handover(
     voters: &[PeerId],
     leader: PeerId,
     draining: &[PeerId],

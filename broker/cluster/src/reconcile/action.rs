@@ -6,7 +6,7 @@ use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, UncleanElection};
 
 /// The replicas stored on a broker's disks.
-pub trait LocalReplicas {
+pub(crate) trait LocalReplicas {
     /// Returns true if a replica of the group exists, whether or not it is running.
     fn has_replica(&self, group: RaftGroupId) -> bool;
 
@@ -14,20 +14,14 @@ pub trait LocalReplicas {
     fn belongs_to_another_peer(&self, group: RaftGroupId, peer: PeerId) -> bool;
 
     /// Returns the raft peer as which the local replica runs.
-    fn running_peer(&self, _group: RaftGroupId) -> Option<PeerId> {
-        None
-    }
+    fn running_peer(&self, group: RaftGroupId) -> Option<PeerId>;
 
     /// Returns true if the group's local replica is faulty, even if all that exists is an
     /// unreadable part.
-    fn is_faulty(&self, _group: RaftGroupId) -> bool {
-        false
-    }
+    fn is_faulty(&self, group: RaftGroupId) -> bool;
 
     /// Returns true if the local replica belongs to the raft group from before `election`.
-    fn predates(&self, _group: RaftGroupId, _election: &UncleanElection) -> bool {
-        false
-    }
+    fn predates(&self, group: RaftGroupId, election: &UncleanElection) -> bool;
 
     /// Returns true if all directories are readable, so that a replica that is not found does not
     /// exist.
@@ -35,7 +29,7 @@ pub trait LocalReplicas {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReplicaAction {
+pub(crate) enum ReplicaAction {
     /// The partition has no replica on this broker.
     NotAssigned,
     /// Create the replica with these initial voters. The list is empty for a replica that joins an
@@ -63,7 +57,7 @@ pub enum ReplicaAction {
 impl ReplicaAction {
     /// Returns true if the replica may run. `is_marked` tells whether all pending creations were
     /// recorded in the metadata.
-    pub fn may_run(&self, is_marked: bool) -> bool {
+    pub(crate) fn may_run(&self, is_marked: bool) -> bool {
         match self {
             ReplicaAction::Run | ReplicaAction::TakeOver => true,
             ReplicaAction::MarkCreated => is_marked,
@@ -73,7 +67,7 @@ impl ReplicaAction {
 }
 
 /// Returns the action that `broker` must take for `partition`.
-pub fn replica_action(
+pub(crate) fn replica_action(
     partition: &Partition,
     broker: BrokerId,
     local: &impl LocalReplicas,
@@ -127,7 +121,7 @@ pub fn replica_action(
 }
 
 /// Returns the groups in `local_groups` that are not assigned to `broker`.
-pub fn unassigned(
+pub(crate) fn unassigned(
     image: &MetadataImage,
     broker: BrokerId,
     local_groups: impl IntoIterator<Item = RaftGroupId>,

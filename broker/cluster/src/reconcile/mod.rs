@@ -6,7 +6,7 @@
 //! metadata image. A caller that changes the metadata can wait for the effect with
 //! [`Replicas::caught_up`].
 
-pub mod action;
+pub(crate) mod action;
 mod changes;
 mod directory_jobs;
 pub mod evidence;

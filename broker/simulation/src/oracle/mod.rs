@@ -113,8 +113,6 @@ pub struct Oracle {
     groups: BTreeMap<RaftGroupId, GroupModel>,
     /// The compacted partitions and their `delete.retention.ms`.
     pub compacted: BTreeMap<RaftGroupId, i64>,
-    /// Returned for groups that have no events yet.
-    empty_model: GroupModel,
 }
 
 /// Splits an entry into its batches, each with its stored CRC.
@@ -152,16 +150,15 @@ impl Oracle {
         Oracle {
             groups: groups.map(|group| (group, GroupModel::default())).collect(),
             compacted,
-            empty_model: GroupModel::default(),
         }
     }
 
     pub fn model(&self, group: RaftGroupId) -> &GroupModel {
-        self.groups.get(&group).unwrap_or(&self.empty_model)
+        &self.groups[&group]
     }
 
     fn model_mut(&mut self, group: RaftGroupId) -> &mut GroupModel {
-        self.groups.entry(group).or_default()
+        self.groups.get_mut(&group).expect("the group was created")
     }
 
     pub fn observe(&mut self, observation: Observation) -> CheckResult {

@@ -138,7 +138,7 @@ impl Workload<'_> {
                 }
             }
             for _ in 0..world.network.len() {
-                world.deliver_some()?;
+                world.deliver_one()?;
             }
         }
         Ok(())
