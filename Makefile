@@ -179,7 +179,8 @@ check: dist-deps java-deps ## Check formatting, lints, links and dependency lice
 	tools/console.sh check
 	tools/release.sh check
 	tools/deny.sh
-	$(WITH_ROCKSDB) cargo clippy $(WORKSPACE) $(DIST_FEATURES) --all-targets -- -D warnings
+	$(WITH_ROCKSDB) cargo clippy $(WORKSPACE) $(DIST_FEATURES) --all-targets \
+		--features millrace-broker-simulation/program -- -D warnings
 
 .PHONY: check-iceberg
 check-iceberg: deps ## Run Clippy and Connect's unit tests with the Iceberg sink
@@ -199,9 +200,18 @@ test-rust: deps console ## Run only the Rust tests, except the slow ones (NEXTES
 	MILLRACE_TEST_QUICK=1 $(NEXTEST) $(WORKSPACE) $(NEXTEST_OPTIONS)
 
 .PHONY: test-simulation
-test-simulation: deps ## Run the simulation in an optimized build (MILLRACE_SEEDS=1000)
+test-simulation: deps ## Run the simulation of replicas in an optimized build (MILLRACE_SEEDS=1000)
 	$(NEXTEST) --package millrace-simulation --cargo-profile optimized --profile full \
 		--ignore-default-filter
+
+# The variables are explained in CONTRIBUTING.md.
+SEEDS ?= 1-50
+SIMULATE_OPTIONS = $(FAULTS:%=--faults=%) $(BUG:%=--bug=%) $(JOBS:%=--jobs=%) $(call flag,TWICE,--twice)
+
+.PHONY: simulate
+simulate: deps ## Run whole brokers under seeded faults (SEEDS=1-1000), or replay one run (SEED=42)
+	@$(WITH_ROCKSDB) cargo run --package millrace-broker-simulation --features runnable \
+		--profile optimized $(if $(CI),--locked) -- $(or $(SEED),$(SEEDS)) $(SIMULATE_OPTIONS)
 
 .PHONY: test-java
 test-java: sql-deps programs ## Run the unit tests of the Java services, and one SQL job

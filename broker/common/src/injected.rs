@@ -37,7 +37,7 @@ pub enum InjectedBug {
     ExpiryBlocksSettings,
     /// The first controller bootstraps a cluster without asking whether one exists.
     SecondCluster,
-    /// A starting broker deletes the replicas that its stale metadata does not list.
+    /// A starting broker deletes the replicas that the checkpoint of its metadata does not list.
     PrematureDeletion,
     /// A reassignment removes voters although the remaining ones have no live majority.
     UncheckedRemoval,

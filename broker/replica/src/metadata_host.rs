@@ -5,6 +5,7 @@ use super::failure::MetadataFailure;
 use super::network::WorkerTransport;
 use super::{EngineOptions, Error};
 use millrace_common::entry::StateBase;
+use millrace_common::injected::{self, InjectedBug};
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{Ack, Index, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, GROUP, MetadataStateMachine};
@@ -70,6 +71,13 @@ impl MetadataHost {
         };
         let machine = machine.with_limits(options.metadata_limits);
         let image = machine.watch();
+
+        if injected::is_active(InjectedBug::PrematureDeletion) {
+            let mut unknown = log_dir.groups.ids();
+            unknown
+                .retain(|group| *group != GROUP && image.borrow().partition_of(*group).is_none());
+            let _ = log_dir.delete_all(&unknown.into_iter().collect());
+        }
 
         let settings = RuntimeSettings {
             name: format!("metadata {path}"),

@@ -10,7 +10,10 @@ use millrace_client::Client;
 use millrace_client::admin::ElectionType;
 use millrace_wire::ErrorCode;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// How long a leader may take to notice that a broker has stopped, and to announce the new ISR.
+const ISR_CHECK_LIMIT: Duration = Duration::from_millis(650);
 
 const DESCRIBE_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -21,6 +24,7 @@ pub async fn check_restart_and_elections(world: &World) {
     tracing::info!(broker = restarted, has_new_volumes, "restarting");
 
     world.cluster.stop(restarted).await;
+    let stopped_at = Instant::now();
     if has_new_volumes {
         world.cluster.replace_volumes(restarted);
     }
@@ -32,7 +36,14 @@ pub async fn check_restart_and_elections(world: &World) {
     .await;
     world.cluster.start(restarted);
 
-    let client = client_of(restarted);
+    // A replica that is gone stays in the ISR until its leader's next check.
+    let mut asked = rand::random_range(plan.brokers());
+    if has_new_volumes {
+        sleep_until(stopped_at + ISR_CHECK_LIMIT).await;
+        asked = restarted;
+    }
+
+    let client = client_of(asked);
     let elect = async || elect_preferred_leaders(&client).await;
     let others = plan.brokers().filter(|broker| *broker != restarted);
     tokio::select! {

@@ -30,6 +30,7 @@ const BROKER_DOWN: &[&str] = &[
     "log directory stalled or full",
     "slow request",
     "failed to create __",
+    "failed to load a coordinator: the high watermark did not reach the log end",
     "failed to append coordinator records",
     "cannot write transaction markers to all partitions",
     "timed out waiting for replicas to be created or deleted",
@@ -50,6 +51,7 @@ const DISK_LOST: &[&str] = &[
 
 const DISK_FAILED: &[&str] = &[
     "injected sync failure",
+    "the log rejects writes after an earlier I/O failure",
     "is offline, and the broker cannot run without it",
     // A new broker cannot tell whether the directory that has failed is empty.
     "the metadata is missing, but partitions exist",

@@ -28,13 +28,14 @@ pub use network::LinkFault;
 
 use libc::Turn;
 use network::Network;
+use parking_lot::{Mutex, MutexGuard};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use scheduler::{Scheduler, ThreadId, Wait};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 /// A machine, identified by its address.

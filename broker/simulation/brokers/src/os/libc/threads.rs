@@ -8,7 +8,7 @@ use crate::os::{
     kernel, maybe_preempt,
 };
 use libc::{c_int, c_long, c_void, pthread_attr_t, pthread_t, timespec};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A run that takes more real time than this is stuck, and SIGALRM ends it.
@@ -85,7 +85,7 @@ fn pass_turns_of_exited_threads(first: ThreadId) -> ! {
         next_turn.give();
 
         MAIN_THREAD_TURN.take();
-        let exiting = EXITING_THREAD.lock().expect("not poisoned").take();
+        let exiting = EXITING_THREAD.lock().take();
         let exiting = exiting.expect("an exiting thread has woken the main thread");
         // SAFETY: every real thread is joinable, and is joined only here.
         unsafe { libc::pthread_join(exiting.handle, std::ptr::null_mut()) };
@@ -122,7 +122,7 @@ unsafe extern "C" fn run_thread(new_thread: *mut c_void) -> *mut c_void {
         (new_thread.routine)(new_thread.argument);
 
         kernel().scheduler.begin_exit(new_thread.id);
-        *EXITING_THREAD.lock().expect("not poisoned") = Some(ExitingThread {
+        *EXITING_THREAD.lock() = Some(ExitingThread {
             id: new_thread.id,
             handle: libc::pthread_self(),
         });
