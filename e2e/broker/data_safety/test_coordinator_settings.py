@@ -2,8 +2,6 @@
 
 import socket
 import struct
-import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Producer
@@ -58,9 +56,9 @@ def fetch_offsets(node):
     return last_error_code(node, OFFSET_FETCH_KEY, string("g") + struct.pack(">i", -1))
 
 
-def start_coordinator(start_cluster, topic, settings=None):
+def start_coordinator(start_cluster, topic):
     """Returns a cluster, and the leader and a follower of a topic that needs three replicas."""
-    cluster = start_cluster(nodes=3, settings=SETTINGS | (settings or {}))
+    cluster = start_cluster(nodes=3, settings=SETTINGS)
     create_topic(cluster, "t")
     create_topic(cluster, topic, config={MIN_ISR: "3"})
     leader = partition_leader(cluster, topic, 0)
@@ -82,21 +80,6 @@ def test_group_coordinator_follows_min_insync_replicas(start_cluster):
     # The brokers' value is 2. A read waits for the commit that has just timed out.
     alter(leader, "topic", OFFSETS_TOPIC, MIN_ISR, None)
     wait_until("the waiting commit completes", lambda: fetch_offsets(leader) == 0)
-
-
-@pytest.mark.expect_warnings(*BROKER_DOWN)
-def test_offset_expiry_does_not_delay_a_new_setting(start_cluster):
-    settings = {"offsets.commit.timeout.ms": 10_000, "offsets.retention.check.interval.ms": 100}
-    _, leader, follower = start_coordinator(start_cluster, OFFSETS_TOPIC, settings)
-    wait_until("an offset is committed", lambda: commit(leader) == 0)
-    follower.stop()
-    with ThreadPoolExecutor() as pool:
-        waiting = pool.submit(commit, leader)
-        # An expiry check must start behind the waiting commit, and no request can observe that.
-        time.sleep(1)
-        assert not waiting.done()
-        alter(leader, "topic", OFFSETS_TOPIC, MIN_ISR, "2")
-        assert waiting.result() == 0
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)

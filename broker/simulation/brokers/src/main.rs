@@ -1,5 +1,6 @@
 //! Runs three to five real brokers and their clients in one process, under faults. A seed chooses
-//! the settings, the workload, the faults and the order of all events, so a failure can be replayed.
+//! the settings, the workload, the faults and the order of all events, so a failure can be
+//! replayed.
 //!
 //! - [`os`] simulates threads, clocks and the network. [`volume`] and [`bucket`] store the data.
 //! - [`plan`] derives a run's parameters from its seed, and [`run`] goes through its phases.

@@ -1,6 +1,6 @@
 //! The command line. Each seed runs in a child process of its own, because a run leaves threads and
-//! static variables behind. The child's arguments and environment depend only on the seed and on the
-//! options that change a run, so that it behaves the same alone and in a range.
+//! static variables behind. The child's arguments and environment depend only on the seed and on
+//! the options that change a run, so that it behaves the same alone and in a range.
 
 use crate::faults::FaultKind;
 use crate::plan::Plan;

@@ -22,8 +22,8 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The faults of an outage, each with the time until the majority must work. Those are the delays in
-/// `docs/design/overload.md`, plus the time to recover from the earlier faults.
+/// The faults of an outage, each with the time until the majority must work. Those are the delays
+/// in `docs/design/overload.md`, plus the time to recover from the earlier faults.
 const OUTAGES: [(FaultKind, Duration); 6] = [
     (FaultKind::Kill, Duration::from_secs(20)),
     (FaultKind::PowerCut, Duration::from_secs(20)),
@@ -169,8 +169,8 @@ impl Outage {
         Error::check(coordinator.send(&request).await?.error_code, None)
     }
 
-    /// Blocks writes with a setting that needs the broken broker, and then lowers it, as the engineer
-    /// on call would. The writes must resume.
+    /// Blocks writes with a setting that needs the broken broker, and then lowers it, as the
+    /// engineer on call would. The writes must resume.
     async fn check_settings_apply(&self) {
         let partitions = self.world.plan.partitions_of(IDLE_TOPIC);
         let write = async || self.write(partitions.clone()).await;

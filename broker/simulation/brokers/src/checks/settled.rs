@@ -1,5 +1,5 @@
-//! Without faults, the cluster settles: all brokers give the same answers, every replica is in sync,
-//! and no move is left.
+//! Without faults, the cluster settles: all brokers give the same answers, every replica is in
+//! sync, and no move is left.
 
 use super::{ReportedPartition, ReportedPartitions, ask_broker};
 use crate::clients::{RECOVERY_LIMIT, eventually};

@@ -138,8 +138,8 @@ fn end_turn(mut kernel: MutexGuard<'_, Kernel>) {
     }
 }
 
-/// Blocks the calling thread until `wait` is signaled or the deadline passes. Returns true if it was
-/// signaled.
+/// Blocks the calling thread until `wait` is signaled or the deadline passes. Returns true if it
+/// was signaled.
 fn block(mut guard: MutexGuard<'_, Kernel>, wait: Wait, deadline: Option<Duration>) -> bool {
     guard.scheduler.begin_wait(current_thread(), wait, deadline);
     end_turn(guard);

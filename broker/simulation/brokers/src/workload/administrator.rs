@@ -161,8 +161,8 @@ impl Administrator {
         results.into_values().collect()
     }
 
-    /// Begins to drain a broker, or ends the drain. A drained broker also leaves the metadata quorum,
-    /// so three other brokers must be controllers.
+    /// Begins to drain a broker, or ends the drain. A drained broker also leaves the metadata
+    /// quorum, so three other brokers must be controllers.
     async fn toggle_drain(&mut self) -> Result<(), Error> {
         let plan = self.world.plan;
         let broker = rand::random_range(plan.brokers());

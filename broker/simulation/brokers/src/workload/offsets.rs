@@ -1,5 +1,5 @@
-//! Commits offsets and reads them back. A read must return the last acknowledged commit, or a commit
-//! without a response, which may still take effect at any time.
+//! Commits offsets and reads them back. A read must return the last acknowledged commit, or a
+//! commit without a response, which may still take effect at any time.
 
 use super::think;
 use crate::clients::{CoordinatorKind, RECOVERY_LIMIT, connect_to_coordinator, eventually, text};

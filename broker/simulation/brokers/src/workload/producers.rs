@@ -27,7 +27,7 @@ pub async fn run(world: &'static World) {
     tokio::join!(produce(world, &partitions), produce(world, &partitions));
 }
 
-/// Returns settings with which a producer sometimes gives up during a fault.
+/// Returns settings with which a delivery sometimes times out during a fault.
 pub fn producer_config() -> ProducerConfig {
     let rng = &mut rand::rng();
     let codecs = [Compression::None, Compression::None, Compression::Lz4];

@@ -1,9 +1,9 @@
 //! Replacements for functions of the C library. This is the only module that uses `unsafe`.
 //!
-//! The linker prefers a definition in the program to one in a shared library, so all Rust code calls
-//! these functions. Each of them passes the call on to the C library if the thread or the descriptor
-//! is not simulated. The C library's own internal calls are not replaced, which is why RocksDB, with
-//! its `pthread` locks, cannot run here.
+//! The linker prefers a definition in the program to one in a shared library, so all Rust code
+//! calls these functions. Each of them passes the call on to the C library if the thread or the
+//! descriptor is not simulated. The C library's own internal calls are not replaced, which is why
+//! RocksDB, with its `pthread` locks, cannot run here.
 
 #![allow(unsafe_code)]
 
@@ -71,7 +71,8 @@ pub fn prepare_parent_thread(slot: usize) -> io::Result<()> {
         _ => Ok(()),
     };
 
-    // SAFETY: the calls get pointers to local variables of the right types, for which zero is valid.
+    // SAFETY: the calls get pointers to local variables of the right types, for which zero is
+    // valid.
     unsafe {
         // Passing the turn is several times faster between threads that share a CPU.
         let mut cpus: libc::cpu_set_t = std::mem::zeroed();

@@ -174,8 +174,8 @@ replace! {
         0
     }
 
-    // Tokio duplicates only its epoll descriptor. The copy can have the same number, because closing
-    // that kind of descriptor has no effect.
+    // Tokio duplicates only its epoll descriptor. The copy can have the same number, because
+    // closing that kind of descriptor has no effect.
     fn fcntl(fd: Fd, command: c_int, argument: c_ulong) -> c_int, if is_simulated(fd) => {
         match command {
             libc::F_DUPFD_CLOEXEC => fd,

@@ -34,7 +34,8 @@ impl Turn {
 
     fn futex(&self, operation: c_int, value: c_long) {
         let operation = c_long::from(operation | libc::FUTEX_PRIVATE_FLAG);
-        // SAFETY: the address is that of an atomic which outlives the call, and there is no timeout.
+        // SAFETY: the address is that of an atomic which outlives the call, and there is no
+        // timeout.
         unsafe {
             let syscall = real!(syscall: fn(c_long, *mut u32, c_long, c_long, usize) -> c_long);
             syscall(libc::SYS_futex, self.0.as_ptr(), operation, value, 0);
