@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 pub const CLIENT_PORT: u16 = 9092;
+pub const MIN_FREE_BYTES: u64 = 32 << 20;
 const PEER_PORT: u16 = 9093;
 const CLUSTER_ID: &str = "c2ltdWxhdGVkLWJyb2tlcg";
 
@@ -36,7 +37,6 @@ const COMMON_SETTINGS: &[&str] = &[
     "millrace.memory.bytes=536870912",
     // Otherwise the default depends on the machine's limit on open files.
     "millrace.log.budget.bytes=1073741824",
-    "millrace.min.free.bytes=33554432",
     "millrace.balancer.interval.ms=3000",
     "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
     "auto.create.topics.enable=false",
@@ -246,6 +246,7 @@ fn load_config(plan: &Plan, broker: BrokerId, volumes: &MountedVolumes) -> Broke
         format!("broker.rack={}", rack_of(broker)),
         format!("listeners=PLAINTEXT://{host}:{CLIENT_PORT},CONTROLLER://{host}:{PEER_PORT}"),
         format!("controller.quorum.voters={}", voters.join(",")),
+        format!("millrace.min.free.bytes={MIN_FREE_BYTES}"),
         format!("log.dirs={}", log_dirs.join(",")),
         format!("millrace.peer.secret.files={ROOT}/peer.secret"),
     ];

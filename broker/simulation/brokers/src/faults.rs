@@ -6,8 +6,9 @@
 //! Half of the faults strike a broker just after it has logged an event, because bugs hide in the
 //! few milliseconds between two steps, which a random time seldom hits.
 
+use crate::checks::warnings;
 use crate::clients::{CLIENT_HOST, random_duration};
-use crate::cluster::host_of;
+use crate::cluster::{MIN_FREE_BYTES, host_of};
 use crate::os::{self, Host, LinkFault};
 use crate::plan::BrokerId;
 use crate::run::World;
@@ -19,6 +20,9 @@ use tokio::time::{sleep, timeout};
 
 /// Short faults end before the other brokers have noticed them, and long ones after.
 const MAX_DURATIONS_MS: [u64; 3] = [100, 2_000, 10_000];
+
+/// The faults that are off by default leave a broker half working, which takes longer to notice.
+const MAX_PARTIAL_FAULT_MS: u64 = 30_000;
 
 /// The most that a clock is wrong in a data center whose time service works.
 const MAX_CLOCK_STEP_MS: i64 = 2_000;
@@ -38,7 +42,7 @@ pub enum FaultKind {
     Pause,
     /// The broker returns with empty volumes; only one broker in a run does
     LostDisk,
-    /// The syncs of a volume fail until its host is restarted
+    /// The syncs of a volume's shared log fail until its host is restarted
     FailingDisk,
     /// No packets pass between the broker and the other brokers
     Isolation,
@@ -50,7 +54,7 @@ pub enum FaultKind {
     SlowLink,
     /// Some connections of the broker are reset
     Resets,
-    /// One connection of the broker delivers nothing for a while
+    /// One connection of the broker delivers nothing for up to ten seconds
     StalledConnection,
     /// One connection to each other broker is reset, and the broker cannot open new ones
     NoNewConnections,
@@ -60,7 +64,7 @@ pub enum FaultKind {
     BucketOutage,
     /// A volume fills up (off by default)
     FullDisk,
-    /// Each operation of a volume takes up to a second (off by default)
+    /// Each sync and each read of records takes up to a second (off by default)
     SlowDisk,
     /// A block of a volume is damaged, on at most one broker in a run (off by default)
     DamagedBlock,
@@ -94,7 +98,6 @@ pub struct Fault {
 
 impl Fault {
     pub async fn inject(world: &'static World, kind: FaultKind, broker: BrokerId) -> Fault {
-        tracing::info!(?kind, broker, "fault begins");
         let mut fault = Fault {
             world,
             kind,
@@ -103,6 +106,8 @@ impl Fault {
             links: Vec::new(),
         };
 
+        tracing::info!(?kind, broker, volume = fault.volume, "fault begins");
+        warnings::expect_for(kind, broker);
         fault.break_machine().await;
         fault.break_network();
         fault
@@ -112,7 +117,10 @@ impl Fault {
         let cluster = &self.world.cluster;
         let broker = self.broker;
         let volume = cluster.volume(broker, self.volume);
-        let set_clock = |offset_ms| os::set_clock_offset(host_of(broker), offset_ms);
+        let set_clock = |offset_ms| {
+            tracing::info!(offset_ms, "clock steps");
+            os::set_clock_offset(host_of(broker), offset_ms);
+        };
 
         match self.kind {
             FaultKind::Kill => cluster.kill(broker),
@@ -122,7 +130,16 @@ impl Fault {
             FaultKind::Pause => cluster.set_paused(broker, true),
             FaultKind::LostDisk => cluster.replace_volumes(broker),
             FaultKind::FailingDisk => volume.fail_syncs(),
-            FaultKind::FullDisk => volume.fill(Some(rand::random_range(..48 << 20))),
+            FaultKind::FullDisk => {
+                // Either another process fills the volume, or it leaves the last bytes to the
+                // broker.
+                let free_bytes = if rand::random() {
+                    rand::random_range(..MIN_FREE_BYTES)
+                } else {
+                    MIN_FREE_BYTES + rand::random_range(0..100 << 10)
+                };
+                volume.fill(Some(free_bytes));
+            }
             FaultKind::SlowDisk => volume.set_extra_delay(random_duration(1_000)),
             FaultKind::DamagedBlock => volume.damage_block(),
             FaultKind::ClockStep => {
@@ -190,6 +207,7 @@ impl Fault {
     }
 
     fn break_link(&mut self, from: Host, to: Host, fault: LinkFault) {
+        tracing::info!(%from, %to, ?fault, "link changes");
         os::set_link_fault(from, to, Some(fault));
         self.links.push((from, to));
     }
@@ -252,15 +270,17 @@ pub async fn inject_for(
             sleep(plan.max_sync_time.mul_f64(rand::random())).await;
         }
 
-        // Three replicas survive the loss of data on only one broker.
         if matches!(kind, FaultKind::LostDisk | FaultKind::DamagedBlock) {
-            broker = world.broker_with_lost_data.get().unwrap_or(broker);
-            world.broker_with_lost_data.set(Some(broker));
+            broker = world.choose_broker_to_lose_data(broker);
         }
 
-        let max_ms = MAX_DURATIONS_MS
-            .choose(&mut rand::rng())
-            .expect("durations");
+        let max_ms = if kind.is_on_by_default() {
+            MAX_DURATIONS_MS
+                .choose(&mut rand::rng())
+                .expect("durations")
+        } else {
+            &MAX_PARTIAL_FAULT_MS
+        };
         active.spawn_local(async move {
             let fault = Fault::inject(world, kind, broker).await;
             sleep(random_duration(*max_ms)).await;

@@ -22,6 +22,12 @@ impl RecordId {
     pub fn key(self) -> usize {
         self.0 % KEY_COUNT
     }
+
+    fn value(self, len: usize) -> Vec<u8> {
+        let mut value = (self.0 as u64).to_be_bytes().to_vec();
+        value.resize(len, b'.');
+        value
+    }
 }
 
 /// One instance of a producer. Its acknowledged records must keep their order.
@@ -43,6 +49,7 @@ pub enum TransactionState {
 #[derive(Debug)]
 pub struct SentRecord {
     pub partition: TopicPartition,
+    value_bytes: usize,
     pub writer: WriterId,
     pub transaction: Option<TransactionId>,
     /// Known once the record has been acknowledged or read.
@@ -55,6 +62,8 @@ pub struct PartitionHistory {
     pub records: BTreeMap<i64, RecordId>,
     /// The highest offset up to which the administrator has asked to delete records.
     pub deletable_below: i64,
+    /// The highest offset up to which a broker has confirmed that.
+    pub deleted_below: i64,
 }
 
 #[derive(Default)]
@@ -100,7 +109,9 @@ impl Ledger {
         transaction: Option<TransactionId>,
     ) -> (RecordId, ProducerRecord) {
         let id = RecordId(self.records.len());
+        let value_bytes = 8 << rand::random_range(0..10);
         self.records.push(SentRecord {
+            value_bytes,
             partition: partition.clone(),
             writer,
             transaction,
@@ -108,9 +119,7 @@ impl Ledger {
             is_acknowledged: false,
         });
 
-        let mut value = (id.0 as u64).to_be_bytes().to_vec();
-        value.resize(8 << rand::random_range(0..10), b'.');
-        let mut record = ProducerRecord::new(partition.topic.clone(), value);
+        let mut record = ProducerRecord::new(partition.topic.clone(), id.value(value_bytes));
         record.partition = Some(partition.partition);
         (id, record.with_key(id.key().to_string()))
     }
@@ -127,18 +136,26 @@ impl Ledger {
         let mut value: Bytes = record.value.clone().unwrap_or_default();
         let id = RecordId(value.try_get_u64().unwrap_or(u64::MAX) as usize);
 
-        let sent = self.records.get(id.0);
-        let Some(sent) = sent.filter(|sent| sent.partition == partition) else {
+        let is_same = |sent: &&SentRecord| {
+            sent.partition == partition
+                && record.key.as_deref() == Some(id.key().to_string().as_bytes())
+                && record.value.as_deref() == Some(&id.value(sent.value_bytes))
+        };
+        let Some(sent) = self.records.get(id.0).filter(is_same) else {
             fail!("{partition} has a record at offset {offset} that was not sent there");
         };
+
+        // One visible record obliges its whole transaction to be visible.
         if let Some(transaction) = sent.transaction
             && isolation == Isolation::ReadCommitted
         {
+            let state = &mut self.transactions[transaction.0];
             check!(
-                self.transactions[transaction.0] != TransactionState::NotCommitted,
+                *state != TransactionState::NotCommitted,
                 "a read_committed consumer got offset {offset} of {partition}, although \
                  {transaction:?} has not been committed"
             );
+            *state = TransactionState::Committed;
         }
 
         self.place(id, offset);
@@ -159,6 +176,31 @@ impl Ledger {
         check!(
             first_record == id,
             "offset {offset} of {partition} had {first_record:?}, and now has {id:?}"
+        );
+    }
+
+    /// Records that a transaction has certainly not been committed, although that was requested.
+    pub fn rule_out_commit(&mut self, id: TransactionId) {
+        let state = &mut self.transactions[id.0];
+        check!(
+            *state != TransactionState::Committed,
+            "{id:?} has failed, but was read as committed"
+        );
+        *state = TransactionState::NotCommitted;
+    }
+
+    pub fn log_totals(&self) {
+        let acknowledged = self.records.iter().filter(|record| record.is_acknowledged);
+        let committed = self
+            .transactions
+            .iter()
+            .filter(|state| **state == TransactionState::Committed);
+        tracing::info!(
+            sent = self.records.len(),
+            acknowledged = acknowledged.count(),
+            transactions = self.transactions.len(),
+            committed = committed.count(),
+            "totals"
         );
     }
 

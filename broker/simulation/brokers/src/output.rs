@@ -1,6 +1,6 @@
 //! The output of a run: the logs of all hosts with the simulated time, and the verdict.
 
-use crate::checks::warnings::ExpectedWarnings;
+use crate::checks::warnings;
 use crate::cluster::broker_on;
 use crate::os;
 use crate::plan::BrokerId;
@@ -26,14 +26,14 @@ pub async fn next_active_broker() -> BrokerId {
 }
 
 /// Prints all logs. A warning of a broker that is not expected fails the run, and so does a panic.
-pub fn install(expected: ExpectedWarnings) {
+pub fn install() {
     let filter = Targets::new()
         .with_default(LevelFilter::INFO)
         .with_target("millrace", LevelFilter::DEBUG)
         .with_target("millrace_api", LevelFilter::INFO);
     tracing_subscriber::registry()
         .with(filter)
-        .with(Printer { expected })
+        .with(Printer)
         .init();
 
     // The panic may have happened inside the simulated kernel, so the hook must not ask it.
@@ -67,9 +67,7 @@ pub fn print(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-struct Printer {
-    expected: ExpectedWarnings,
-}
+struct Printer;
 
 impl<S: Subscriber> Layer<S> for Printer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
@@ -86,7 +84,7 @@ impl<S: Subscriber> Layer<S> for Printer {
         let Some(broker) = broker else {
             return;
         };
-        let is_expected = level > Level::WARN || self.expected.includes(text);
+        let is_expected = level > Level::WARN || warnings::is_expected(broker, text);
         check!(is_expected, "unexpected warning of {source}: {text}");
 
         // Connections open and close all the time during a fault.

@@ -74,15 +74,18 @@ impl TopicPlan {
 }
 
 impl Plan {
-    /// `extra_faults` are injected in addition to those that the seed chooses.
+    /// `extra_faults` are injected in addition to those that the seed chooses, and more often.
     pub fn new(seed: u64, extra_faults: &[FaultKind]) -> Plan {
         let rng = &mut StdRng::seed_from_u64(seed);
         let broker_count = pick(rng, &[3, 3, 4, 5]);
-        let topics = choose_topics(rng);
+        let mut topics = choose_topics(rng);
+        if extra_faults.contains(&FaultKind::DamagedBlock) {
+            topics.retain(|topic| topic.name != PAIRS_TOPIC);
+        }
 
         let mut faults = FaultKind::value_variants().to_vec();
         faults.retain(|kind| rng.random_bool(0.5) && kind.is_on_by_default());
-        faults.extend(extra_faults);
+        faults.extend(extra_faults.repeat(faults.len().div_ceil(2).max(1)));
         let has_topic = |name| topics.iter().any(|topic| topic.name == name);
         faults.retain(|kind| match kind {
             FaultKind::LostDisk | FaultKind::DamagedBlock => !has_topic(PAIRS_TOPIC),

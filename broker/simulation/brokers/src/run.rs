@@ -9,7 +9,6 @@
 //!
 //! The checks of safety run all the time.
 
-use crate::checks::warnings::ExpectedWarnings;
 use crate::checks::{leaders, maintenance, outage, records, settled};
 use crate::clients::{CLIENT_HOST, new_client};
 use crate::cluster::Cluster;
@@ -46,6 +45,14 @@ impl World {
         self.ledger.borrow_mut()
     }
 
+    /// Returns `candidate`, unless another broker has lost data before. Three replicas survive the
+    /// loss of only one.
+    pub fn choose_broker_to_lose_data(&self, candidate: BrokerId) -> BrokerId {
+        let broker = self.broker_with_lost_data.get().unwrap_or(candidate);
+        self.broker_with_lost_data.set(Some(broker));
+        broker
+    }
+
     pub fn new_client(&self) -> Client {
         new_client(self.plan.brokers())
     }
@@ -55,7 +62,7 @@ impl World {
 pub fn run(plan: Plan) -> ! {
     let plan: &Plan = Box::leak(Box::new(plan));
     output::print(&format!("{plan:#?}"));
-    output::install(ExpectedWarnings::new(plan));
+    output::install();
 
     os::run(plan.seed, plan.timing, CLIENT_HOST, move || {
         let world = Box::leak(Box::new(World {
@@ -105,6 +112,7 @@ async fn run_phases(world: &'static World) {
     clients.finish(world).await;
     settled::wait_until_settled(world).await;
     records::check_all_replicas(world).await;
+    world.ledger().log_totals();
 }
 
 async fn bootstrap(world: &'static World) {

@@ -122,12 +122,24 @@ fn run_remaining_seeds(options: &Options, slot: usize, progress: &Mutex<Progress
         let (Ok(line) | Err(line)) = &verdict;
         println!("seed {seed}: {line}");
 
-        // A seed detects a bug only if it passes without it.
-        let passes_without_bug = || run_child(options, seed, None, Stdio::piped()).is_ok();
-        if verdict.is_err() && (options.bug.is_none() || passes_without_bug()) {
+        let is_result = match verdict {
+            Ok(_) => false,
+            Err(_) if options.bug.is_none() => true,
+            Err(line) => detects_bug(options, seed, &line),
+        };
+        if is_result {
             progress.lock().failed.push(seed);
         }
     }
+}
+
+/// A seed detects the bug if a check or a panic has ended its run, and if it passes without the
+/// bug.
+fn detects_bug(options: &Options, seed: u64, last_line: &str) -> bool {
+    let is_from_run = ["FAILED at ", "FAILED: a thread"]
+        .iter()
+        .any(|start| last_line.starts_with(start));
+    is_from_run && run_child(options, seed, None, Stdio::piped()).is_ok()
 }
 
 fn run_and_repeat(options: &Options, seed: u64) -> Verdict {

@@ -74,11 +74,13 @@ impl Volume {
     }
 
     pub fn set_extra_delay(&self, delay: Duration) {
+        tracing::info!(?delay, "volume changes its speed");
         self.device.lock().extra_delay = delay;
     }
 
     /// Lets other files take all but `free_bytes`. `None` removes those files.
     pub fn fill(&self, free_bytes: Option<u64>) {
+        tracing::info!(free_bytes, "volume changes its free space");
         let capacity = free_bytes.map(|free_bytes| self.used_bytes() + free_bytes);
         self.device.lock().capacity_bytes = capacity.unwrap_or(DEFAULT_CAPACITY_BYTES);
     }
@@ -89,6 +91,7 @@ impl Volume {
         if rand::random()
             && let Some(record) = self.families.records().choose(rng)
         {
+            tracing::info!(?record, "damaging a sealed record");
             return self.families.corrupt_record(*record);
         }
 
@@ -98,7 +101,9 @@ impl Volume {
             && let Some(contents) = self.disk.contents(name)
             && let Some(end) = contents.iter().rposition(|byte| *byte != 0)
         {
-            self.disk.flip_bit(name, pick(end + 1) as u64, 0);
+            let position = pick(end + 1) as u64;
+            tracing::info!(name, position, "damaging the shared log");
+            self.disk.flip_bit(name, position, 0);
         }
     }
 
@@ -138,9 +143,14 @@ impl Volume {
     }
 
     fn wait_for_read(&self) {
-        if rand::random_bool(CACHE_MISS_RATE) {
+        if !self.is_cached() {
             self.wait_for_device();
         }
+    }
+
+    /// Decides whether a read finds its bytes in the page cache. On a slow disk none does.
+    fn is_cached(&self) -> bool {
+        self.device.lock().extra_delay.is_zero() && !rand::random_bool(CACHE_MISS_RATE)
     }
 
     fn wrap<T>(&self, file: T) -> VolumeFile<T> {
@@ -227,7 +237,7 @@ impl DiskFile for VolumeFile<Arc<dyn DiskFile>> {
     }
 
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> bool {
-        !rand::random_bool(CACHE_MISS_RATE) && self.file.read_cached_at(buffer, offset)
+        self.volume.is_cached() && self.file.read_cached_at(buffer, offset)
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -302,8 +312,7 @@ impl ColumnFamilies for Volume {
     }
 
     fn read_run(&self, id: RunId) -> Result<Box<dyn RunReader>, Error> {
-        self.wait_for_read();
-        self.families.read_run(id)
+        Ok(Box::new(self.wrap(self.families.read_run(id)?)))
     }
 
     fn lease_run(&self, id: RunId, range: Range<u64>) -> Option<Box<dyn RunReader>> {
@@ -313,6 +322,21 @@ impl ColumnFamilies for Volume {
 
     fn disk_bytes(&self) -> Result<u64, Error> {
         self.families.disk_bytes()
+    }
+}
+
+impl RunReader for VolumeFile<Box<dyn RunReader>> {
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> Result<(), Error> {
+        self.volume.wait_for_read();
+        self.file.read_at(buffer, position)
+    }
+
+    fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> bool {
+        self.volume.is_cached() && self.file.read_cached_at(buffer, position)
+    }
+
+    fn path(&self) -> String {
+        self.file.path()
     }
 }
 

@@ -1,9 +1,10 @@
 //! Planned maintenance on a healthy cluster, as a rollout does it: restart a broker, perhaps with
 //! new volumes, and return its leaderships as soon as its replicas are in sync.
 
+use super::warnings;
 use crate::clients::{RECOVERY_LIMIT, client_of, eventually, random_duration};
 use crate::faults::FaultKind;
-use crate::plan::BrokerId;
+use crate::plan::{BrokerId, PAIRS_TOPIC};
 use crate::run::World;
 use futures_util::future::join_all;
 use millrace_client::Client;
@@ -19,8 +20,12 @@ const DESCRIBE_INTERVAL: Duration = Duration::from_millis(20);
 
 pub async fn check_restart_and_elections(world: &World) {
     let plan = world.plan;
-    let restarted = rand::random_range(plan.brokers());
     let has_new_volumes = plan.faults.contains(&FaultKind::LostDisk) && rand::random();
+    let mut restarted = rand::random_range(plan.brokers());
+    if has_new_volumes {
+        restarted = world.choose_broker_to_lose_data(restarted);
+        warnings::expect_for(FaultKind::LostDisk, restarted);
+    }
     tracing::info!(broker = restarted, has_new_volumes, "restarting");
 
     world.cluster.stop(restarted).await;
@@ -72,7 +77,8 @@ async fn elect_preferred_leaders(client: &Client) -> Result<(), String> {
     outcome
 }
 
-/// Tools must not see a partition without a leader during a planned election, as on Kafka.
+/// As on Kafka, tools must not see a partition lose its leader, or more than the restarted replica,
+/// during a planned election.
 async fn check_has_leaders(world: &World, broker: BrokerId) {
     let client = client_of(broker);
     let names = Vec::from_iter(world.plan.topics.iter().map(|topic| topic.name.to_owned()));
@@ -83,15 +89,12 @@ async fn check_has_leaders(world: &World, broker: BrokerId) {
             .await
             .unwrap_or_default()
         {
-            let leaderless = topic
-                .partitions
-                .iter()
-                .find(|partition| partition.leader.is_none());
-            if let Some(partition) = leaderless {
-                fail!(
-                    "{}-{} has no leader during a planned election",
-                    topic.name,
-                    partition.id
+            for partition in &topic.partitions {
+                let min_in_sync = if topic.name == PAIRS_TOPIC { 1 } else { 2 };
+                check!(
+                    partition.leader.is_some() && partition.in_sync.len() >= min_in_sync,
+                    "during a planned election, broker {broker} reports {partition:?} of {}",
+                    topic.name
                 );
             }
         }

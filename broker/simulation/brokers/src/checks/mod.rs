@@ -3,6 +3,7 @@
 //! - Safety: [`leaders`], [`records`] and [`warnings`].
 //! - Liveness: [`outage`], [`settled`] and [`maintenance`].
 
+mod fetch;
 pub mod leaders;
 pub mod maintenance;
 pub mod outage;

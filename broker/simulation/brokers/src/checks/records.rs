@@ -1,20 +1,21 @@
 //! Compares the final contents of every replica with the ledger.
 
 use super::ask_broker;
+use super::fetch::{fetch_committed, fetch_from_replica};
 use crate::clients::{RECOVERY_LIMIT, eventually, request, text};
-use crate::cluster::rack_of;
 use crate::ledger::{Ledger, RecordId, TransactionState};
-use crate::plan::{COMPACTED_TOPIC, TRANSACTIONS_TOPIC};
+use crate::plan::{BrokerId, COMPACTED_TOPIC, TRANSACTIONS_TOPIC};
 use crate::run::World;
 use millrace_client::admin::OffsetSpec;
-use millrace_client::consumer::{Consumer, ConsumerConfig, Isolation, OffsetReset, StartPosition};
-use millrace_client::{Client, Error, TopicPartition};
+use millrace_client::consumer::Isolation;
+use millrace_client::{Client, Error, TopicPartition, TopicSelection};
+use millrace_wire::ErrorCode;
 use millrace_wire::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use millrace_wire::messages::{OffsetForLeaderEpochRequest, TopicName};
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A record that the final read has returned.
 struct FinalRecord {
@@ -22,125 +23,151 @@ struct FinalRecord {
     epoch: i32,
 }
 
-/// The records of one partition, by offset.
-type FinalLog = BTreeMap<i64, FinalRecord>;
-
-type FinalLogs = BTreeMap<TopicPartition, FinalLog>;
+/// The records that one broker returns for a partition.
+struct FinalLog {
+    partition: TopicPartition,
+    broker: BrokerId,
+    isolation: Isolation,
+    records: BTreeMap<i64, FinalRecord>,
+}
 
 pub async fn check_all_replicas(world: &World) {
     let client = world.new_client();
-    let partitions = world.plan.partitions();
-    let ends = end_offsets(&client, &partitions).await;
+    let mut logs = Vec::new();
+    for partition in world.plan.partitions() {
+        let goal = format!("every replica of {partition} is read");
+        let read = async || read_partition(world, &client, &partition).await;
+        let found = eventually(&goal, RECOVERY_LIMIT, read).await;
 
-    // A consumer in a broker's rack reads that broker's replica, if it has one.
-    let mut logs = FinalLogs::new();
-    for broker in world.plan.brokers() {
-        logs = read(
-            world,
-            &ends,
-            Isolation::ReadUncommitted,
-            Some(rack_of(broker)),
-        )
-        .await;
-        for (partition, log) in &logs {
-            check_nothing_is_lost(&mut world.ledger(), partition, log);
-        }
-    }
-    check_order(&world.ledger());
-    for (partition, log) in &logs {
-        check_epochs(partition, log).await;
+        check_epochs(&partition, &found[0].records).await;
+        logs.extend(found);
     }
 
-    let mut transactional_ends = ends;
-    transactional_ends.retain(|partition, _| &*partition.topic == TRANSACTIONS_TOPIC);
-    let committed = read(world, &transactional_ends, Isolation::ReadCommitted, None).await;
-    check_transactions(&mut world.ledger(), &committed);
+    // Reading has revealed every transaction that was committed without its producer's knowledge.
+    let ledger = &mut world.ledger();
+    check_order(ledger);
+    check_transactions_are_whole(ledger);
+    for log in &logs {
+        check_nothing_is_lost(ledger, log);
+    }
 }
 
-async fn end_offsets(
-    client: &Client,
-    partitions: &[TopicPartition],
-) -> BTreeMap<TopicPartition, i64> {
-    let latest = |partition: &TopicPartition| (partition.clone(), OffsetSpec::Latest);
-    let specs = Vec::from_iter(partitions.iter().map(latest));
-
-    eventually("the end offsets are known", RECOVERY_LIMIT, async || {
-        let mut ends = BTreeMap::new();
-        for (partition, found) in client
-            .list_offsets(&specs, Isolation::ReadUncommitted)
-            .await?
-        {
-            ends.insert(partition, found?.offset);
-        }
-        Ok::<_, Error>(ends)
-    })
-    .await
-}
-
-/// Reads the partitions from their start to the given offsets.
-async fn read(
+/// Reads all records from each replica, and the committed transactions from the leader.
+async fn read_partition(
     world: &World,
-    ends: &BTreeMap<TopicPartition, i64>,
-    isolation: Isolation,
-    rack: Option<String>,
-) -> FinalLogs {
-    let config = ConsumerConfig {
-        isolation,
-        rack,
-        reset: OffsetReset::Earliest,
-        max_poll_records: usize::MAX,
-        fetch_max_wait: Duration::from_millis(10),
-        ..ConsumerConfig::default()
-    };
-    let mut consumer = Consumer::new(world.new_client(), config);
-    consumer.assign(
-        ends.keys()
-            .map(|partition| (partition.clone(), StartPosition::Earliest)),
+    client: &Client,
+    partition: &TopicPartition,
+) -> Result<Vec<FinalLog>, Error> {
+    let start = find_offset(client, partition, OffsetSpec::Earliest).await?;
+    let end = find_offset(client, partition, OffsetSpec::Latest).await?;
+    let deleted_below = world.ledger().partition(partition).deleted_below;
+    check!(
+        start >= deleted_below,
+        "{partition} starts at {start}, although its records below {deleted_below} were deleted"
     );
-    let mut logs = FinalLogs::from_iter(ends.keys().map(|key| (key.clone(), FinalLog::new())));
 
-    let goal = format!("a {isolation:?} consumer has read all records");
-    eventually(&goal, RECOVERY_LIMIT, async || {
-        let polled = consumer.poll_progress(Duration::from_secs(1)).await;
-        for record in polled.map_err(|error| error.to_string())? {
-            let id = world.ledger().observe(&record, isolation);
-            let epoch = record.leader_epoch;
-            let partition = TopicPartition::new(record.topic, record.partition);
-            logs.entry(partition)
-                .or_default()
-                .insert(record.offset, FinalRecord { id, epoch });
-        }
+    let metadata = client.refresh(TopicSelection::All, false).await?;
+    let described = metadata.partition(&partition.topic, partition.partition);
+    let described = described.expect("the partition exists");
+    let new_log = |broker: BrokerId, isolation| FinalLog {
+        partition: partition.clone(),
+        broker,
+        isolation,
+        records: BTreeMap::new(),
+    };
 
-        let positions = consumer.consumed_offsets();
-        let has_read = |partition, end| positions.get(partition).is_some_and(|at| at >= end);
-        match ends
-            .iter()
-            .find(|(partition, end)| !has_read(*partition, *end))
-        {
-            Some((partition, end)) => Err(format!(
-                "{partition} ends at {end}, but the positions are {positions:?}"
-            )),
-            None => Ok(()),
-        }
-    })
-    .await;
-    logs
+    let replicas = described.replicas.iter();
+    let mut logs =
+        Vec::from_iter(replicas.map(|broker| new_log(*broker, Isolation::ReadUncommitted)));
+    if &*partition.topic == TRANSACTIONS_TOPIC {
+        let leader = described
+            .leader
+            .ok_or(Error::from_code(ErrorCode::LeaderNotAvailable, None))?;
+        logs.push(new_log(leader, Isolation::ReadCommitted));
+    }
+
+    for log in &mut logs {
+        log.read(world, client, start..end).await?;
+    }
+    Ok(logs)
 }
 
-/// Every record that was acknowledged or read is still there, unless its deletion was requested or
+async fn find_offset(
+    client: &Client,
+    partition: &TopicPartition,
+    spec: OffsetSpec,
+) -> Result<i64, Error> {
+    let specs = [(partition.clone(), spec)];
+    let mut found = client
+        .list_offsets(&specs, Isolation::ReadUncommitted)
+        .await?;
+    Ok(found
+        .remove(partition)
+        .expect("the partition has a result")?
+        .offset)
+}
+
+impl FinalLog {
+    async fn read(
+        &mut self,
+        world: &World,
+        client: &Client,
+        mut unread: Range<i64>,
+    ) -> Result<(), Error> {
+        while !unread.is_empty() {
+            let fetched = match self.isolation {
+                Isolation::ReadUncommitted => {
+                    fetch_from_replica(self.broker, &self.partition, unread.start).await?
+                }
+                Isolation::ReadCommitted => {
+                    fetch_committed(client, self.broker, &self.partition, unread.start).await?
+                }
+            };
+            if fetched.next_offset <= unread.start {
+                let reason = format!("broker {} does not return {unread:?}", self.broker);
+                return Err(Error::Invalid(reason));
+            }
+
+            for record in fetched.records {
+                let id = world.ledger().observe(&record, self.isolation);
+                let epoch = record.leader_epoch;
+                self.records
+                    .insert(record.offset, FinalRecord { id, epoch });
+            }
+            unread.start = fetched.next_offset;
+        }
+        Ok(())
+    }
+}
+
+/// Every record that was acknowledged or read is still there, unless its deletion was requested, or
 /// compaction has kept a later record with its key.
-fn check_nothing_is_lost(ledger: &mut Ledger, partition: &TopicPartition, log: &FinalLog) {
+fn check_nothing_is_lost(ledger: &mut Ledger, log: &FinalLog) {
+    let FinalLog {
+        partition,
+        broker,
+        isolation,
+        records,
+    } = log;
     let is_compacted = &*partition.topic == COMPACTED_TOPIC;
     let history = ledger.partition(partition);
+    let retained = history.records.range(history.deletable_below..);
+    let retained = Vec::from_iter(retained.map(|(offset, id)| (*offset, *id)));
 
-    for (offset, id) in history.records.range(history.deletable_below..) {
+    for (offset, id) in retained {
+        let transaction = ledger.record(id).transaction;
+        let is_aborted =
+            transaction.is_some_and(|id| *ledger.transaction(id) != TransactionState::Committed);
+        let is_hidden = is_aborted && *isolation == Isolation::ReadCommitted;
         let is_replaced = || {
-            log.range(offset..)
+            records
+                .range(offset..)
                 .any(|(_, later)| later.id.key() == id.key())
         };
+
         check!(
-            log.contains_key(offset) || (is_compacted && is_replaced()),
-            "{id:?} at offset {offset} of {partition} is lost"
+            records.contains_key(&offset) || is_hidden || (is_compacted && is_replaced()),
+            "broker {broker} has lost {id:?} at offset {offset} of {partition} ({isolation:?})"
         );
     }
 }
@@ -162,29 +189,20 @@ fn check_order(ledger: &Ledger) {
     }
 }
 
-/// A committed transaction is visible as a whole. The ledger has checked that no other is visible.
-fn check_transactions(ledger: &mut Ledger, committed: &FinalLogs) {
-    let visible = committed.values().flat_map(FinalLog::values);
-    let visible = BTreeSet::from_iter(visible.map(|record| record.id));
-    let transactional = ledger
+/// Every record of a committed transaction has an offset, so the search for lost records covers it.
+fn check_transactions_are_whole(ledger: &mut Ledger) {
+    let unplaced = ledger
         .records()
-        .filter_map(|(id, record)| Some((id, record.transaction?)));
-    let transactional = Vec::from_iter(transactional);
-
-    for (_, transaction) in transactional.iter().filter(|(id, _)| visible.contains(id)) {
-        *ledger.transaction(*transaction) = TransactionState::Committed;
-    }
-    for (id, transaction) in transactional.iter().filter(|(id, _)| !visible.contains(id)) {
-        check!(
-            *ledger.transaction(*transaction) != TransactionState::Committed,
-            "a record of a committed transaction is not visible: {:?}",
-            ledger.record(*id)
-        );
+        .filter(|(_, record)| record.offset.is_none());
+    let incomplete = Vec::from_iter(unplaced.filter_map(|(_, record)| record.transaction));
+    for id in incomplete {
+        let is_committed = *ledger.transaction(id) == TransactionState::Committed;
+        check!(!is_committed, "{id:?} is committed, but lacks a record");
     }
 }
 
 /// The leader's end offset of each epoch lies between that epoch's last record and the next record.
-async fn check_epochs(partition: &TopicPartition, log: &FinalLog) {
+async fn check_epochs(partition: &TopicPartition, log: &BTreeMap<i64, FinalRecord>) {
     let records = Vec::from_iter(log);
     for [(last_offset, last), (next_offset, next)] in records.array_windows() {
         let epoch = last.epoch;

@@ -2,7 +2,8 @@
 //! `invariant!` and a replica that goes missing without a cause are detected.
 
 use crate::faults::FaultKind;
-use crate::plan::Plan;
+use crate::plan::BrokerId;
+use parking_lot::Mutex;
 
 /// Every run has brokers that start, stop and lose contact, also in the middle of their work.
 const BROKER_DOWN: &[&str] = &[
@@ -26,8 +27,6 @@ const BROKER_DOWN: &[&str] = &[
     "the log's end marker is invalid",
     // A replica has moved away and back without its broker noticing.
     "deleted the data of a replica that was replaced",
-    // A paused broker finds that its last write has taken long.
-    "log directory stalled or full",
     "slow request",
     "failed to create __",
     "failed to load a coordinator: the high watermark did not reach the log end",
@@ -41,16 +40,17 @@ const BROKER_DOWN: &[&str] = &[
     "snapshot transfer to a follower failed",
     "follower is not catching up",
     "topic has replication factor 2",
+    "broker rejoined with a new directory",
 ];
 
 const DISK_LOST: &[&str] = &[
     "replicas were lost with their log directory",
     "cannot record lost replicas in the metadata",
-    "broker rejoined with a new directory",
 ];
 
 const DISK_FAILED: &[&str] = &[
     "injected sync failure",
+    "log directory stalled or full",
     "the log rejects writes after an earlier I/O failure",
     "is offline, and the broker cannot run without it",
     // A new broker cannot tell whether the directory that has failed is empty.
@@ -63,36 +63,38 @@ const DISK_FULL: &[&str] = &[
     "disk is full",
     "need more disk space",
     "no storage space",
+    "log directory stalled or full",
 ];
+
+/// A paused broker also finds that its last write has taken long.
+const DISK_SLOW: &[&str] = &["log directory stalled or full"];
 
 const DATA_DAMAGED: &[&str] = &["corrupt"];
 
 const BUCKET_UNREACHABLE: &[&str] = &["(unavailable)", "no response from"];
 
-pub struct ExpectedWarnings {
-    /// Parts of the messages, including their fields.
-    fragments: Vec<&'static str>,
+/// The further warnings that each broker may log, because of the faults that have struck it.
+static EXPECTED: Mutex<Vec<(BrokerId, &[&str])>> = Mutex::new(Vec::new());
+
+/// Allows `broker` to log the warnings that the fault explains, from now on.
+pub fn expect_for(fault: FaultKind, broker: BrokerId) {
+    let fragments = match fault {
+        FaultKind::LostDisk => DISK_LOST,
+        FaultKind::FailingDisk => DISK_FAILED,
+        FaultKind::FullDisk => DISK_FULL,
+        FaultKind::SlowDisk | FaultKind::Pause => DISK_SLOW,
+        FaultKind::DamagedBlock => DATA_DAMAGED,
+        FaultKind::BucketOutage => BUCKET_UNREACHABLE,
+        _ => return,
+    };
+    EXPECTED.lock().push((broker, fragments));
 }
 
-impl ExpectedWarnings {
-    pub fn new(plan: &Plan) -> ExpectedWarnings {
-        let mut fragments = BROKER_DOWN.to_vec();
-        for fault in &plan.faults {
-            fragments.extend(match fault {
-                FaultKind::LostDisk => DISK_LOST,
-                FaultKind::FailingDisk => DISK_FAILED,
-                FaultKind::FullDisk => DISK_FULL,
-                FaultKind::DamagedBlock => DATA_DAMAGED,
-                FaultKind::BucketOutage => BUCKET_UNREACHABLE,
-                _ => &[],
-            });
-        }
-        ExpectedWarnings { fragments }
-    }
+/// `warning` is the message together with its fields.
+pub fn is_expected(broker: BrokerId, warning: &str) -> bool {
+    let matches = |fragments: &[&str]| fragments.iter().any(|fragment| warning.contains(fragment));
+    let explains =
+        |(struck, fragments): &(BrokerId, &[&str])| *struck == broker && matches(fragments);
 
-    pub fn includes(&self, warning: &str) -> bool {
-        self.fragments
-            .iter()
-            .any(|fragment| warning.contains(fragment))
-    }
+    !warning.contains("invariant") && (matches(BROKER_DOWN) || EXPECTED.lock().iter().any(explains))
 }

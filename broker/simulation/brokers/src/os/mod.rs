@@ -244,7 +244,7 @@ pub fn reset_one_connection(from: Host, to: Host) {
     kernel().network.reset_one_connection(from, to);
 }
 
-/// Delays what one random connection sends from or to `host`, as repeated packet loss would.
+/// Delays what one random connection sends from or to `host`, as a stuck proxy would.
 pub fn stall_one_connection(host: Host, duration: Duration) {
     kernel().network.stall_one_connection(host, duration);
 }

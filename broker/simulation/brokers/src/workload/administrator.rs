@@ -201,9 +201,14 @@ impl Administrator {
         };
 
         tracing::info!(%partition, offset, "deleting records");
-        self.client
+        let results = self
+            .client
             .delete_records(&[(partition.clone(), offset)])
             .await?;
+        for result in results.into_values() {
+            result?;
+            self.world.ledger().partition(partition).deleted_below = offset;
+        }
         Ok(())
     }
 

@@ -29,7 +29,8 @@ pub async fn run(world: &World) {
     let mut history = CommitHistory::default();
     let mut offset = 0;
 
-    while !world.writes_ended.is_cancelled() {
+    // The last commit must succeed.
+    while !world.writes_ended.is_cancelled() || history.acknowledged != Some(offset) {
         let broker = rand::random_range(world.plan.brokers());
         if let Ok(coordinator) = connect_to_coordinator(broker, CoordinatorKind::Group, GROUP).await
         {

@@ -2,12 +2,13 @@
 //! finds a record that is served before it is committed, if that record is lost later.
 
 use super::think;
+use crate::clients::{RECOVERY_LIMIT, eventually};
 use crate::cluster::rack_of;
 use crate::plan::{IDLE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::run::World;
-use millrace_client::TopicPartition;
 use millrace_client::consumer::{Consumer, ConsumerConfig, Isolation, OffsetReset, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig};
+use millrace_client::{Error, TopicPartition};
 use millrace_wire::Compression;
 use rand::seq::IndexedRandom as _;
 use std::time::Duration;
@@ -62,6 +63,18 @@ async fn produce(world: &'static World, partitions: &[TopicPartition]) {
         think(200).await;
     }
     deliveries.join_all().await;
+
+    // Whatever the producer has been through, it must work again.
+    for partition in partitions {
+        let goal = format!("{partition} accepts an idempotent write");
+        eventually(&goal, RECOVERY_LIMIT, async || {
+            let (id, record) = world.ledger().new_record(partition, writer, None);
+            let stored = producer.send(record).await?.wait().await?;
+            world.ledger().acknowledge(id, stored.offset);
+            Ok::<(), Error>(())
+        })
+        .await;
+    }
 }
 
 /// Reads the partitions until the run ends, from their leaders or from the replicas in one rack.
@@ -87,6 +100,7 @@ pub async fn follow(world: &World, partitions: Vec<TopicPartition>, isolation: I
                     world.ledger().observe(&record, isolation);
                 }
             }
+            Err(Error::Records(reason)) => fail!("a consumer got invalid records: {reason}"),
             Err(_) => think(200).await,
         }
     }

@@ -66,24 +66,50 @@ struct Application {
 }
 
 impl Application {
+    /// Works until the faults are over and one more transaction has been committed. It sometimes
+    /// leaves a last transaction open, which must then time out.
     async fn run(&mut self) {
-        while !self.world.writes_ended.is_cancelled() {
-            let config = ProducerConfig {
-                transactional_id: Some(self.name.to_owned()),
-                transaction_timeout: TRANSACTION_TIMEOUT,
-                ..producer_config()
-            };
-            let client = self.world.new_client();
+        let mut committed_before_end = None;
+        let mut producer = None;
 
-            if let Ok(mut producer) = TransactionalProducer::init(client, config).await {
-                let writer = self.world.ledger().new_writer();
-                while !self.world.writes_ended.is_cancelled()
-                    && self.run_transaction(&mut producer, writer).await
-                {
-                    think(400).await;
-                }
+        loop {
+            if !self.world.writes_ended.is_cancelled() {
+                committed_before_end = self.last_committed;
+            } else if self.last_committed != committed_before_end {
+                break;
             }
+
+            let (mut current, writer) = match producer.take() {
+                Some(running) => running,
+                None => (self.new_producer().await, self.world.ledger().new_writer()),
+            };
+            if self.run_transaction(&mut current, writer).await {
+                producer = Some((current, writer));
+            }
+            think(400).await;
+        }
+
+        if let Some((mut current, writer)) = producer
+            && rand::random_bool(0.1)
+        {
+            let id = self.world.ledger().new_transaction();
+            let _ = self.write(&mut current, writer, id).await;
+        }
+    }
+
+    async fn new_producer(&self) -> TransactionalProducer {
+        let config = ProducerConfig {
+            transactional_id: Some(self.name.to_owned()),
+            transaction_timeout: TRANSACTION_TIMEOUT,
+            ..producer_config()
+        };
+
+        loop {
             think(1_000).await;
+            let client = self.world.new_client();
+            if let Ok(producer) = TransactionalProducer::init(client, config.clone()).await {
+                return producer;
+            }
         }
     }
 
@@ -117,7 +143,7 @@ impl Application {
                 false
             }
             Err(_) => {
-                *self.world.ledger().transaction(id) = TransactionState::NotCommitted;
+                self.world.ledger().rule_out_commit(id);
                 producer.abort().await.is_ok()
             }
         }
@@ -179,7 +205,7 @@ impl Application {
             .iter()
             .filter(|id| found.is_none_or(|found| **id > found))
         {
-            *self.world.ledger().transaction(*later) = TransactionState::NotCommitted;
+            self.world.ledger().rule_out_commit(*later);
         }
     }
 }
