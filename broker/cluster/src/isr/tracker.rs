@@ -421,12 +421,12 @@ impl IsrManager {
         self.reassignment_waits
             .send_replace(waits.cloned().collect());
 
+        // A transfer that waits for a trailing follower must find the new ISR when it wakes up.
+        self.leadership.update_isr(updates);
         self.trailing_followers.send_modify(|published| {
             published.extend(trailing);
             published.retain(|group, peers| !peers.is_empty() && led.members.contains_key(group));
         });
-
-        self.leadership.update_isr(updates);
         checked
     }
 }

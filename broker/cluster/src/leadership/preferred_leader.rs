@@ -226,7 +226,12 @@ impl Leadership {
         let mut checks = self.trailing_followers.clone();
         let deferred = async move {
             while this.is_trailing(transfer.group, transfer.to) && checks.changed().await.is_ok() {}
-            this.transfer(&transfer);
+
+            // A target also stops trailing when its broker goes down.
+            let engine = this.context.engine();
+            if let Some(handle) = engine.and_then(|engine| engine.partition(transfer.group)) {
+                this.transfer_to_preferred(&handle);
+            }
         };
         let deferred = tokio::time::timeout(TRAILING_TARGET_TIMEOUT, deferred);
         self.context.tasks.spawn(deferred);
