@@ -217,6 +217,14 @@ fn lost_voter_is_replaced_although_a_move_is_blocked() {
 }
 
 #[test]
+fn lost_voter_that_a_move_would_remove_is_replaced_only_if_the_move_is_blocked() {
+    let moving = |learners| group(3, &[1, 2, 4], &[1, 2, 9], learners);
+    assert_eq!(moving(&[4]).with(4, CatchingUp).step(), wait(4, CatchingUp));
+    assert_eq!(moving(&[4]).with(4, Down).step(), add_learners(&[3]));
+    assert_eq!(moving(&[3, 4]).with(4, Down).step(), swap(&[3], &[9]));
+}
+
+#[test]
 fn leaving_voter_of_two_is_demoted_until_it_returns_even_during_a_move() {
     let moving = |voters, learners| group(2, &[1, 3], voters, learners).with(3, CatchingUp);
     let mut leaving = moving(&[1, 2], &[3]).with(2, ShuttingDown);
