@@ -72,7 +72,7 @@ impl LeaderCache {
     }
 
     /// Returns the last announced ISR, even if that leadership has ended.
-    pub(crate) fn last_isr(&self, group: RaftGroupId) -> Option<Arc<[BrokerId]>> {
+    pub fn last_isr(&self, group: RaftGroupId) -> Option<Arc<[BrokerId]>> {
         Some(self.table.read().get(group)?.leader.in_sync)
     }
 

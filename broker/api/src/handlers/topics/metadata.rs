@@ -117,8 +117,8 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     Reply::Response(response)
 }
 
-/// Removes the topics that the caller may not see or not create. Returns their response entries, and
-/// the missing topics to create.
+/// Removes the topics that the caller may not see or not create. Returns their response entries,
+/// and the missing topics to create.
 async fn authorize<'a>(
     ctx: &RequestContext,
     topics: &mut Vec<&'a MetadataRequestTopic>,
@@ -405,8 +405,8 @@ impl TopicMetadataBuilder<'_> {
         }
     }
 
-    /// Describes the partition again until it has a leader, if an election is in progress. A planned
-    /// leader change thus never shows as a partition without a leader.
+    /// Describes the partition again until it has a leader, if an election is in progress. A
+    /// planned leader change thus shows as a partition without a leader only if it is slow.
     pub async fn await_election(
         &self,
         topic: &Topic,
@@ -473,10 +473,11 @@ impl TopicMetadataBuilder<'_> {
             (Some(positions), announced) if positions.is_serving_leader() => {
                 response.leader_id = BrokerId(me);
                 response.leader_epoch = epoch(&positions);
-                let announced = announced.filter(|lead| lead.broker == me);
-                response.isr_nodes = ids(announced
-                    .map_or(vec![me], |lead| ordered_isr(replicas, &lead.in_sync))
-                    .as_slice());
+                let in_sync = match announced.filter(|lead| lead.broker == me) {
+                    Some(lead) => lead.in_sync.to_vec(),
+                    None => self.inherited_isr(group),
+                };
+                response.isr_nodes = ids(&ordered_isr(replicas, &in_sync));
             }
             (_, Some(lead)) if lead.broker != me => {
                 response.leader_id = BrokerId(lead.broker);
@@ -498,6 +499,16 @@ impl TopicMetadataBuilder<'_> {
             self.omit_down_replicas(&mut response);
         }
         response
+    }
+
+    /// Returns the ISR of a partition that this broker has just begun to lead, and has not
+    /// announced yet. Like the first announcement, it continues the previous leader's ISR.
+    fn inherited_isr(&self, group: RaftGroupId) -> Vec<i32> {
+        let previous = self.cluster.leaders().last_isr(group).unwrap_or_default();
+        let mut in_sync = previous.to_vec();
+        in_sync.retain(|broker| self.cluster.is_up(*broker));
+        in_sync.push(self.cluster.me());
+        in_sync
     }
 
     /// Returns the leader epoch to report while a partition has no known leader. The result is
