@@ -9,6 +9,7 @@ use crate::os;
 use crate::plan::MAIN_TOPIC;
 use crate::run::World;
 use millrace_client::Error;
+use millrace_client::address::Address;
 use millrace_client::connection::Connection;
 use millrace_wire::messages::consumer_group_heartbeat_request::TopicPartitions;
 use millrace_wire::messages::{ConsumerGroupHeartbeatRequest, GroupId, TopicName};
@@ -31,6 +32,9 @@ const LEAVE_EPOCH: i32 = -1;
 /// The claim of a member to a partition.
 struct Lease {
     member: String,
+    /// As on Kafka, a deposed coordinator may confirm a heartbeat after its successor has removed
+    /// the member, so only the leases of one coordinator exclude each other.
+    coordinator: Address,
     /// The coordinator cannot have removed the member before this time.
     expires_at: Duration,
 }
@@ -123,7 +127,6 @@ impl Member<'_> {
         let response = coordinator.send(&request).await?;
         Error::check(response.error_code, None)?;
 
-        self.coordinator = Some(coordinator);
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
             self.release_partitions();
@@ -134,15 +137,22 @@ impl Member<'_> {
                 self.owned.push(owned);
             }
         }
-        self.renew_leases(sent_at + SESSION_TIMEOUT);
+        self.renew_leases(coordinator.address(), sent_at + SESSION_TIMEOUT);
+        self.coordinator = Some(coordinator);
         Ok(())
     }
 
-    fn renew_leases(&self, expires_at: Duration) {
+    fn renew_leases(&self, coordinator: &Address, expires_at: Duration) {
         let mut leases = self.leases.borrow_mut();
         for partition in self.owned.iter().flat_map(|topic| &topic.partitions) {
-            let member = self.id.clone();
-            if let Some(previous) = leases.insert(*partition, Lease { member, expires_at }) {
+            let lease = Lease {
+                member: self.id.clone(),
+                coordinator: coordinator.clone(),
+                expires_at,
+            };
+            if let Some(previous) = leases.insert(*partition, lease)
+                && previous.coordinator == *coordinator
+            {
                 check!(
                     previous.member == self.id || previous.expires_at <= os::now(),
                     "the members {} and {} both own partition {partition}",

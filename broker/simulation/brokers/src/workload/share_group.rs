@@ -1,9 +1,10 @@
-//! A share group. It must get every record, and the brokers must confirm at most one acceptance of
-//! each.
+//! A share group. It must get every record, and must not get one again after a broker has confirmed
+//! its acceptance.
 
 use super::{think, wait_until_consumed};
 use crate::clients::{RECOVERY_LIMIT, eventually};
 use crate::ledger::RecordId;
+use crate::os;
 use crate::plan::MAIN_TOPIC;
 use crate::run::World;
 use millrace_client::Client;
@@ -12,15 +13,16 @@ use millrace_client::consumer::{
     AcknowledgeType, Isolation, ShareConfig, ShareConsumer, ShareRecord,
 };
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 const GROUP: &str = "share";
 
 #[derive(Default)]
 struct Deliveries {
     received: RefCell<BTreeSet<RecordId>>,
-    /// The records whose acceptance a broker has confirmed.
-    accepted: RefCell<BTreeSet<RecordId>>,
+    /// When a broker first confirmed the acceptance of each record.
+    accepted_at: RefCell<BTreeMap<RecordId, Duration>>,
 }
 
 pub async fn configure(client: &Client) {
@@ -52,10 +54,17 @@ async fn run_members(world: &World, deliveries: &Deliveries) {
         let config = ShareConfig::new(GROUP, MAIN_TOPIC);
         let mut member = ShareConsumer::new(world.new_client(), config);
 
-        while let Ok(records) = member.poll().await
-            && !rand::random_bool(0.01)
-        {
-            process(world, &mut member, &records, deliveries).await;
+        // A poll may return the result of a fetch that the previous poll has started.
+        let mut previous_poll_at = os::now();
+        loop {
+            let polled_at = os::now();
+            match member.poll().await {
+                Ok(records) if !rand::random_bool(0.01) => {
+                    process(world, &mut member, &records, previous_poll_at, deliveries).await;
+                }
+                _ => break,
+            }
+            previous_poll_at = polled_at;
         }
 
         if rand::random() {
@@ -65,10 +74,12 @@ async fn run_members(world: &World, deliveries: &Deliveries) {
     }
 }
 
+/// `fetched_after` is a time before the fetch of the records began.
 async fn process(
     world: &World,
     member: &mut ShareConsumer,
     records: &[ShareRecord],
+    fetched_after: Duration,
     deliveries: &Deliveries,
 ) {
     let observe = |shared: &ShareRecord| {
@@ -94,11 +105,17 @@ async fn process(
         return;
     }
 
+    // As on Kafka, a late acknowledgement of a finished record succeeds, and a deposed leader may
+    // deliver one. Only a leader that does both has lost the first acceptance.
     for id in accepted {
-        let is_first = deliveries.accepted.borrow_mut().insert(id);
+        let first_at = *deliveries
+            .accepted_at
+            .borrow_mut()
+            .entry(id)
+            .or_insert(os::now());
         check!(
-            is_first,
-            "{:?} was accepted twice",
+            first_at >= fetched_after,
+            "{:?} was delivered again after its acceptance at {first_at:?}",
             world.ledger().record(id)
         );
     }
