@@ -484,10 +484,12 @@ impl TopicMetadataBuilder<'_> {
                 response.leader_epoch = lead.epoch();
                 response.isr_nodes = ids(&ordered_isr(replicas, &lead.in_sync));
             }
-            (positions, _) => {
+            _ => {
+                // A replica that has gone offline still knows its term.
+                let local = handle.map(|handle| handle.positions());
                 response.error_code = code(ErrorCode::LeaderNotAvailable);
                 response.leader_id = BrokerId(-1);
-                response.leader_epoch = self.epoch_without_leader(group, positions);
+                response.leader_epoch = self.epoch_without_leader(group, local);
             }
         }
 

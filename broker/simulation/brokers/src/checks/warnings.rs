@@ -22,6 +22,8 @@ const BROKER_DOWN: &[&str] = &[
     "leaders stepped down because a majority of their replicas did not respond",
     "cannot campaign at term",
     "controlled shutdown timed out",
+    // A request that waits for the controller outlasts the shutdown.
+    "the log directories are still in use",
     "truncating the torn tail of the log",
     // A crash while the log directory is created leaves an empty marker.
     "the log's end marker is invalid",
