@@ -505,6 +505,28 @@ fn message(kind: MessageType, from: PeerId, to: PeerId, term: Term) -> Message {
 }
 
 #[test]
+fn append_whose_previous_entry_was_sealed_meanwhile_is_dropped() {
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
+    cluster.elect(PeerId(1));
+    let status = cluster.status(PeerId(2));
+
+    // The leader no longer knows the term of the previous entry, which the follower lacks.
+    let mut append = message(MessageType::MsgAppend, PeerId(1), PeerId(2), status.term);
+    append.index = status.last_index.0 + 3;
+    append.log_term = 0;
+    let entry = Entry {
+        index: append.index + 1,
+        term: status.term.0,
+        ..Entry::default()
+    };
+    append.set_entries(vec![entry].into());
+
+    let delivery = cluster.worker(PeerId(2)).message(GROUP, append);
+    assert_eq!(delivery, Delivery::Dropped);
+    assert_eq!(cluster.status(PeerId(2)).last_index, status.last_index);
+}
+
+#[test]
 fn local_and_malformed_messages_from_peers_are_dropped() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(PeerId(1));
