@@ -16,10 +16,15 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// How long a leader may take to notice that a broker has stopped, and to announce the new ISR.
 const ISR_CHECK_LIMIT: Duration = Duration::from_millis(650);
 
+/// A connection between brokers that breaks at a younger age is reopened only after a backoff.
+const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
+
 const DESCRIBE_INTERVAL: Duration = Duration::from_millis(20);
 
 pub async fn check_restart_and_elections(world: &World) {
     let plan = world.plan;
+    sleep(STABLE_CONNECTION_AGE).await;
+
     let has_new_volumes = plan.faults.contains(&FaultKind::LostDisk) && rand::random();
     let mut restarted = rand::random_range(plan.brokers());
     if has_new_volumes {

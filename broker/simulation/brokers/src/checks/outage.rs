@@ -96,7 +96,9 @@ impl Outage {
             state.leader != Some(self.broken) && state.offline.contains(&self.broken) == is_listed
         };
 
-        let partitions = agreed_partitions(self.survivors.clone()).await?;
+        // A partition without a majority has no leader that could correct a survivor's view.
+        let has_majority = |partition: &TopicPartition| &*partition.topic != PAIRS_TOPIC;
+        let partitions = agreed_partitions(self.survivors.clone(), has_majority).await?;
         match partitions.iter().find(|(_, state)| !has_noticed(state)) {
             Some((partition, state)) => Err(format!("{partition} is {state:?}")),
             None => Ok(()),
@@ -221,12 +223,15 @@ impl Outage {
 
         let survivor = original.iter().find(|id| **id != self.broken);
         let survivor = *survivor.expect("only one broker is broken");
-        self.reassign(&partition, vec![survivor, self.broken]).await;
+        let target = vec![survivor, self.broken];
 
         eventually(
             "the blocked reassignment is reported",
             REQUEST_LIMIT,
             async || {
+                // The administrator's last request may still cancel the reassignment.
+                self.reassign(&partition, target.clone()).await;
+
                 let balancer = self.client().describe_balancer(false).await;
                 let blocked = balancer
                     .map_err(|error| error.to_string())?

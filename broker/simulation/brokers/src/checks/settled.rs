@@ -1,17 +1,17 @@
 //! Without faults, the cluster settles: all brokers give the same answers, every replica is in
 //! sync, and no move is left.
 
-use super::{ReportedPartition, ReportedPartitions, ask_broker};
+use super::{ReportedPartitions, ask_broker};
 use crate::clients::{RECOVERY_LIMIT, eventually};
 use crate::plan::BrokerId;
 use crate::run::World;
-use millrace_client::Client;
+use millrace_client::{Client, TopicPartition};
 
 /// Returns the partitions, on which all brokers agree.
 pub async fn wait_until_settled(world: &World) -> ReportedPartitions {
     let client = world.new_client();
     eventually("the cluster has settled", RECOVERY_LIMIT, async || {
-        let partitions = agreed_partitions(world.plan.brokers()).await?;
+        let partitions = agreed_partitions(world.plan.brokers(), |_| true).await?;
         check_in_sync(&partitions)?;
         check_membership(world, &client).await?;
         Ok::<_, String>(partitions)
@@ -19,25 +19,25 @@ pub async fn wait_until_settled(world: &World) -> ReportedPartitions {
     .await
 }
 
-/// Returns the partitions if the brokers report the same about all of them.
+/// Returns the selected partitions if the brokers report the same about all of them.
 pub(super) async fn agreed_partitions(
     brokers: impl IntoIterator<Item = BrokerId>,
+    is_selected: impl Fn(&TopicPartition) -> bool,
 ) -> Result<ReportedPartitions, String> {
     let mut brokers = brokers.into_iter();
     let first = brokers.next().expect("there are brokers");
-    let expected = ask_broker(first).await?;
-
-    // A broker that has started since a partition lost its leader does not know the last epoch.
-    let comparable = |state: &ReportedPartition| ReportedPartition {
-        epoch: state.leader.map_or(-1, |_| state.epoch),
-        ..state.clone()
+    let ask = async |broker| {
+        let mut reported = ask_broker(broker).await?;
+        reported.retain(|partition, _| is_selected(partition));
+        Ok::<_, String>(reported)
     };
+    let expected = ask(first).await?;
 
     for broker in brokers {
-        let found = ask_broker(broker).await?;
+        let found = ask(broker).await?;
         for partition in expected.keys().chain(found.keys()) {
-            let expected = expected.get(partition).map(comparable);
-            let found = found.get(partition).map(comparable);
+            let expected = expected.get(partition);
+            let found = found.get(partition);
             if expected != found {
                 return Err(format!(
                     "{partition} is {expected:?} on broker {first}, but {found:?} on broker {broker}"

@@ -199,7 +199,8 @@ impl Network {
     pub fn reset_one_connection(&mut self, from: Host, to: Host) {
         let dialed = self.find_sockets(|socket| {
             let is_accepted = self.listeners.contains_key(&socket.local);
-            socket.hosts() == Some((from, to)) && socket.peer().is_some() && !is_accepted
+            let is_open = socket.owner.is_some() && socket.peer().is_some();
+            socket.hosts() == Some((from, to)) && is_open && !is_accepted
         });
 
         if let Some(fd) = dialed.into_iter().choose(&mut self.rng)
