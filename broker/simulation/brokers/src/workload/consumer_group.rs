@@ -127,6 +127,7 @@ impl Member<'_> {
         let response = coordinator.send(&request).await?;
         Error::check(response.error_code, None)?;
 
+        self.check_leases(coordinator.address());
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment {
             self.release_partitions();
@@ -142,25 +143,39 @@ impl Member<'_> {
         Ok(())
     }
 
+    /// A successful heartbeat proves that this member was never removed, so the coordinator must not
+    /// have given its partitions to another member.
+    fn check_leases(&self, coordinator: &Address) {
+        let leases = self.leases.borrow();
+        for partition in self.owned_partitions() {
+            if let Some(lease) = leases.get(&partition)
+                && lease.coordinator == *coordinator
+            {
+                check!(
+                    lease.member == self.id,
+                    "the members {} and {} both own partition {partition}",
+                    lease.member,
+                    self.id
+                );
+            }
+        }
+    }
+
     fn renew_leases(&self, coordinator: &Address, expires_at: Duration) {
-        let mut leases = self.leases.borrow_mut();
-        for partition in self.owned.iter().flat_map(|topic| &topic.partitions) {
+        for partition in self.owned_partitions() {
             let lease = Lease {
                 member: self.id.clone(),
                 coordinator: coordinator.clone(),
                 expires_at,
             };
-            if let Some(previous) = leases.insert(*partition, lease)
-                && previous.coordinator == *coordinator
-            {
-                check!(
-                    previous.member == self.id || previous.expires_at <= os::now(),
-                    "the members {} and {} both own partition {partition}",
-                    previous.member,
-                    self.id
-                );
-            }
+            self.leases.borrow_mut().insert(partition, lease);
         }
+    }
+
+    fn owned_partitions(&self) -> impl Iterator<Item = i32> {
+        self.owned
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().copied())
     }
 
     /// A fenced member joins again under a new ID, so that a delayed request of its old
