@@ -114,8 +114,8 @@ pub(super) fn is_acceptable(
             // include the initial voters.
             let has_members = node.raft.prs().iter().len() > 0;
             // Raft reads the entries of an append before the term of the previous entry, and gets
-            // term 0 if sealing has truncated the log in between. That is also its term for an index
-            // beyond the follower's log, so the follower would append after a gap, and panic.
+            // term 0 if sealing has truncated the log in between. That is also its term for an
+            // index beyond the follower's log, so the follower would append after a gap, and panic.
             let follows_gap = message.log_term == 0 && message.index > node.last_index();
 
             (has_members || message.index > 0)

@@ -143,8 +143,8 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// A successful heartbeat proves that this member was never removed, so the coordinator must not
-    /// have given its partitions to another member.
+    /// A successful heartbeat proves that this member was never removed, so the coordinator must
+    /// not have given its partitions to another member.
     fn check_leases(&self, coordinator: &Address) {
         let leases = self.leases.borrow();
         for partition in self.owned_partitions() {
