@@ -7,10 +7,11 @@ use crate::faults::FaultKind;
 use crate::plan::{BrokerId, PAIRS_TOPIC};
 use crate::run::World;
 use futures_util::future::join_all;
-use millrace_client::Client;
 use millrace_client::admin::ElectionType;
+use millrace_client::{Client, TopicPartition};
 use millrace_wire::ErrorCode;
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -21,6 +22,18 @@ const ISR_CHECK_LIMIT: Duration = Duration::from_millis(650);
 const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
 
 const DESCRIBE_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How a partition has come through the broker's shutdown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FirstState {
+    /// Its own leader has reported it as healthy.
+    Working,
+    /// A transfer to the broker was in flight just as that stopped. The partition then needs an
+    /// ordinary election, and the checks do not apply to it.
+    Leaderless,
+}
+
+type FirstStates = RefCell<BTreeMap<TopicPartition, FirstState>>;
 
 pub async fn check_restart_and_elections(world: &World) {
     let plan = world.plan;
@@ -55,23 +68,28 @@ pub async fn check_restart_and_elections(world: &World) {
     }
 
     let client = client_of(asked);
-    let elect = async || elect_preferred_leaders(&client).await;
+    let first_states = FirstStates::default();
+    let elect = async || elect_preferred_leaders(&client, &first_states).await;
     let others = plan.brokers().filter(|broker| *broker != restarted);
     tokio::select! {
         () = eventually("the preferred leaders lead", RECOVERY_LIMIT, elect) => {}
-        _ = join_all(others.map(|broker| check_has_leaders(world, broker))) => {}
+        _ = join_all(others.map(|broker| check_has_leaders(broker, &first_states))) => {}
     }
 }
 
 /// A broker may refuse to elect a replica that is not in sync yet. If it agrees, the election must
 /// succeed.
-async fn elect_preferred_leaders(client: &Client) -> Result<(), String> {
+async fn elect_preferred_leaders(
+    client: &Client,
+    first_states: &FirstStates,
+) -> Result<(), String> {
     let results = client.elect_leaders(ElectionType::Preferred, None).await;
 
     let mut outcome = Ok(());
     for (partition, result) in results.map_err(|error| error.to_string())? {
+        let was_leaderless = first_states.borrow().get(&partition) == Some(&FirstState::Leaderless);
         match result {
-            Err(error) if error.code() == Some(ErrorCode::RequestTimedOut) => {
+            Err(error) if error.code() == Some(ErrorCode::RequestTimedOut) && !was_leaderless => {
                 fail!("cannot elect the in-sync preferred leader of {partition}: {error}")
             }
             Err(error) if error.code() != Some(ErrorCode::ElectionNotNeeded) => {
@@ -85,28 +103,25 @@ async fn elect_preferred_leaders(client: &Client) -> Result<(), String> {
 
 /// As on Kafka, tools must not see a partition lose its leader, or more than the restarted replica,
 /// during a planned election.
-async fn check_has_leaders(world: &World, broker: BrokerId) {
+async fn check_has_leaders(broker: BrokerId, first_states: &FirstStates) {
     let client = client_of(broker);
-    let names = Vec::from_iter(world.plan.topics.iter().map(|topic| topic.name.to_owned()));
 
-    // A partition begins without a leader if a transfer went to the broker just as it stopped.
-    let mut seen_healthy = BTreeSet::new();
     loop {
-        for topic in client
-            .describe_topics(&names, 100)
-            .await
-            .unwrap_or_default()
-        {
-            for partition in &topic.partitions {
-                let min_in_sync = if topic.name == PAIRS_TOPIC { 1 } else { 2 };
-                let key = (topic.name.clone(), partition.id);
-                if partition.leader.is_some() && partition.in_sync.len() >= min_in_sync {
-                    seen_healthy.insert(key);
-                } else if seen_healthy.contains(&key) {
-                    fail!(
-                        "during an election, broker {broker} reports {partition:?} of {}",
-                        topic.name
+        // An empty list stands for all topics.
+        for topic in client.describe_topics(&[], 100).await.unwrap_or_default() {
+            let min_in_sync = if topic.name == PAIRS_TOPIC { 1 } else { 2 };
+            for state in &topic.partitions {
+                let partition = TopicPartition::new(topic.name.as_str(), state.id);
+                let mut first_states = first_states.borrow_mut();
+                let first_state = first_states.entry(partition.clone());
+
+                if state.leader.is_none() || state.in_sync.len() < min_in_sync {
+                    check!(
+                        *first_state.or_insert(FirstState::Leaderless) != FirstState::Working,
+                        "during an election, broker {broker} reports {partition} as {state:?}"
                     );
+                } else if state.leader == Some(broker) {
+                    first_state.or_insert(FirstState::Working);
                 }
             }
         }
