@@ -173,6 +173,10 @@ impl World {
             .map(|group| (*group, self.members(*group).unwrap_or_default().voters))
             .collect();
 
+        // Real brokers accept no frame of a process after they have admitted its successor. A late
+        // heartbeat would make the followers quiesce under a leader that no longer exists.
+        self.network.drop_heartbeats_from(broker);
+
         self.brokers[broker].lose_volume();
         self.process_responses()?;
         self.open(broker)?;

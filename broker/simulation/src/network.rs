@@ -1,7 +1,7 @@
 //! The simulated network, which holds the messages in flight between brokers.
 
 use millrace_common::ports::RaftGroupId;
-use raft::eraftpb::Message;
+use raft::eraftpb::{Message, MessageType};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use std::collections::BTreeSet;
@@ -54,6 +54,13 @@ impl Network {
 
     pub fn take_oldest(&mut self) -> Option<InFlightMessage> {
         (!self.messages.is_empty()).then(|| self.messages.remove(0))
+    }
+
+    pub fn drop_heartbeats_from(&mut self, broker: usize) {
+        self.messages.retain(|in_flight| {
+            let is_heartbeat = in_flight.message.get_msg_type() == MessageType::MsgHeartbeat;
+            in_flight.from != broker || !is_heartbeat
+        });
     }
 
     pub fn len(&self) -> usize {
