@@ -173,8 +173,10 @@ impl World {
             .map(|group| (*group, self.members(*group).unwrap_or_default().voters))
             .collect();
 
-        // Real brokers accept no frame of a process after they have admitted its successor. A late
-        // heartbeat would make the followers quiesce under a leader that no longer exists.
+        // If this broker led a group, a heartbeat that is still in flight could arrive after the
+        // restart. The followers would trust the lost leader again, stop their election timers
+        // because the group is idle, and never elect another. In a real cluster that heartbeat
+        // cannot arrive, because brokers accept messages from only one process of each broker ID.
         self.network.drop_heartbeats_from(broker);
 
         self.brokers[broker].lose_volume();
