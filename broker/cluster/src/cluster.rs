@@ -9,7 +9,9 @@ use crate::leadership::{LeaderCache, Leadership};
 use crate::peers::{Discovery, Liveness, MetadataRoutes, PingRequest, ShutdownNoticeRequest};
 use crate::quorum::Quorum;
 use crate::quorum::metadata_snapshot::MetadataSnapshots;
+use crate::repair::RepairManager;
 use crate::services::Services;
+use crate::space::SpaceCoordinator;
 use futures_util::future::join_all;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
@@ -49,6 +51,8 @@ pub(crate) struct Components {
     pub quorum: Arc<Quorum>,
     pub metadata_snapshots: Arc<MetadataSnapshots>,
     pub leadership: Arc<Leadership>,
+    pub space: Arc<SpaceCoordinator>,
+    pub repairs: Arc<RepairManager>,
     pub isr: Arc<IsrManager>,
     pub balancer: Balancer,
     pub impact: ImpactReporter,
@@ -86,6 +90,8 @@ impl Cluster {
         self.components.isr.spawn_isr_monitor();
         self.components.quorum.spawn_quorum_maintenance();
         self.leadership().spawn_disk_monitor();
+        self.components.space.spawn_reporter();
+        self.components.repairs.spawn_repairs();
         self.components.isr.spawn_corruption_monitor();
     }
 
@@ -212,6 +218,10 @@ impl Cluster {
 
     pub fn leaders(&self) -> &LeaderCache {
         &self.components.leadership.leaders
+    }
+
+    pub fn repairs(&self) -> &Arc<RepairManager> {
+        &self.components.repairs
     }
 
     pub fn isr(&self) -> &IsrManager {

@@ -16,7 +16,9 @@ use crate::quorum::{
     BootstrapStatusRequest, ChangeVotersRequest, DescribeQuorumRequest, FencedNotification,
     ForwardCommandRequest, JoinRequest, SyncedPositionsNotification,
 };
+use crate::repair::RepairRecordsRequest;
 use crate::slot::ComponentSlot;
+use crate::space::SpaceReportRequest;
 use bytes::Bytes;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{self as metadata, BrokerId};
@@ -272,6 +274,14 @@ async fn route_request(
         }
         CheckRebuildRequest::KIND => {
             let handler = |request| cluster.isr.approve_rebuilds(request);
+            responder.serve(body, handler).await;
+        }
+        SpaceReportRequest::KIND => {
+            let handler = |request| cluster.space.on_report(from, request);
+            responder.serve(body, handler).await;
+        }
+        RepairRecordsRequest::KIND => {
+            let handler = |request| cluster.repairs.serve_records(from, request);
             responder.serve(body, handler).await;
         }
         SnapshotTransferRequest::KIND => {

@@ -13,14 +13,15 @@
 //! 5. [`leadership`] tracks and announces partition leaders, fails over when a broker goes down,
 //!    transfers leadership away from a stalled disk or a broker that is shutting down, and restores
 //!    preferred leaders.
-//! 6. `isr` tracks in-sync replicas, keeps each partition's raft membership in line with the
+//! 6. `space` keeps partitions working while disks are full, and `repair` replaces damaged runs.
+//! 7. `isr` tracks in-sync replicas, keeps each partition's raft membership in line with the
 //!    metadata, and rebuilds corrupt replicas.
-//! 7. [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
-//! 8. [`impact`] reports the cluster's health and which brokers can be restarted safely.
-//! 9. `cluster` has [`Cluster`], the handle to all of the above.
-//! 10. [`reconcile`] creates and deletes local replicas to match the metadata.
-//! 11. `log_ranges` and `next_records` ask the leaders of partitions for offsets and timestamps.
-//! 12. `slot` lets the connections and the engine call back into the parts. `dispatcher` routes
+//! 8. [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
+//! 9. [`impact`] reports the cluster's health and which brokers can be restarted safely.
+//! 10. `cluster` has [`Cluster`], the handle to all of the above.
+//! 11. [`reconcile`] creates and deletes local replicas to match the metadata.
+//! 12. `log_ranges` and `next_records` ask the leaders of partitions for offsets and timestamps.
+//! 13. `slot` lets the connections and the engine call back into the parts. `dispatcher` routes
 //!     incoming messages, and `transport` outgoing raft messages.
 //!
 //! [`ClusterBuilder`] creates the parts and joins the cluster. Followers that are too far behind to
@@ -48,8 +49,10 @@ mod next_records;
 mod peers;
 mod quorum;
 pub mod reconcile;
+mod repair;
 mod services;
 mod slot;
+mod space;
 mod statuses;
 #[cfg(test)]
 mod test_metadata;
@@ -68,6 +71,7 @@ pub use quorum::{
     BootstrapError, FENCED_REASON, LocalQuorumStatus, QuorumDescription, QuorumReplica,
     VoterChange, VoterChangeError, VoterKey,
 };
+pub use repair::{DamageReport, DiscardError};
 pub use services::Services;
 
 use balancing::Balancer;
@@ -86,7 +90,9 @@ use millrace_transfer::{SnapshotTransfer, TransferSettings};
 use peers::{Liveness, MetadataRoutes};
 use quorum::Quorum;
 use quorum::metadata_snapshot::MetadataSnapshots;
+use repair::RepairManager;
 use slot::ComponentSlot;
+use space::SpaceCoordinator;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -256,10 +262,17 @@ impl ClusterBuilder {
             quorum.incarnation,
             trailing_followers.subscribe(),
         ));
+        let space = Arc::new(SpaceCoordinator::new(
+            context.clone(),
+            liveness.clone(),
+            leadership.clone(),
+        ));
+        let repairs = Arc::new(RepairManager::new(context.clone(), leadership.clone()));
         let isr = Arc::new(IsrManager::new(
             context.clone(),
             liveness.clone(),
             leadership.clone(),
+            repairs.clone(),
             snapshot_transfer.clone(),
             settings.max_replica_lag,
             trailing_followers,
@@ -284,6 +297,8 @@ impl ClusterBuilder {
             quorum,
             metadata_snapshots,
             leadership,
+            space,
+            repairs,
             isr,
             balancer,
             impact,

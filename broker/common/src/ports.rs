@@ -67,6 +67,11 @@ impl Members {
         let all = [&self.voters, &self.voters_outgoing, &self.learners];
         all.into_iter().flatten().copied()
     }
+
+    /// Returns whether `peer` votes, in either set of a joint configuration.
+    pub fn is_voter(&self, peer: PeerId) -> bool {
+        self.voters.contains(&peer) || self.voters_outgoing.contains(&peer)
+    }
 }
 
 impl From<ConfState> for Members {

@@ -225,6 +225,7 @@ broker_config! {
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     erase_delay_ms: i64 = "millrace.erase.delay.ms";
+    scrub_interval_ms: i64 = "millrace.scrub.interval.ms";
     metadata_max_bytes: i64 = "millrace.metadata.max.bytes";
     max_replicas_per_broker: i32 = "millrace.max.replicas.per.broker";
     ignore_dynamic_connection_limits: bool = "millrace.ignore.dynamic.connection.limits";

@@ -358,9 +358,9 @@ fn is_leader_change(error: &AppendError) -> bool {
 pub(crate) fn to_error_code(error: &AppendError) -> ErrorCode {
     match error {
         error if is_leader_change(error) => ErrorCode::NotCoordinator,
-        AppendError::Failed(RaftError::Faulty(_)) | AppendError::DiskFull { .. } => {
-            ErrorCode::NotCoordinator
-        }
+        AppendError::Failed(RaftError::Faulty(_))
+        | AppendError::DiskFull { .. }
+        | AppendError::ReplicasFull { .. } => ErrorCode::NotCoordinator,
         AppendError::Failed(RaftError::Rejected(_)) | AppendError::TooLarge { .. } => {
             ErrorCode::UnknownServerError
         }

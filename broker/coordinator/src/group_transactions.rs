@@ -134,6 +134,7 @@ impl GroupCoordinator {
                 Err(
                     AppendError::Failed(RaftError::Rejected(_) | RaftError::Overloaded)
                     | AppendError::DiskFull { .. }
+                    | AppendError::ReplicasFull { .. }
                     | AppendError::TooLarge { .. },
                 ) => this.update(|groups| settle(groups, false)),
                 // Only the log can tell the outcome.

@@ -39,7 +39,8 @@ pub(super) enum PendingEntry {
     },
     MirrorState(Box<MirrorState>),
     LogStart(Offset),
-    /// An entry of tiered storage. Only a restore moves the log end.
+    LocalStart(Offset),
+    /// Any other entry of tiered storage. Only a restore moves the log end.
     Tiered {
         log_end: Offset,
     },
@@ -53,6 +54,8 @@ pub(super) struct UncommittedTail {
     pub log_end: Offset,
     /// The log start offset once all in-flight entries are applied.
     pub log_start: Offset,
+    /// The highest local start offset that an in-flight entry sets by itself, or 0.
+    pub local_start: Offset,
     /// Includes the epochs of in-flight entries and this leader's own epoch.
     pub epochs: LeaderEpochs,
     /// The state of the share groups once all in-flight entries are applied.
@@ -80,6 +83,7 @@ impl UncommittedTail {
             leader_epoch,
             log_end: committed.high_watermark,
             log_start: committed.log_start,
+            local_start: Offset(0),
             epochs: committed.epochs.clone(),
             shares: committed.shares.clone(),
             mirror: committed.mirror.clone(),
@@ -101,9 +105,8 @@ impl UncommittedTail {
     ) -> Result<(), PartitionFault> {
         self.epochs.assign(leader_epoch(entry)?, self.log_end);
         let pending = match EntryContent::read(entry)? {
-            EntryContent::Empty | EntryContent::LocalStart(_) | EntryContent::Manifest(_) => {
-                return Ok(());
-            }
+            EntryContent::Empty | EntryContent::Manifest(_) => return Ok(()),
+            EntryContent::LocalStart(offset) => PendingEntry::LocalStart(offset),
             EntryContent::Restore(restored) => PendingEntry::Tiered {
                 log_end: restored.manifest.end_offset(),
             },
@@ -219,6 +222,7 @@ impl UncommittedTail {
                 self.producers.extend(producers);
             }
             PendingEntry::LogStart(offset) => self.log_start = self.log_start.max(offset),
+            PendingEntry::LocalStart(offset) => self.local_start = self.local_start.max(offset),
             PendingEntry::Effects { header, batches } => {
                 self.apply_batches(committed, index, &header, &batches);
             }
@@ -231,6 +235,12 @@ impl UncommittedTail {
             next_offset: self.log_end,
             log_start: self.log_start,
         });
+    }
+
+    /// Returns the offset below which replicas need no records once all in-flight entries are
+    /// applied, as far as those entries determine it.
+    pub(super) fn proposed_start(&self) -> Offset {
+        self.log_start.max(self.local_start)
     }
 
     /// Returns the index of the in-flight entry that contains `offset`.

@@ -21,7 +21,7 @@ use millrace_tiered::{EpochRecord, Manifest};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -296,6 +296,7 @@ struct Shared {
     retry_guard: Mutex<RetryOrderGuard>,
     active_producers: Mutex<PartitionProducers>,
     producer_count: AtomicUsize,
+    proposed_start: AtomicI64,
     verifications: Verifications,
     /// The first violation of an invariant, for which the raft worker takes the replica offline.
     violation: OnceLock<Violation>,
@@ -338,6 +339,7 @@ impl PartitionView {
                 retry_guard: Mutex::default(),
                 active_producers: Mutex::default(),
                 producer_count: AtomicUsize::new(0),
+                proposed_start: AtomicI64::new(0),
                 verifications: Verifications::default(),
                 violation,
             }),
@@ -348,6 +350,19 @@ impl PartitionView {
     pub fn subscribe_role_changes(&self, group: RaftGroupId, role_changes: &Arc<RoleChanges>) {
         let _ = self.shared.role_changes.set((group, role_changes.clone()));
         role_changes.insert(group);
+    }
+
+    /// Returns the local start offset that this replica will have once its uncommitted entries are
+    /// committed. Only a leader counts those.
+    pub fn proposed_start(&self) -> Offset {
+        let proposed = Offset(self.shared.proposed_start.load(Ordering::Relaxed));
+        proposed.max(self.positions().local_start)
+    }
+
+    pub(super) fn publish_proposed_start(&self, offset: Offset) {
+        self.shared
+            .proposed_start
+            .store(offset.0, Ordering::Relaxed);
     }
 
     /// Sends this replica's signals to a log directory, in place of any earlier one. Repeats those

@@ -20,6 +20,7 @@ use super::liveness::{self, PeerLiveness};
 use super::membership::{Membership, MembershipChangeError};
 use super::message::{Inbox, is_acceptable};
 use super::node::Node;
+use super::paused_follower;
 use super::proposal::Proposals;
 use super::quiescence;
 use super::read_index::ReadIndexWaiters;
@@ -365,7 +366,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         }
         let followed_sender = self.node.leader() == sender;
         // `step` only fails for proposals and for responses from non-members.
-        let _ = self.node.step(message);
+        let _ = paused_follower::step(&mut self.node, message);
         self.check_state_change()?;
         self.proposals.waiters.complete(&self.node);
 

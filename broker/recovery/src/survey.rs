@@ -2,6 +2,7 @@
 //! works alike for running replicas, for strays, and for a stopped broker.
 
 use crate::Membership;
+use millrace_common::ids::Offset;
 use millrace_common::ports::{Index, PeerId, RaftGroupId, Term};
 use millrace_metadata::UncleanElection;
 use millrace_partition::OpenTransaction;
@@ -45,7 +46,8 @@ pub struct StoredCopy {
     pub last_term: Term,
     pub last_index: Index,
     pub end_offset: i64,
-    /// Whether imported records begin after a gap, because the leader no longer had earlier ones.
+    /// Whether the copy lacks records of which its state does not know that they are gone. It has
+    /// skipped or dropped them because the leader no longer had them.
     pub has_gap: bool,
     /// The memberships that may be in force. A replica that was never filled has an empty one.
     pub memberships: Vec<Membership>,
@@ -110,6 +112,14 @@ impl StoredCopy {
                 .max(committed_term);
             copy.end_offset = import.offsets.end.0;
             copy.has_gap = import.has_gap;
+        }
+
+        // A full disk may have dropped records because the leader had uploaded them to the bucket.
+        if group.dropped_to() > Offset(0) {
+            let positions = replay::partition(log_dir, id, last_index)?
+                .view()
+                .positions();
+            copy.has_gap |= group.dropped_to() > positions.upload_start();
         }
         Ok(copy)
     }

@@ -201,8 +201,11 @@ impl PartitionHandle {
         import: ImportBatch,
     ) -> oneshot::Receiver<Result<(), ImportError>> {
         let (reply, receiver) = oneshot::channel();
-        let has_free_space = self.shared.location().log_dir.space.has_free_space();
-        match (self.shared.host(), has_free_space) {
+        let bytes = import
+            .entries
+            .iter()
+            .map(|(_, batches)| batches.len() as u64);
+        match (self.shared.host(), self.has_room_for_import(bytes.sum())) {
             (Ok(host), true) => host.imports.add(QueuedImport {
                 group: self.shared.group,
                 peer: self.shared.peer,

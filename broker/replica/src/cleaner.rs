@@ -10,7 +10,7 @@ use crate::compaction::{self, CompactionReport};
 use millrace_common::append_times::AppendTimes;
 use millrace_partition::Positions;
 use millrace_process::clock::now_ms;
-use millrace_storage::aborted;
+use millrace_storage::{aborted, damage};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -174,6 +174,12 @@ fn compact_partition(
         return Ok(None);
     }
 
+    // A damaged block may hold values whose tombstones a round would purge.
+    let is_damaged = || damage::affects(log_dir, group);
+    let Some(_no_repair) = shared.compaction_lock.try_lock().filter(|_| !is_damaged()) else {
+        return Ok(None);
+    };
+
     // Query again, because the rounds of earlier partitions may have taken long.
     let Some(state) = host
         .cleanup_states(std::slice::from_ref(shared))
@@ -203,7 +209,8 @@ fn compact_partition(
     };
 
     // A long round must not remove more records after compaction was turned off.
-    let mut pace = |bytes| throttle.pace(bytes) && shared.config.read().cleanup_policy.is_compact();
+    let is_compacted = || shared.config.read().cleanup_policy.is_compact();
+    let mut pace = |bytes| throttle.pace(bytes) && is_compacted() && !is_damaged();
     compaction::compact(
         log_dir, group, &config, &params, &producers, &aborted, &mut pace,
     )

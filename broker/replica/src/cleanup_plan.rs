@@ -99,6 +99,17 @@ pub(crate) fn retention_command(
     Ok(log_start.map(|_| Command::SetLogStart(SetLogStart { offset: log_start })))
 }
 
+/// Returns the local start offset that a result of [`retention_command`] sets.
+pub(crate) fn start_of(command: &Command) -> Offset {
+    match command {
+        Command::SetLogStart(SetLogStart {
+            offset: Some(offset),
+        })
+        | Command::Tiered(TieredCommand::SetLocalStart(offset)) => *offset,
+        _ => Offset(0),
+    }
+}
+
 /// Returns whether [`seal_tail_if_due`] or a compaction round has anything to do. An error counts
 /// as work, so that the round reports it.
 pub(crate) fn is_compaction_due(

@@ -74,12 +74,13 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns true if the work was interrupted and nothing is wrong, so that it can be repeated.
+    /// Returns true if the work was interrupted, and can be repeated. Damaged records are reported
+    /// and repaired elsewhere.
     pub fn is_interruption(&self) -> bool {
-        use storage::Error::{RunsChanged, UnknownGroup};
+        use storage::Error::{Damaged, RunsChanged, UnknownGroup};
         matches!(
             self,
-            Error::Stopped | Error::Storage(RunsChanged(_) | UnknownGroup(_))
+            Error::Stopped | Error::Storage(RunsChanged(_) | UnknownGroup(_) | Damaged(_))
         )
     }
 }

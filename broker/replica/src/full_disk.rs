@@ -1,14 +1,22 @@
-//! Maintenance of a log directory that is rejecting records for lack of space. It frees the space
-//! of deleted records now, instead of at the next retention check or when the log is over budget.
+//! Maintenance of a log directory while it, or the directory of a follower, lacks space. It frees
+//! the space of deleted records now, instead of at the next retention check or when the log is over
+//! budget.
 
 use super::log_dir_host::LogDirHost;
-use super::maintenance::{PARTITIONS_PER_SLICE, run_retention};
+use super::maintenance::{PARTITIONS_PER_SLICE, enforce_retention, run_retention};
 use super::sealing::Sealer;
+use super::shared::SharedPartition;
 use millrace_common::ids::Offset;
+use millrace_common::ports::RaftGroupId;
 use millrace_storage::erase::trim_for_space;
+use millrace_storage::indexed;
 use millrace_storage::log_dir::LogDirOptions;
+use millrace_storage::retention::{self, EarlyDrop};
 use millrace_storage::runs::sweep;
 use millrace_storage::seal::SealScope;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The free space that RocksDB gets for opening: new manifests, option files and logs.
@@ -26,8 +34,88 @@ pub(super) fn reserve_bytes(options: &LogDirOptions) -> u64 {
     (2 * (options.log.segment_bytes + OPEN_BYTES)).min(options.min_free_bytes)
 }
 
-/// Runs one round, which ends early once the directory accepts records again.
+/// The work that reports about full disks have left for a directory's maintenance thread. Each set
+/// has at most one entry for each replica.
+#[derive(Default)]
+pub(super) struct SpaceWork {
+    /// Includes the replicas that are paused, or have dropped records early.
+    watched: Mutex<BTreeSet<RaftGroupId>>,
+    early_drops: Mutex<BTreeMap<RaftGroupId, EarlyDrop>>,
+    /// The partitions that are led here, and have a follower that lacks space.
+    due_retention: Mutex<BTreeSet<RaftGroupId>>,
+}
+
+impl SpaceWork {
+    pub fn watch(&self, group: RaftGroupId) {
+        self.watched.lock().insert(group);
+    }
+
+    pub fn request_drop(&self, drop: EarlyDrop) {
+        self.early_drops.lock().insert(drop.group.id(), drop);
+    }
+
+    pub fn request_retention(&self, group: RaftGroupId) {
+        self.due_retention.lock().insert(group);
+    }
+}
+
+impl LogDirHost {
+    /// Returns the replicas that are paused, or have dropped records early.
+    pub(super) fn watched_replicas(&self) -> Vec<Arc<SharedPartition>> {
+        let mut replicas = Vec::new();
+        self.space_work.watched.lock().retain(|group| {
+            let Some(shared) = self.find(*group).filter(|shared| shared.awaits_leader()) else {
+                return false;
+            };
+            replicas.push(shared);
+            true
+        });
+        replicas
+    }
+
+    pub(super) fn paused_replicas(&self) -> Vec<Arc<SharedPartition>> {
+        let mut replicas = self.watched_replicas();
+        replicas.retain(|shared| shared.space.is_paused());
+        replicas
+    }
+}
+
+/// Runs one round. It costs almost nothing while no disk lacks space.
 pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
+    drop_early(host);
+    let due = std::mem::take(&mut *host.space_work.due_retention.lock());
+    if !host.log_dir.space.has_free_space() {
+        return reclaim_all(host, urgent);
+    }
+
+    let led = Vec::from_iter(due.into_iter().filter_map(|group| host.find(group)));
+    enforce_retention(host, &led);
+
+    // A paused replica needs room for its whole backlog, which is more than the minimum.
+    let paused = host.paused_replicas();
+    if !paused.is_empty() {
+        trim_oldest_runs(host, paused, urgent);
+        vacate_segments(host, urgent, || !is_log_mostly_deleted(host));
+    }
+}
+
+/// Drops the records that the leaders of this directory's followers no longer need.
+fn drop_early(host: &LogDirHost) {
+    let requested = std::mem::take(&mut *host.space_work.early_drops.lock());
+    let drops = Vec::from_iter(requested.into_values());
+
+    for slice in drops.chunks(PARTITIONS_PER_SLICE) {
+        if let Err(error) = retention::drop_early(&host.log_dir, slice) {
+            host.report_fault("cannot drop expired records", &error);
+        }
+        for drop in slice {
+            host.space_work.watch(drop.group.id());
+        }
+    }
+}
+
+/// Frees what it can in a full directory, and ends early once that accepts records again.
+fn reclaim_all(host: &LogDirHost, urgent: &AtomicBool) {
     let log_dir = &host.log_dir;
     // Free the spare segments that the log keeps for reuse.
     let sealer = Sealer::lock(host, urgent);
@@ -46,31 +134,60 @@ pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
     }
 
     if !log_dir.space.has_free_space() {
-        trim_oldest_runs(host, urgent);
+        trim_oldest_runs(host, host.partitions(), urgent);
     }
+    vacate_segments(host, urgent, || {
+        log_dir.space.restore_reserve();
+        log_dir.space.has_free_space()
+    });
+}
 
-    // Deleted records share their segments with live ones, which must be sealed first. Each step
-    // seals only one segment, so that it frees at least as much as it takes. The lock keeps the
-    // sealing thread from using that space between the steps.
+/// Releases the oldest segments of the shared log until `is_done`.
+///
+/// Deleted records share their segments with live ones, which must be sealed first. Each step
+/// seals only one segment, so that it frees at least as much as it takes. The lock keeps the
+/// sealing thread from using that space between the steps.
+fn vacate_segments(host: &LogDirHost, urgent: &AtomicBool, is_done: impl Fn() -> bool) {
     let sealer = Sealer::lock(host, urgent);
     for _ in 0..MAX_SEAL_STEPS {
-        log_dir.space.restore_reserve();
-        let is_done = log_dir.space.has_free_space() || !log_dir.log.has_closed_segments();
-        if is_done || urgent.load(Ordering::Relaxed) {
+        if is_done() || !host.log_dir.log.has_closed_segments() || urgent.load(Ordering::Relaxed) {
             return;
         }
-        let vacated = sealer.vacate_oldest_segment(SealScope::OldestSegment);
-        if !vacated.is_ok_and(|(has_shrunk, _)| has_shrunk) {
+        let Ok((has_shrunk, stuck)) = sealer.vacate_oldest_segment(SealScope::OldestSegment) else {
+            return;
+        };
+
+        // An uncommitted tail cannot be sealed, and would keep all later segments too.
+        if !has_shrunk && !sealer.unpin(&stuck).is_ok_and(|unpinned| unpinned > 0) {
             return;
         }
     }
 }
 
+/// Returns whether more than half of the shared log's closed segments is deleted records.
+fn is_log_mostly_deleted(host: &LogDirHost) -> bool {
+    let log_dir = &host.log_dir;
+    let live_bytes_of = |shared: &Arc<SharedPartition>| {
+        let bytes = log_dir
+            .groups
+            .tail_bytes_from(shared.group, shared.needed_from());
+        bytes.unwrap_or(0)
+    };
+    let unsealed_bytes: u64 = host.partitions().iter().map(live_bytes_of).sum();
+
+    let segment_bytes = log_dir.options().log.segment_bytes;
+    let closed_bytes = log_dir.log.bytes().saturating_sub(segment_bytes);
+    unsealed_bytes + indexed::total_bytes(log_dir) < closed_bytes / 2
+}
+
 /// Frees the removed records that share a run with live ones. It continues after the directory
 /// accepts records again, so that the first new records do not fill it once more.
-fn trim_oldest_runs(host: &LogDirHost, urgent: &AtomicBool) {
-    let mut partitions = host.partitions();
-    partitions.retain(|shared| shared.view.positions().local_start > Offset(0));
+fn trim_oldest_runs(
+    host: &LogDirHost,
+    mut partitions: Vec<Arc<SharedPartition>>,
+    urgent: &AtomicBool,
+) {
+    partitions.retain(|shared| shared.needed_from() > Offset(0));
     let checkpoints = partitions
         .chunks(PARTITIONS_PER_SLICE)
         .flat_map(|slice| host.checkpoints(slice.iter().map(|shared| shared.group).collect()));

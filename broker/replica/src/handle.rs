@@ -46,6 +46,12 @@ pub enum AppendError {
     /// essential writes still succeed.
     #[error("the disk is nearly full: less than {min_free_bytes} bytes are free")]
     DiskFull { min_free_bytes: u64 },
+    /// `KAFKA_STORAGE_ERROR`: this disk has room, but the records could not be replicated.
+    #[error(
+        "the disks of the partition's other replicas are nearly full; replicas with room for new \
+         records: {with_room}"
+    )]
+    ReplicasFull { with_room: usize },
     /// `MESSAGE_TOO_LARGE`: the batches do not fit in one log entry.
     #[error(
         "the request has {bytes} bytes for one partition, but the log entry limit is {limit_bytes}"
@@ -216,15 +222,13 @@ impl PartitionHandle {
             }));
         }
 
-        let log_dir = &self.shared.location().log_dir;
-        let has_space = match origin {
-            AppendOrigin::Client => log_dir.space.has_free_space(),
-            _ => log_dir.space.has_space_for_essential_records(),
+        let room = match origin {
+            AppendOrigin::Client => self.check_room_for_producer(ack),
+            _ => self.check_room_for_essentials(),
         };
-        if !has_space {
+        if let Err(error) = room {
             self.view().record_retriable_rejection();
-            let min_free_bytes = log_dir.options().min_free_bytes;
-            return callback(Err(AppendError::DiskFull { min_free_bytes }));
+            return callback(Err(error));
         }
 
         let append = match Append::new(batches, now_ms, origin, &self.config()) {

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Each log directory has its own raft workers and log thread, and threads for sealing, for
-//! imports from other replicas, for retention, for erasure and for log compaction.
+//! imports from other replicas, for retention, for erasure, for log compaction and for the scrub.
 //!
 //! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
 //! working.
@@ -40,10 +40,13 @@ mod next_record;
 mod positions;
 mod producer_eviction;
 pub mod prune;
+mod repair;
 pub mod replay;
+mod scrub;
 mod sealing;
 mod share;
 mod shared;
+mod space;
 mod stored;
 #[cfg(any(test, feature = "test-util"))]
 pub mod test_util;
@@ -65,6 +68,10 @@ pub use maintenance::MaintenanceOptions;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
 pub use next_record::NextRecord;
 pub use producer_eviction::ProducerLimit;
+pub use repair::{
+    DiscardPermit, PeerRecords, RepairError, RepairObstacle, RepairPeers, UnrepairedRecords,
+};
+pub use space::{Intake, PeerWithoutRoom, SpaceShortage, VotersWithRoom};
 pub use stored::StoredLog;
 pub use unclean_election::survivor_membership;
 
@@ -221,6 +228,12 @@ pub struct LogDirStatus {
     pub reserve_bytes: u64,
     /// Whether there is enough free space to accept new records.
     pub has_free_space: bool,
+    /// The followers that take no records until there is room, and the size of those they lack.
+    pub paused_replicas: usize,
+    pub paused_backlog_bytes: u64,
+    /// The number of sealed runs that have an unreadable part.
+    pub damaged_runs: usize,
+    pub scrub: storage::scrub::ScrubStatus,
     /// A write has failed, and the directory accepts no further writes.
     pub has_failed: bool,
     /// The number of events queued for the raft workers.

@@ -3,7 +3,7 @@
 use super::catch_up::ImportQueue;
 use super::failure::MetadataFailure;
 use super::faults::FaultyReplicas;
-use super::full_disk;
+use super::full_disk::{self, SpaceWork};
 use super::handle::PartitionHandle;
 use super::metadata_host::MetadataHost;
 use super::network::WorkerTransport;
@@ -23,6 +23,7 @@ use millrace_storage::column_families::ColumnFamilies;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::reserve::SpaceReserve;
 use millrace_storage::writer::{LogThread, Submitter};
+use millrace_storage::{damage, scrub};
 use parking_lot::{Mutex, RwLock};
 use raft::eraftpb::ConfState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +65,7 @@ pub(super) struct LogDirHost {
     pub compacted: Mutex<BTreeSet<RaftGroupId>>,
     pub imports: ImportQueue,
     pub sealing: SealingState,
+    pub space_work: SpaceWork,
     pub faulty: FaultyReplicas,
     /// The replicas that clients have used since the last [`super::Engine::take_traffic`].
     pub busy: Mutex<BTreeSet<RaftGroupId>>,
@@ -103,6 +105,7 @@ impl Drop for LogDirHost {
 impl LogDirHost {
     pub fn status(&self) -> LogDirStatus {
         let erasure = self.log_dir.erasure.status();
+        let paused = self.paused_replicas();
         LogDirStatus {
             path: self.path.clone(),
             stats: self.log_dir.stats(),
@@ -117,6 +120,13 @@ impl LogDirHost {
             free_bytes: self.log_dir.space.free_bytes(),
             reserve_bytes: self.log_dir.space.reserve_bytes(),
             has_free_space: self.log_dir.space.has_free_space(),
+            paused_replicas: paused.len(),
+            paused_backlog_bytes: paused
+                .iter()
+                .map(|shared| shared.space.backlog_bytes())
+                .sum(),
+            damaged_runs: damage::current(&self.log_dir).len(),
+            scrub: scrub::status(&self.log_dir),
             has_failed: self.log_thread.has_failed(),
             tail_cache_bytes: self.log_dir.cached_bytes(),
             block_cache_bytes: self.column_families.cached_bytes(),
@@ -256,6 +266,7 @@ impl LogDirHost {
             compacted: Mutex::default(),
             imports: ImportQueue::default(),
             sealing: SealingState::default(),
+            space_work: SpaceWork::default(),
             faulty,
             busy: Mutex::default(),
             this: this.clone(),
@@ -531,6 +542,7 @@ impl LogDirHost {
             .view
             .subscribe_maintenance(shared.group, &self.signals);
         self.note_cleanup_policy(shared);
+        self.space_work.watch(shared.group);
     }
 
     /// Unregisters a partition that has moved to another directory.

@@ -1,6 +1,7 @@
 //! The maintenance thread of a log directory. It runs retention and expires idle producers.
-//! [Sealing](super::sealing), [imports](super::catch_up), [erasure](super::erasure) and the
-//! [cleaner](super::cleaner) have their own threads, so that none of them waits for another.
+//! [Sealing](super::sealing), [imports](super::catch_up), [erasure](super::erasure), the
+//! [cleaner](super::cleaner) and the [scrub](super::scrub) have their own threads, so that none of
+//! them waits for another.
 //!
 //! It makes no decision that replicas must agree on. A new log start is proposed through raft, and
 //! each replica drops the records below it after applying the entry.
@@ -11,6 +12,7 @@ use super::erasure;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::LogDirHost;
 use super::producer_eviction::{self, ProducerLimit};
+use super::scrub::{self, ScrubSchedule};
 use super::sealing::{self, Sealer};
 use super::share;
 use super::shared::SharedPartition;
@@ -83,6 +85,8 @@ pub struct MaintenanceOptions {
     pub producer_limit: ProducerLimit,
     /// `millrace.erase.delay.ms`
     pub erase_delay: Duration,
+    /// `millrace.scrub.interval.ms`
+    pub scrub_interval: Duration,
 }
 
 impl Default for MaintenanceOptions {
@@ -98,6 +102,7 @@ impl Default for MaintenanceOptions {
             producer_expiry_check_interval: Duration::from_secs(600),
             producer_limit: ProducerLimit::new(usize::MAX),
             erase_delay: Duration::from_secs(6 * 60 * 60),
+            scrub_interval: Duration::from_hours(30 * 24),
         }
     }
 }
@@ -118,14 +123,15 @@ pub(super) enum MaintenanceRequest {
     Stop,
 }
 
-/// Owns the maintenance thread, and the threads for sealing, imports, erasure and the cleaner.
+/// Owns the maintenance thread, and the threads for sealing, imports, erasure, the cleaner and the
+/// scrub.
 pub(super) struct MaintenanceThread {
     host: Arc<LogDirHost>,
     cleaner: Arc<CleanerControl>,
     requests: Sender<MaintenanceRequest>,
     /// Set while a caller is waiting. It disables throttling of the current work.
     urgent: Arc<AtomicBool>,
-    /// Dropping these stops the threads for sealing and erasure.
+    /// Dropping these stops the threads for sealing, erasure and the scrub.
     keep_running: Vec<Sender<()>>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -138,6 +144,7 @@ impl MaintenanceThread {
         let (requests, receiver) = channel();
         let (keep_sealing, stop_sealing) = channel();
         let (keep_erasing, stop_erasing) = channel();
+        let (keep_scrubbing, stop_scrubbing) = channel();
         let (compactions, compaction_requests) = channel();
         let mut spawned = MaintenanceThread {
             host,
@@ -147,9 +154,17 @@ impl MaintenanceThread {
                 options: Mutex::new(options.clone()),
                 is_stopping: AtomicBool::new(false),
             }),
-            keep_running: vec![keep_sealing, keep_erasing],
+            keep_running: vec![keep_sealing, keep_erasing, keep_scrubbing],
             threads: Vec::new(),
         };
+
+        let schedule = ScrubSchedule {
+            initial_delay: options.initial_delay,
+            interval: options.scrub_interval,
+        };
+        spawned.start("scrub", move |host| {
+            scrub::run(host, schedule, &stop_scrubbing)
+        })?;
 
         let urgent = spawned.urgent.clone();
         let control = spawned.cleaner.clone();
@@ -272,7 +287,7 @@ fn run(
             seal_aborted(host, urgent);
             share::seal_long_logs(host, share::MAX_UNSEALED_ENTRIES, urgent);
         }
-        if !host.log_dir.space.has_free_space() && reclaimed_at.elapsed() >= RECLAIM_INTERVAL {
+        if reclaimed_at.elapsed() >= RECLAIM_INTERVAL {
             reclaim_space(host, urgent);
             reclaimed_at = Instant::now();
         }
@@ -364,7 +379,7 @@ pub(super) fn run_retention(host: &LogDirHost) {
     }
 }
 
-fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
+pub(super) fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedPartition>]) {
     let mut led = partitions.to_vec();
     led.retain(|shared| shared.view.positions().role == Role::Leader);
     let mut timeout = LOG_START_TIMEOUT;
@@ -439,7 +454,10 @@ fn propose_log_starts(
         };
         let group = shared.group;
         let command = cleanup_plan::retention_command(&host.log_dir, group, &config, state, now_ms);
-        if let Ok(Some(command)) = command {
+        // While commits hang, each round would otherwise repeat the proposal and wait for it.
+        if let Ok(Some(command)) = command
+            && cleanup_plan::start_of(&command) > shared.view.proposed_start()
+        {
             tracing::info!(%group, ?command, "advancing log start for retention");
             let applied_tx = applied_tx.clone();
             shared.command(command, Ack::Committed { voters: 1 }, move |result| {

@@ -30,22 +30,15 @@ impl PartitionHandle {
         }
 
         // A disk that rejects records still accepts a promotion for a while.
-        let space = self.shared.with_log_dir(|log_dir| {
-            let has_space = match bytes {
-                0 => log_dir.space.has_space_for_essential_records(),
-                _ => log_dir.space.has_free_space(),
-            };
-            if has_space {
-                return Ok(());
-            }
-            let min_free_bytes = log_dir.options().min_free_bytes;
-            Err(AppendError::DiskFull { min_free_bytes })
-        });
-        if let Err(error) = space {
+        let ack = Ack::Committed { voters };
+        let room = match bytes {
+            0 => self.check_room_for_essentials(),
+            _ => self.check_room_for_producer(ack),
+        };
+        if let Err(error) = room {
             return callback(Err(error));
         }
 
-        let ack = Ack::Committed { voters };
         self.shared
             .command(Command::Mirror(command), ack, move |result| {
                 callback(match result {

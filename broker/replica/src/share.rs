@@ -16,14 +16,7 @@ impl PartitionHandle {
     /// Completes when the command is committed, and visible in this replica's view. Like a
     /// coordinator's records, it is still accepted for a while on a disk that rejects producers.
     pub async fn submit_share(&self, command: ShareCommand) -> Result<(), AppendError> {
-        self.shared.with_log_dir(|log_dir| {
-            if log_dir.space.has_space_for_essential_records() {
-                return Ok(());
-            }
-            let min_free_bytes = log_dir.options().min_free_bytes;
-            Err(AppendError::DiskFull { min_free_bytes })
-        })?;
-
+        self.check_room_for_essentials()?;
         self.submit(Command::Share(command)).await?;
         Ok(())
     }

@@ -4,8 +4,8 @@
 use super::Error;
 use super::backpressure::Backpressure;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
+use super::space::ReplicaSpace;
 use millrace_common::entry::StateBase;
-use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::{Ack, PeerId, RaftGroupId, StateMachine as _};
 use millrace_common::recent::{Recent, RecordTraffic};
 use millrace_metadata::BrokerId;
@@ -19,7 +19,7 @@ use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
 use parking_lot::{Mutex, RwLock};
 use raft::SnapshotStatus;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::Message;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -41,6 +41,10 @@ pub(super) struct SharedPartition {
     pub fetched_bytes: AtomicU64,
     pub recent_traffic: Arc<Mutex<Recent<RecordTraffic>>>,
     pub backpressure: Backpressure,
+    pub space: ReplicaSpace,
+    /// Held during a round of log compaction, and during a repair. A round that had passed a run
+    /// before a repair brought back its values would go on to purge their tombstones.
+    pub compaction_lock: Mutex<()>,
     /// The earliest expiry of a tombstone, as of the last complete compaction round. It is 0 until
     /// the first round after a start.
     pub delete_horizon_ms: AtomicI64,
@@ -94,6 +98,8 @@ impl SharedPartition {
             fetched_bytes: AtomicU64::new(0),
             recent_traffic: Arc::default(),
             backpressure: Backpressure::default(),
+            space: ReplicaSpace::default(),
+            compaction_lock: Mutex::default(),
             delete_horizon_ms: AtomicI64::new(0),
             requested_log_start: AtomicI64::new(0),
             location: RwLock::new(Arc::new(location)),
@@ -120,17 +126,11 @@ impl SharedPartition {
 
     /// Delivers a raft message. It is dropped if the worker's queue is full, which raft tolerates
     /// like network loss.
-    pub fn deliver(&self, message: Message) {
+    pub fn deliver(&self, mut message: Message) {
         let location = self.location();
-        // On a full disk, replicated records would use up the space that deletion needs. The leader
-        // sends them again.
-        let bytes = message.entries.iter().map(|entry| entry.data.len() as u64);
-        if !location.log_dir.space.admit_replicated_records(bytes.sum())
-            && has_client_data(&message)
-        {
-            return;
+        if self.space.admit(&mut message, &location.log_dir.space) {
+            let _ = location.raft.message(self.group, message);
         }
-        let _ = location.raft.message(self.group, message);
     }
 
     /// Runs `call` on the replica's worker, unless its queue is full.
@@ -253,7 +253,7 @@ impl SharedPartition {
     }
 
     /// Takes this replica offline if `error` indicates corruption. Other replicas in the directory
-    /// are not affected.
+    /// are not affected. Damage to a sealed run is no such error, because it can be repaired.
     pub fn check_corruption(&self, error: &storage::Error) {
         if !error.is_corruption() || self.corruption.set(Box::new(error.clone())).is_err() {
             return;
@@ -317,14 +317,4 @@ impl SharedPartition {
             });
         }
     }
-}
-
-/// Returns whether `message` replicates records, or the acknowledgements of a share group.
-fn has_client_data(message: &Message) -> bool {
-    let mut headers = message
-        .entries
-        .iter()
-        .filter_map(|entry| EntryHeader::decode(&entry.context).ok().flatten());
-    message.get_msg_type() == MessageType::MsgAppend
-        && headers.any(|header| header.has_records() || header.kind == EntryKind::Share)
 }

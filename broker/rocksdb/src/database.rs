@@ -1,9 +1,11 @@
 //! A wrapper around the RocksDB database. The parent module decides which column families it holds.
 
 use super::file_table::RUNS_DIR;
-use super::{ROWS_FAMILY, settings};
+use super::{ROWS_FAMILY, record_family, settings};
 use bytes::Bytes;
+use millrace_common::ids::Offset;
 use millrace_storage::column_families::Error;
+use millrace_storage::keys::{self, RunId};
 use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, Options, WriteBatch};
 use std::fs;
 use std::io;
@@ -148,6 +150,15 @@ impl Database {
         }
         // An iterator ends early on corruption, and only its status reports the error.
         rows.status().map_err(|error| self.read_error(error))
+    }
+
+    /// Drops the files of one group's runs from `first` through `last` from their column family.
+    pub fn drop_runs(&self, first: RunId, last: RunId) -> Result<(), Error> {
+        let cf = self.cf(&record_family(first.group))?;
+        let from = keys::record(first, Offset(0));
+        let through = keys::record(last, Offset(i64::MAX));
+        let dropped = self.db.delete_file_in_range_cf(cf, from, through);
+        dropped.map_err(|error| self.error(error))
     }
 
     pub fn row_bytes(&self) -> Result<u64, Error> {

@@ -106,6 +106,25 @@ impl DirectFile {
     }
 }
 
+/// Fills `buffer` from the disk, whatever the page cache holds. Direct I/O moves whole pages, so
+/// this reads those around the range into a buffer of its own.
+pub(super) fn read_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<()> {
+    let skipped = (position % PAGE_BYTES as u64) as usize;
+    let needed = skipped + buffer.len();
+    let mut pages = MmapMut::map_anon(needed.next_multiple_of(PAGE_BYTES))?;
+
+    // The last page of a file may be incomplete, so the read can be shorter than `pages`.
+    set_direct(file, true)?;
+    let read = file.read_at(&mut pages, position - skipped as u64);
+    set_direct(file, false)?;
+    if read? < needed {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+
+    buffer.copy_from_slice(&pages[skipped..needed]);
+    Ok(())
+}
+
 /// A buffer of [`WRITE_BYTES`] that starts on a huge page boundary.
 struct AlignedBuffer(MmapMut);
 

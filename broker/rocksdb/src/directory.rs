@@ -51,7 +51,7 @@ impl ReadOnlyLogDir {
         let families = descriptors(&settings::cache(&settings));
         let database = Database::open_read_only(
             &path.join("families"),
-            &settings::database(&settings),
+            &settings::database_with_bad_files(&settings),
             families,
         )?;
         let mut files = FileTable::list_own(&database)?;
@@ -137,12 +137,9 @@ impl ReadOnlyLogDir {
             let id = run.id(group);
             let reader = FileReader::open(self.database.db.path(), &self.files, id)?;
             let mut visit = |base, data: &[u8]| visit(group, base, Bytes::copy_from_slice(data));
-            RunFileReader::new(Box::new(reader), id).scan(
-                file,
-                Offset(0),
-                READAHEAD_BYTES,
-                &mut visit,
-            )?;
+            RunFileReader::new(Box::new(reader), id)
+                .scan(file, Offset(0), READAHEAD_BYTES, &mut visit)
+                .map_err(|error| error.cause)?;
         } else if let Some(index) = run.index_location() {
             let segments = index.first_segment..=index.record.position.segment;
             let (reader, unopened) = open_reader(&self.path.join("log"), segments);

@@ -7,9 +7,8 @@ use crate::database::{INGEST_DIR, file_error};
 use crate::file_table::{self, FileInfo, FileName};
 use crate::reader::run_file_error;
 use crate::{RocksColumnFamilies, record_family, settings};
-use millrace_common::ids::Offset;
 use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_ROWS};
-use millrace_storage::keys::{self, RunId};
+use millrace_storage::keys::RunId;
 use parking_lot::MutexGuard;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -127,7 +126,8 @@ impl RocksColumnFamilies {
             .map(|(id, file)| (file.name.path(*id), file.bytes));
         self.trash.defer_deletion(paths, || {
             if files.iter().any(|(_, file)| file.name != FileName::Own) {
-                self.drop_ingested(files[0].0, files[files.len() - 1].0)?;
+                self.database
+                    .drop_runs(files[0].0, files[files.len() - 1].0)?;
             }
 
             for (id, _) in files {
@@ -136,16 +136,6 @@ impl RocksColumnFamilies {
             }
             Ok(())
         })
-    }
-
-    /// Drops the files from `first` through `last` from their column family.
-    fn drop_ingested(&self, first: RunId, last: RunId) -> Result<(), Error> {
-        let database = &self.database;
-        let cf = database.cf(&record_family(first.group))?;
-        let from = keys::record(first, Offset(0));
-        let through = keys::record(last, Offset(i64::MAX));
-        let dropped = database.db.delete_file_in_range_cf(cf, from, through);
-        dropped.map_err(|error| database.error(error))
     }
 
     fn unlink_own_name(&self, id: RunId) -> Result<(), Error> {

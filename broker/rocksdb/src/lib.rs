@@ -9,12 +9,14 @@
 //! - `appender.rs`, `direct.rs`: writing the files of open runs.
 //! - `ingest.rs`, `trash.rs`: adding files to the column families, and removing them.
 //! - `file_table.rs`, `reader.rs`, `leases.rs`: finding and reading a run's file.
+//! - `eviction.rs`: opening the database despite a damaged file.
 //! - [`directory`]: read-only access for tools.
 
 mod appender;
 mod database;
 mod direct;
 pub mod directory;
+mod eviction;
 mod failure;
 mod file_table;
 mod ingest;
@@ -60,6 +62,7 @@ pub struct RocksColumnFamilies {
     files: Mutex<FileTable>,
     /// Held while files are ingested, renamed or removed.
     changing_files: Mutex<()>,
+    evicted_runs: Vec<RunId>,
     block_cache: Cache,
     low_space_bytes: u64,
     on_failure: OnceLock<FailureCallback>,
@@ -78,7 +81,7 @@ impl RocksColumnFamilies {
     ) -> Result<RocksColumnFamilies, Error> {
         let path = path.as_ref();
         let cache = settings::cache(settings);
-        let database = Database::open(path, &settings::database(settings), descriptors(&cache))?;
+        let (database, evicted_runs) = eviction::open(path, settings, &cache)?;
         let files = FileTable::list_own(&database)?;
         let trash = Trash::open(path, settings.low_space_bytes)
             .map_err(|error| database.io_error(format!("cannot start a thread: {error}")))?;
@@ -88,6 +91,7 @@ impl RocksColumnFamilies {
             database,
             files: Mutex::new(files),
             changing_files: Mutex::default(),
+            evicted_runs,
             block_cache: cache,
             low_space_bytes: settings.low_space_bytes,
             on_failure: OnceLock::new(),
@@ -189,6 +193,10 @@ impl ColumnFamilies for RocksColumnFamilies {
     fn disk_bytes(&self) -> Result<u64, Error> {
         let run_bytes = self.files.lock().total_bytes();
         Ok(run_bytes + self.database.row_bytes()?)
+    }
+
+    fn evicted_runs(&self) -> Vec<RunId> {
+        self.evicted_runs.clone()
     }
 
     fn cached_bytes(&self) -> usize {

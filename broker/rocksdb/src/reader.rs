@@ -1,6 +1,7 @@
 //! Reads from a run's file. A descriptor is opened for each read of a partition, which costs far
 //! less than the read, so the number of descriptors does not depend on the number of files.
 
+use crate::direct;
 use crate::file_table::{FileName, FileTable};
 use millrace_storage::column_families::{Error, RunReader};
 use millrace_storage::disk::{DiskFile as _, OsFile};
@@ -61,13 +62,25 @@ impl RunReader for FileReader {
         self.file.read_cached_at(buffer, position)
     }
 
+    fn read_uncached_at(&self, buffer: &mut [u8], position: u64) -> Result<(), Error> {
+        match direct::read_at(&self.file.0, buffer, position) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => {
+                let action = format!("read offset {position} of");
+                Err(run_file_error(&self.path, &action, &error))
+            }
+            // The file is too short, or the file system has no direct I/O.
+            Err(_) => self.read_at(buffer, position),
+            Ok(()) => Ok(()),
+        }
+    }
+
     fn path(&self) -> String {
         self.path.display().to_string()
     }
 }
 
 /// Converts an error from opening or reading a run's file. A missing or short file and a bad sector
-/// are corruption, which takes only one replica offline.
+/// are corruption, which affects only that run.
 pub(super) fn run_file_error(path: &Path, action: &str, error: &io::Error) -> Error {
     let is_missing = matches!(error.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof);
     let path = path.display().to_string();

@@ -55,6 +55,14 @@ pub(super) fn database(settings: &RocksSettings) -> Options {
     options
 }
 
+/// Like [`database`], but opens even if some of its files are missing or unreadable. RocksDB would
+/// also continue after a failed write, so these options are not for a running broker.
+pub(super) fn database_with_bad_files(settings: &RocksSettings) -> Options {
+    let mut options = database(settings);
+    options.set_paranoid_checks(false);
+    options
+}
+
 pub(super) fn cache(settings: &RocksSettings) -> Cache {
     Cache::new_lru_cache(settings.block_cache_bytes)
 }

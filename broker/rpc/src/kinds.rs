@@ -33,3 +33,5 @@ pub const SHUTDOWN_NOTICE: u16 = 17;
 pub const SHARE_STATE: u16 = 18;
 pub const DEAD_LETTERS: u16 = 19;
 pub const NEXT_RECORDS: u16 = 20;
+pub const SPACE_REPORT: u16 = 21;
+pub const REPAIR_RECORDS: u16 = 22;

@@ -58,7 +58,9 @@ impl From<AppendError> for ApiError {
     fn from(error: AppendError) -> ApiError {
         let code = match &error {
             AppendError::Failed(failure) => failure_code(failure, partition_code),
-            AppendError::DiskFull { .. } => ErrorCode::KafkaStorageError,
+            AppendError::DiskFull { .. } | AppendError::ReplicasFull { .. } => {
+                ErrorCode::KafkaStorageError
+            }
             AppendError::TooLarge { .. } => ErrorCode::RecordListTooLarge,
         };
         ApiError::new(code, error.to_string())

@@ -1,5 +1,6 @@
 //! Errors of the storage layer.
 
+use super::damage::Damage;
 use super::{column_families, log, rows};
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
@@ -34,8 +35,12 @@ pub enum Error {
         "rewriting a run needs {needed_bytes} bytes of free space, but the disk has {free_bytes}"
     )]
     NoRoomForRewrite { needed_bytes: u64, free_bytes: u64 },
-    /// A snapshot transfer has skipped records that are in the bucket or deleted. The replica
-    /// learns that when it installs the snapshot, or catches up from the log.
+    /// A part of a sealed run cannot be read. The rest of the replica can still be trusted.
+    #[error(transparent)]
+    Damaged(Box<Damage>),
+    /// The replica lacks records that are in the bucket or deleted, because a snapshot transfer has
+    /// skipped them or a full disk has dropped them early. Its state machine learns that when it
+    /// installs a snapshot, or catches up from the log.
     #[error("group {group} is catching up, and has no complete log below offset {end}")]
     Hole { group: RaftGroupId, end: Offset },
 }
@@ -57,8 +62,14 @@ impl Error {
             | Error::Moving(_)
             | Error::RunsChanged(_)
             | Error::NoRoomForRewrite { .. }
+            | Error::Damaged(_)
             | Error::Hole { .. } => false,
         }
+    }
+
+    /// Returns true if one group's stored data is bad, so that work on other groups can continue.
+    pub(crate) fn is_bad_data(&self) -> bool {
+        self.is_corruption() || matches!(self, Error::Damaged(_))
     }
 
     /// Returns true if the whole log directory can no longer be trusted, and false if at most the
@@ -80,6 +91,7 @@ impl Error {
             | Error::Moving(_)
             | Error::RunsChanged(_)
             | Error::NoRoomForRewrite { .. }
+            | Error::Damaged(_)
             | Error::Hole { .. } => false,
         }
     }

@@ -34,7 +34,7 @@ struct ExportRequest {
 
 /// Returns entries below `upto`, starting with the one that contains `from`: at least one if
 /// there is any, and more while they fit in `max_bytes`. Returns `None` if the log start offset
-/// has advanced past `from`.
+/// has advanced past `from`. The result ends before a bad block, unless `from` is in that block.
 ///
 /// The caller guarantees that `from < upto` and that everything below `upto` is committed. It
 /// also fills in [`ImportBatch::aborted`], part of which is in the state machine.
@@ -65,12 +65,13 @@ pub fn entries(
             min_one_entry: found.entries.is_empty(),
             ..request
         };
-        match export_chunk(log_dir, &group, request)? {
-            Some(more) if more.next_offset > found.next_offset => {
+        match export_chunk(log_dir, &group, request) {
+            Ok(Some(more)) if more.next_offset > found.next_offset => {
                 found.next_offset = more.next_offset;
                 found.entries.extend(more.entries);
             }
-            _ => break,
+            Ok(_) | Err(Error::Damaged(_)) => break,
+            Err(error) => return Err(error),
         }
     }
 
@@ -89,7 +90,9 @@ fn export_chunk(
 ) -> Result<Option<ImportBatch>, Error> {
     let ExportRequest { from, upto, .. } = request;
     for _ in 0..MAX_ATTEMPTS {
-        let run = group.sealed.lock().runs.from(from).first().cloned();
+        let Ok(run) = group.run_from(from) else {
+            return Ok(None);
+        };
         let found = match run {
             Some(run) if run.base_offset > from => return Ok(None),
             Some(run) => export_run(&log_dir.runs, group, &run, request)?,
@@ -134,7 +137,14 @@ fn export_run(
         found.entries.push((base, Bytes::copy_from_slice(value)));
         true
     });
-    group.if_still_listed(run, scanned.map(|()| found))
+
+    match group.if_still_listed(run, scanned) {
+        Err(Error::Damaged(damage)) if damage.offsets.start > from => {
+            found.next_offset = damage.offsets.start.min(upto);
+            Ok(Some(found))
+        }
+        listed => Ok(listed?.map(|()| found)),
+    }
 }
 
 fn export_tail(
@@ -181,7 +191,7 @@ fn empty_batch(at: Offset) -> ImportBatch {
 }
 
 /// Returns the offset after an entry's last batch.
-fn end_offset_of(mut data: &[u8]) -> Option<Offset> {
+pub(crate) fn end_offset_of(mut data: &[u8]) -> Option<Offset> {
     let mut end = None;
     while !data.is_empty() {
         let header = BatchHeader::decode(data).ok()?;

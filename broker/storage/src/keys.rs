@@ -10,6 +10,7 @@
 //! | rows | `n` group u64 | [`super::log_dir::ReplicaLabel`] |
 //! | rows | `m` group u64 | [`super::rows::MoveId`]: the group is arriving from another directory |
 //! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
+//! | rows | `c` | the progress of the scrub, and the damaged runs |
 //! | rows | `e` | the time of the oldest removal that is not erased yet |
 //! | rows | `s` | the first segment of the shared log that a restart replays |
 //! | rows | `o` | the ID of the shared log, and where its earlier openings ended |
@@ -20,6 +21,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 
 pub const FORMAT_VERSION_KEY: &[u8] = b"v";
+pub const SCRUB_KEY: &[u8] = b"c";
 pub const ERASURE_KEY: &[u8] = b"e";
 pub const REPLAY_START_KEY: &[u8] = b"s";
 pub const OPENINGS_KEY: &[u8] = b"o";

@@ -15,6 +15,7 @@
 //! - [`erase`] limits how long removed records stay in files.
 //! - [`export`] and [`import`] transfer records to another replica.
 //! - [`purge`] tracks the tombstones that such a transfer can no longer carry.
+//! - [`damage`] tracks the runs that cannot be read, and [`scrub`] searches for them.
 //! - [`moving`] moves a replica to another log directory.
 //! - [`inspect`] gives tools read-only access.
 //! - [`writer`] runs the write and sync threads of a log directory. The simulation does not use it.
@@ -25,6 +26,7 @@
 pub mod aborted;
 pub mod cache;
 pub mod column_families;
+pub mod damage;
 pub mod disk;
 pub mod erase;
 pub mod error;
@@ -44,6 +46,7 @@ pub mod retention;
 pub mod rows;
 pub mod run_file;
 pub mod runs;
+pub mod scrub;
 pub mod seal;
 pub mod spans;
 pub mod stats;

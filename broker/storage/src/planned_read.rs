@@ -5,6 +5,7 @@
 //! therefore be read piece by piece while the response is sent, and each piece is still in the CPU
 //! cache when it is written to the socket. See docs/design/fetch-path.md.
 
+use super::damage;
 use super::error::Error;
 use super::group_log::EntryRef;
 use super::log::LogReader;
@@ -97,11 +98,12 @@ pub fn plan_sealed(
     id: RaftGroupId,
     range: ReadRange,
 ) -> Result<Option<PlannedRead>, Error> {
-    if !read::is_sealed(log_dir, id, range.from) {
+    // A planned read finds a bad block only after its response has promised the records.
+    if !read::is_sealed(log_dir, id, range.from) || damage::affects(log_dir, id) {
         return Ok(None);
     }
     let group = log_dir.groups.get(id)?;
-    let run = group.sealed.lock().runs.from(range.from).first().cloned();
+    let run = group.run_from(range.from)?;
     let Some(run) = run.filter(|run| run.base_offset <= range.from) else {
         return Ok(None);
     };

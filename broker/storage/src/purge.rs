@@ -102,6 +102,11 @@ pub fn set_pruned(
     with_purges(log_dir, id, |purges| purges.pruned = Some((source, offset)))
 }
 
+/// Makes pruning start over, because the runs have got records from another replica.
+pub(crate) fn forget_pruning(log_dir: &LogDir, id: RaftGroupId) -> Result<(), Error> {
+    with_purges(log_dir, id, |purges| purges.pruned = None)
+}
+
 /// Postpones, until `until_ms`, the purges that would restart the transfer to `follower`, which
 /// has reached offset `from`. Replaces the follower's earlier hold.
 pub fn hold(

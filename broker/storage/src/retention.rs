@@ -6,13 +6,14 @@
 //! a sealed run, but only whole runs are dropped, which frees whole files.
 
 use super::error::Error;
-use super::log_dir::LogDir;
+use super::log_dir::{GroupStorage, LogDir};
 use super::seal::{self, Checkpoint, RowUpdate, SealReport};
 use super::{aborted, spans};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// `retention.ms` and `retention.bytes`. `None` means unlimited (-1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -77,8 +78,9 @@ pub fn expire_groups(
         };
 
         let runs = group.runs();
+        let needed_from = group.needed_from(checkpoint);
         let mut update = RowUpdate::with_checkpoint(group, checkpoint);
-        for run in runs.below(checkpoint.log_start()) {
+        for run in runs.below(needed_from) {
             if bytes >= max_bytes {
                 break;
             }
@@ -98,6 +100,55 @@ pub fn expire_groups(
     }
     log_dir.counters.expired(bytes);
     Ok(bytes)
+}
+
+/// The records that a follower may drop before its own log says so.
+pub struct EarlyDrop {
+    pub group: Arc<GroupStorage>,
+    /// The new first offset. It must not exceed the follower's high watermark: if the follower won
+    /// an unclean election, new records would otherwise get offsets that count as dropped.
+    pub offset: Offset,
+    /// The leader's committed start. The runs of an unfinished snapshot transfer lie beyond the
+    /// high watermark, and are dropped if they end at or below this offset.
+    pub committed_start: Offset,
+}
+
+/// Drops records on the word of their leaders. A follower on a full disk cannot append the entries
+/// that come before a new log start, so it would otherwise never free its space.
+///
+/// The offset is stored in the same update that removes the runs. From then on, a read below it
+/// fails with [`Error::Hole`], and sealing skips those records. The state machine is left alone,
+/// so it remains a function of the raft log.
+pub fn drop_early(log_dir: &LogDir, drops: &[EarlyDrop]) -> Result<(), Error> {
+    let mut updates = Vec::new();
+    let mut bytes_by_group = BTreeMap::new();
+    for drop in drops {
+        let group = drop.group.clone();
+        let id = group.id();
+        let runs = group.runs();
+        let removed = runs.below(drop.offset.max(drop.committed_start));
+        if removed.is_empty() && drop.offset <= group.dropped_to() {
+            continue;
+        }
+
+        let mut update = RowUpdate::new(group);
+        update.cleanup.dropped_to = Some(drop.offset);
+        update.aborted = aborted::removals(log_dir, id, removed)?;
+        update.removed = removed.to_vec();
+        bytes_by_group.insert(id, removed.iter().map(|run| run.bytes).sum::<u64>());
+        updates.push(update);
+    }
+    if updates.is_empty() {
+        return Ok(());
+    }
+
+    // A rejected update is repeated after the leader's next response.
+    for rejected in seal::write_rows(log_dir, updates, &mut SealReport::default())? {
+        bytes_by_group.remove(&rejected);
+    }
+    log_dir.counters.expired(bytes_by_group.values().sum());
+    log_dir.erasure.note_removal();
+    Ok(())
 }
 
 /// Returns the size of a group's records, sealed and unsealed.
@@ -128,4 +179,21 @@ pub fn estimate_bytes(
     let append_times = AppendTimes::default();
     let spans = spans::between(log_dir, group, offsets.start, offsets.end, &append_times)?;
     Ok(spans.estimate_bytes())
+}
+
+/// Like [`group_bytes_from`], but the run that contains `from` counts in proportion to its offsets
+/// from there on. Never waits for the disk.
+pub fn approximate_bytes_from(
+    log_dir: &LogDir,
+    group: RaftGroupId,
+    from: Offset,
+) -> Result<u64, Error> {
+    let bytes = group_bytes_from(log_dir, group, from)?;
+    let runs = log_dir.groups.get(group)?.runs();
+    let Some(run) = runs.from(from).first().filter(|run| run.base_offset < from) else {
+        return Ok(bytes);
+    };
+
+    let skipped = (from - run.base_offset) as f64 / (run.next_offset - run.base_offset) as f64;
+    Ok(bytes.saturating_sub((run.bytes as f64 * skipped) as u64))
 }

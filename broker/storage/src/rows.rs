@@ -59,6 +59,9 @@ pub struct CleanupState {
     pub purges: PurgeMark,
     /// Erasure has removed the records below this offset from the runs.
     pub trimmed_to: Offset,
+    /// A full disk has dropped the records below this offset on the leader's word, possibly before
+    /// the state machine has learned of the new log start. See [`crate::retention::drop_early`].
+    pub dropped_to: Offset,
     pub deadline: ErasureDeadline,
 }
 
@@ -77,6 +80,7 @@ pub struct CleanupUpdate {
     /// Records that tombstones or transaction markers below this offset were removed.
     pub purged_to: Option<Offset>,
     pub trimmed_to: Option<Offset>,
+    pub dropped_to: Option<Offset>,
     pub deadline: Option<ErasureDeadline>,
 }
 
@@ -235,6 +239,7 @@ impl CleanupState {
                 .purged_to
                 .map_or(self.purges, |offset| self.purges.after_purge(offset)),
             trimmed_to: update.trimmed_to.unwrap_or(self.trimmed_to),
+            dropped_to: update.dropped_to.unwrap_or_default().max(self.dropped_to),
             deadline: update.deadline.unwrap_or(self.deadline),
         }
     }
@@ -244,6 +249,7 @@ impl CleanupState {
         out.put_i64(self.purges.purged_to.0);
         out.put_u32(self.purges.generation);
         out.put_i64(self.trimmed_to.0);
+        out.put_i64(self.dropped_to.0);
         out.put_i64(self.deadline.below.0);
         out.put_i64(self.deadline.due_ms);
     }
@@ -256,6 +262,7 @@ impl CleanupState {
                 generation: get_u32(row)?,
             },
             trimmed_to: Offset(get_u64(row)? as i64),
+            dropped_to: Offset(get_u64(row)? as i64),
             deadline: ErasureDeadline {
                 below: Offset(get_u64(row)? as i64),
                 due_ms: get_u64(row)? as i64,
@@ -503,6 +510,7 @@ mod tests {
                         generation,
                     },
                     trimmed_to: Offset(n[3] as i64),
+                    dropped_to: Offset(n[0] as i64),
                     deadline: ErasureDeadline {
                         below: Offset(n[2] as i64),
                         due_ms: n[1] as i64,

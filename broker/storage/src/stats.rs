@@ -17,6 +17,9 @@ pub(super) struct Counters {
     column_family_bytes: AtomicU64,
     expired_bytes: AtomicU64,
     relocated_bytes: AtomicU64,
+    scrubbed_bytes: AtomicU64,
+    found_damaged_runs: AtomicU64,
+    repaired_runs: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +44,11 @@ pub struct LogDirStats {
     pub expired_bytes: u64,
     /// Bytes written to the shared log by relocation. They are not included in `log_bytes`.
     pub relocated_bytes: u64,
+    /// Bytes that the scrub has verified.
+    pub scrubbed_bytes: u64,
+    /// The number of runs that were found damaged, and of those that a repair has replaced.
+    pub found_damaged_runs: u64,
+    pub repaired_runs: u64,
 }
 
 impl Counters {
@@ -85,6 +93,18 @@ impl Counters {
         self.relocated_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    pub fn scrubbed(&self, bytes: u64) {
+        self.scrubbed_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub fn found_damaged_run(&self) {
+        self.found_damaged_runs.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn repaired(&self, runs: u64) {
+        self.repaired_runs.fetch_add(runs, Ordering::Relaxed);
+    }
+
     pub fn read(&self) -> LogDirStats {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         LogDirStats {
@@ -98,6 +118,9 @@ impl Counters {
             column_family_bytes: get(&self.column_family_bytes),
             expired_bytes: get(&self.expired_bytes),
             relocated_bytes: get(&self.relocated_bytes),
+            scrubbed_bytes: get(&self.scrubbed_bytes),
+            found_damaged_runs: get(&self.found_damaged_runs),
+            repaired_runs: get(&self.repaired_runs),
         }
     }
 }

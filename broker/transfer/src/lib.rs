@@ -40,6 +40,7 @@ mod transport;
 mod tests;
 
 pub use progress::StallReason;
+pub use protocol::{MalformedRequest, decode_with_data, encode_with_data, pack, unpack};
 pub use transport::{ResponseFuture, SnapshotTransferRequest, SnapshotTransport};
 
 use incoming::IncomingTransfers;

@@ -19,6 +19,7 @@ use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_storage::import::ImportBatch;
 use millrace_storage::purge::{ImportSource, PurgeMark};
 use millrace_wire::batch::split;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The size of an entry's header in a transfer batch.
@@ -112,7 +113,7 @@ pub(super) enum TransferResponse {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum MalformedRequest {
+pub enum MalformedRequest {
     #[error("the request is truncated")]
     Truncated,
     #[error("the request's checksum does not match")]
@@ -150,36 +151,50 @@ impl Announcement {
 
 impl TransferRequest {
     pub fn encode(&self, data: &[u8]) -> Bytes {
-        // Cannot fail: the header has no map keys or numbers that JSON cannot represent.
-        let header = serde_json::to_vec(self).unwrap_or_default();
-        let mut out = BytesMut::with_capacity(8 + header.len() + data.len());
-        out.put_u32(0);
-        // The header is at most a few hundred bytes.
-        out.put_u32(header.len() as u32);
-        out.put_slice(&header);
-        out.put_slice(data);
-        let checksum = crc32c::crc32c(&out[4..]);
-        out[..4].copy_from_slice(&checksum.to_be_bytes());
-        out.freeze()
+        encode_with_data(self, data)
     }
 
-    pub fn decode(mut bytes: Bytes) -> Result<(TransferRequest, Bytes), MalformedRequest> {
-        let checksum = bytes
-            .try_get_u32()
-            .map_err(|_| MalformedRequest::Truncated)?;
-        if crc32c::crc32c(&bytes) != checksum {
-            return Err(MalformedRequest::Checksum);
-        }
-        let length = bytes
-            .try_get_u32()
-            .map_err(|_| MalformedRequest::Truncated)? as usize;
-        if length > bytes.len() {
-            return Err(MalformedRequest::Truncated);
-        }
-        let header = bytes.split_to(length);
-        let request = serde_json::from_slice(&header).map_err(|_| MalformedRequest::Unknown)?;
-        Ok((request, bytes))
+    pub fn decode(bytes: Bytes) -> Result<(TransferRequest, Bytes), MalformedRequest> {
+        decode_with_data(bytes)
     }
+}
+
+/// Encodes a small `header` and the `data` that follows it, under one checksum.
+pub fn encode_with_data(header: &impl Serialize, data: &[u8]) -> Bytes {
+    // Cannot fail: the header has no map keys or numbers that JSON cannot represent.
+    let header = serde_json::to_vec(header).unwrap_or_default();
+    let mut out = BytesMut::with_capacity(8 + header.len() + data.len());
+    out.put_u32(0);
+    // The header is at most a few hundred bytes.
+    out.put_u32(header.len() as u32);
+    out.put_slice(&header);
+    out.put_slice(data);
+
+    let checksum = crc32c::crc32c(&out[4..]);
+    out[..4].copy_from_slice(&checksum.to_be_bytes());
+    out.freeze()
+}
+
+/// Verifies and decodes the result of [`encode_with_data`].
+pub fn decode_with_data<T: DeserializeOwned>(
+    mut bytes: Bytes,
+) -> Result<(T, Bytes), MalformedRequest> {
+    let checksum = bytes
+        .try_get_u32()
+        .map_err(|_| MalformedRequest::Truncated)?;
+    if crc32c::crc32c(&bytes) != checksum {
+        return Err(MalformedRequest::Checksum);
+    }
+
+    let length = bytes
+        .try_get_u32()
+        .map_err(|_| MalformedRequest::Truncated)? as usize;
+    if length > bytes.len() {
+        return Err(MalformedRequest::Truncated);
+    }
+    let header = bytes.split_to(length);
+    let header = serde_json::from_slice(&header).map_err(|_| MalformedRequest::Unknown)?;
+    Ok((header, bytes))
 }
 
 impl TransferResponse {
@@ -193,7 +208,7 @@ impl TransferResponse {
 }
 
 /// Encodes a sealed run, or part of one, as a transfer batch.
-pub(super) fn pack(import: &ImportBatch) -> Bytes {
+pub fn pack(import: &ImportBatch) -> Bytes {
     let bytes: usize = import.entries.iter().map(|(_, data)| data.len()).sum();
     let headers = import.entries.len() * ENTRY_HEADER_BYTES;
     let mut out = BytesMut::with_capacity(bytes + headers);
@@ -213,7 +228,7 @@ pub(super) fn pack(import: &ImportBatch) -> Bytes {
 
 /// Decodes and validates a transfer batch. Entries must be in order, lie within `base..next`, and
 /// consist of whole record batches with valid checksums.
-pub(super) fn unpack(
+pub fn unpack(
     base: Offset,
     next: Offset,
     mut encoded: Bytes,

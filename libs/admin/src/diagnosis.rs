@@ -5,6 +5,7 @@
 //! time is a finding too, so an empty list of findings means that every check has passed.
 
 use crate::health::{drop_unreachable_leaders, is_offline, is_under_replicated};
+use crate::storage::{self, ScrubSummary, StorageReports};
 use futures_util::future::join_all;
 use millrace_client::admin::{ConfigResource, LogDir};
 use millrace_client::health::{BrokerStatus, Health, PROBE_TIMEOUT, QuorumState};
@@ -50,7 +51,7 @@ struct NextStep {
 }
 
 impl Severity {
-    fn finding(self, problem: impl Into<String>, action: impl Into<String>) -> Finding {
+    pub(crate) fn finding(self, problem: impl Into<String>, action: impl Into<String>) -> Finding {
         Finding {
             severity: self,
             problem: problem.into(),
@@ -70,6 +71,8 @@ pub struct Diagnosis {
     /// Warnings about the balancer and about strays. They do not affect availability, so they are
     /// not findings.
     pub warnings: Vec<String>,
+    /// One entry for each log directory of the Millrace brokers that have answered.
+    pub scrubs: Vec<ScrubSummary>,
 }
 
 pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
@@ -86,11 +89,13 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
     let mut findings = check_nodes(&health);
     let mut topics = None;
     let mut warnings = Vec::new();
+    let mut scrubs = Vec::new();
     if let Some(source) = health.source() {
         kafka.prefer(source.address.clone());
-        let (listed, disks, moves, next_steps) = tokio::join!(
+        let (listed, disks, (storage, unchecked), moves, next_steps) = tokio::join!(
             within(deadline, kafka.list_topics()),
             describe_disks(kafka, &health, deadline),
+            describe_storage(kafka, &health, deadline),
             check_moves(kafka, &health, deadline, &mut warnings),
             within(deadline, kafka.describe_next_steps()),
         );
@@ -109,6 +114,13 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
                     findings.push(not_checked(&format!("The disks of broker {broker}"), error))
                 }
             }
+        }
+
+        findings.extend(storage::findings(&storage));
+        scrubs = storage::scrubs(&storage);
+        // Disks that could not be described have been reported already.
+        if disks.iter().all(|(_, dirs)| dirs.is_ok()) {
+            findings.extend(unchecked);
         }
 
         if let Some(topics) = &topics {
@@ -130,6 +142,7 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
         health: Some(health),
         topics,
         warnings,
+        scrubs,
         findings,
     }
 }
@@ -308,13 +321,18 @@ fn is_behind(partition: &&Partition) -> bool {
 
 /// Returns the number of matching partitions and the first names, or `None` if none matches.
 fn name_partitions(topics: &[Topic], matches: fn(&&Partition) -> bool) -> Option<String> {
-    let mut names = Vec::from_iter(topics.iter().flat_map(|topic| {
+    let names = Vec::from_iter(topics.iter().flat_map(|topic| {
         let matching = topic.partitions.iter().filter(matches);
         matching.map(|partition| format!("{}-{}", topic.name, partition.id))
     }));
+    let count = names.len();
+    name_first(names, count)
+}
+
+/// Returns `count` and the first of the partitions' `names`, or `None` if the count is zero.
+pub(crate) fn name_first(mut names: Vec<String>, count: usize) -> Option<String> {
     // The reader recognizes an application's topics sooner than the internal ones.
     names.sort_by_key(|name| name.starts_with('_'));
-    let count = names.len();
     names.truncate(MAX_NAMED_PARTITIONS);
     let rest = if count > names.len() { ", ..." } else { "" };
     (count > 0).then(|| format!("{count} ({}{rest})", names.join(", ")))
@@ -325,12 +343,43 @@ async fn describe_disks(
     health: &Health,
     deadline: Instant,
 ) -> Vec<(i32, Result<Vec<LogDir>, Error>)> {
-    let up = health
-        .brokers
-        .iter()
-        .filter(|(_, (_, status))| *status == BrokerStatus::Up);
-    join_all(up.map(async |(&id, _)| (id, within(deadline, kafka.describe_log_dirs(id)).await)))
-        .await
+    let requests = brokers_up(health)
+        .map(async |id| (id, within(deadline, kafka.describe_log_dirs(id)).await));
+    join_all(requests).await
+}
+
+/// Asks Millrace's brokers about full disks and damaged records. Also returns a finding for each
+/// broker that has not answered.
+async fn describe_storage(
+    kafka: &Client,
+    health: &Health,
+    deadline: Instant,
+) -> (StorageReports, Vec<Finding>) {
+    let mut reports = StorageReports::new();
+    match within(deadline, kafka.is_millrace()).await {
+        Ok(true) => {}
+        Ok(false) => return (reports, Vec::new()),
+        Err(error) => return (reports, vec![not_checked("Damage to records", &error)]),
+    }
+
+    let requests = brokers_up(health)
+        .map(async |id| (id, within(deadline, storage::describe(kafka, id)).await));
+    let mut unchecked = Vec::new();
+    for (broker, response) in join_all(requests).await {
+        match response {
+            Ok(response) => _ = reports.insert(broker, response),
+            Err(error) => {
+                let subject = format!("Damage to the records of broker {broker}");
+                unchecked.push(not_checked(&subject, &error));
+            }
+        }
+    }
+    (reports, unchecked)
+}
+
+fn brokers_up(health: &Health) -> impl Iterator<Item = i32> {
+    let brokers = health.brokers.iter();
+    brokers.filter_map(|(id, (_, status))| (*status == BrokerStatus::Up).then_some(*id))
 }
 
 /// Reports topics that are on the disks, but were not listed because the principal may not describe

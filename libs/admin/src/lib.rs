@@ -41,6 +41,7 @@ pub mod replay;
 pub mod rest;
 pub mod settings;
 pub mod source;
+pub mod storage;
 pub mod text;
 pub mod topics;
 pub mod transactions;

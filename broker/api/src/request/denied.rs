@@ -41,6 +41,8 @@ denied! {
     AddRaftVoterRequest(_, error) => explain!(m::AddRaftVoterResponse, error);
     AlterBrokerStatesRequest(_, error) => explain!(m::AlterBrokerStatesResponse, error);
     AlterTopicPinRequest(_, error) => explain!(m::AlterTopicPinResponse, error);
+    DescribeStorageRequest(_, error) => fail!(m::DescribeStorageResponse, error);
+    DiscardDamagedRecordsRequest(_, error) => explain!(m::DiscardDamagedRecordsResponse, error);
     ReleasePrincipalRequest(_, error) => explain!(m::ReleasePrincipalResponse, error);
     ConsumerGroupHeartbeatRequest(_, error) => fail!(m::ConsumerGroupHeartbeatResponse, error);
     ShareGroupHeartbeatRequest(_, error) => fail!(m::ShareGroupHeartbeatResponse, error);

@@ -67,10 +67,12 @@ error_codes! {
     DescribeProducersResponse: topics.partitions.error_code;
     DescribeQuorumResponse: error_code, topics.partitions.error_code;
     DescribeShareGroupOffsetsResponse: groups.error_code, groups.topics.partitions.error_code;
+    DescribeStorageResponse: error_code;
     DescribeTopicPartitionsResponse: topics.error_code, topics.partitions.error_code;
     DescribeTopicTrafficResponse: topics.error_code;
     DescribeTransactionsResponse: transaction_states.error_code;
     DescribeUserScramCredentialsResponse: error_code, results.error_code;
+    DiscardDamagedRecordsResponse: error_code;
     ElectLeadersResponse: error_code, replica_election_results.partition_result.error_code;
     EndTxnResponse: error_code;
     ExpireDelegationTokenResponse: error_code;

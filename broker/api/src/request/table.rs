@@ -273,4 +273,8 @@ apis! {
         [handler(Describe, Cluster), handler(Describe, Topic)];
     DescribeTopicTraffic: DescribeTopicTrafficRequest => topics::describe_topic_traffic,
         [handler(Describe, Topic)];
+    DescribeStorage: DescribeStorageRequest => replicas::describe_storage,
+        [request(Describe, Cluster)];
+    DiscardDamagedRecords: DiscardDamagedRecordsRequest => replicas::discard_damaged_records,
+        [request(Alter, Cluster), request(Delete, Topic, topic)];
 }

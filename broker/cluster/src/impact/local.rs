@@ -75,7 +75,7 @@ fn missing_replicas(
 
 pub(super) fn is_healthy(handle: &PartitionHandle) -> bool {
     !handle.is_offline()
-        && handle.has_free_space()
+        && handle.has_room()
         && handle.current_write_duration() < STALL_THRESHOLD
         // The leader of a quiesced group cannot tell that a follower's worker hangs.
         && handle.current_step_duration() < STALL_THRESHOLD

@@ -12,6 +12,7 @@ pub(crate) use rebuild::CheckRebuildRequest;
 use crate::context::Context;
 use crate::leadership::{Leadership, TrailingFollowers};
 use crate::peers::Liveness;
+use crate::repair::RepairManager;
 use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::RaftGroupId;
 use millrace_transfer::SnapshotTransfer;
@@ -28,6 +29,7 @@ pub struct IsrManager {
     context: Arc<Context>,
     liveness: Arc<Liveness>,
     leadership: Arc<Leadership>,
+    repairs: Arc<RepairManager>,
     snapshot_transfer: SnapshotTransfer,
     /// `replica.lag.time.max.ms`
     max_replica_lag: Duration,
@@ -41,6 +43,7 @@ impl IsrManager {
         context: Arc<Context>,
         liveness: Arc<Liveness>,
         leadership: Arc<Leadership>,
+        repairs: Arc<RepairManager>,
         snapshot_transfer: SnapshotTransfer,
         max_replica_lag: Duration,
         trailing_followers: watch::Sender<TrailingFollowers>,
@@ -49,6 +52,7 @@ impl IsrManager {
             context,
             liveness,
             leadership,
+            repairs,
             snapshot_transfer,
             max_replica_lag,
             rebuilt_replicas: AtomicU64::new(0),

@@ -5,7 +5,8 @@
 //!
 //! **Invariant:** only the partition's leader decides whether a replica can be abandoned, based on
 //! its current raft state and never on announcements. All acknowledged data is then on a majority
-//! that excludes the corrupt replica.
+//! that excludes the corrupt replica. The leader also reads all of its own records first, because
+//! the corrupt replica may have the only good copy of a block.
 
 use super::IsrManager;
 use crate::statuses::WORKER_TIMEOUT;
@@ -193,7 +194,8 @@ impl IsrManager {
             if !approved.contains(&replica.group) {
                 attempts.log_blocked(
                     replica,
-                    "too few other replicas are up and have all committed data",
+                    "too few other replicas are up and have all committed data, or the leader has \
+                     not verified its copy yet",
                 );
                 continue;
             }
@@ -296,18 +298,27 @@ impl IsrManager {
         };
         // A quiesced leader's view of its followers may be stale until they answer a heartbeat.
         engine.wake(&Vec::from_iter(replicas.iter().map(|(group, _)| *group)));
+        let is_verified = |group: RaftGroupId| {
+            let replica = engine.partition(group);
+            replica.is_some_and(|replica| {
+                replica.positions().is_serving_leader() && self.repairs.is_verified(&replica)
+            })
+        };
+        // This starts the verifications, which small partitions finish during the wait.
+        replicas
+            .iter()
+            .for_each(|(group, _)| _ = is_verified(*group));
         tokio::time::sleep(HEARTBEAT_WAIT).await;
+
         let mut statuses = leader_statuses(&engine, replicas);
         let mut approved = Vec::new();
         // A worker that hangs on its disk must not block the rebuilds in other directories.
         while let Ok(Some((group, status))) =
             tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
         {
-            let is_leader = engine
-                .partition(group)
-                .is_some_and(|handle| handle.positions().is_serving_leader());
             let mut requested = replicas.iter().filter(|(id, _)| *id == group);
-            if is_leader && requested.all(|(_, peer)| has_majority_without(&status, *peer)) {
+            if is_verified(group) && requested.all(|(_, peer)| has_majority_without(&status, *peer))
+            {
                 approved.push(group);
             }
         }

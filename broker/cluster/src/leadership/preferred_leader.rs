@@ -247,6 +247,16 @@ impl Leadership {
         }
     }
 
+    /// Starts a transfer of a partition that is led here, unless its target trails.
+    pub(crate) fn transfer_to(&self, group: RaftGroupId, to: PeerId) {
+        self.transfer(&TransferNotification { group, to });
+    }
+
+    /// Returns true if the replica on `broker` is in sync, and its broker is fit to lead.
+    pub(crate) fn can_take_over(&self, group: RaftGroupId, broker: BrokerId) -> bool {
+        self.is_in_sync(group, broker) && !self.health.is_slow(broker)
+    }
+
     /// Returns true if this broker leads the group, and `follower` trails: it lacks entries that
     /// the leader had at the previous ISR check. Other brokers do not know that.
     fn is_trailing(&self, group: RaftGroupId, follower: PeerId) -> bool {
@@ -289,11 +299,10 @@ impl Leadership {
         };
         let should_transfer = broker != self.context.me
             && handle.positions().role == Role::Leader
-            && self.is_in_sync(group, broker)
-            && !self.is_trailing(group, to)
-            && !self.health.is_slow(broker);
+            && self.can_take_over(group, broker)
+            && !self.is_trailing(group, to);
         if should_transfer {
-            self.transfer(&TransferNotification { group, to });
+            self.transfer_to(group, to);
         }
         should_transfer
     }

@@ -257,6 +257,21 @@ metrics! {
          It falls while the reserve is in use.",
     DIRECTORY_HAS_FREE_SPACE: Gauge "millrace_directory_has_free_space" ["directory"]
         "0 while new records are rejected because the disk is nearly full, and 1 otherwise.",
+    DIRECTORY_PAUSED_REPLICAS: Gauge "millrace_directory_paused_replicas" ["directory"]
+        "Followers that take no records until the disk has room for all that they lack.",
+    SCRUB_BYTES: Counter "millrace_scrub_bytes" ["directory"]
+        "Bytes of sealed records that the scrub has read and verified.",
+    SCRUB_PROGRESS: Gauge "millrace_scrub_progress_ratio" ["directory"]
+        "The part of the scrub's current pass that is done. It is 1 between two passes.",
+    SCRUB_AGE: Gauge "millrace_scrub_age_seconds" ["directory"]
+        "Time since the scrub last completed a pass, or since its first pass began (see \
+         millrace.scrub.interval.ms).",
+    DAMAGED_RUNS: Gauge "millrace_damaged_runs" ["directory"]
+        "Sealed runs that have an unreadable part, and have not been repaired yet.",
+    DAMAGED_RUNS_FOUND: Counter "millrace_damaged_runs_found" ["directory"]
+        "Sealed runs in which a read, the scrub or the start has found damage.",
+    DAMAGED_RUNS_REPAIRED: Counter "millrace_damaged_runs_repaired" ["directory"]
+        "Damaged runs that were replaced, with records from other replicas or after a discard.",
     LOG_SIZE: Gauge "millrace_log_size_bytes" ["directory"]
         "Bytes in use in the shared log (see millrace.log.budget.bytes).",
     LOG_BUDGET: Gauge "millrace_log_budget_bytes" ["directory"]

@@ -331,9 +331,9 @@ fn marker_error(error: &AppendError) -> ErrorCode {
             PartitionRejection::InvalidRecord { .. } => ErrorCode::InvalidRecord,
             _ => ErrorCode::NotLeaderOrFollower,
         },
-        AppendError::DiskFull { .. } | AppendError::Failed(RaftError::Faulty(_)) => {
-            ErrorCode::KafkaStorageError
-        }
+        AppendError::DiskFull { .. }
+        | AppendError::ReplicasFull { .. }
+        | AppendError::Failed(RaftError::Faulty(_)) => ErrorCode::KafkaStorageError,
         AppendError::Failed(_) | AppendError::TooLarge { .. } => ErrorCode::NotLeaderOrFollower,
     }
 }

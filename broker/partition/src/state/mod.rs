@@ -282,6 +282,9 @@ impl Partition {
             None => &self.committed.epochs,
         };
         self.view.publish_epochs(epochs);
+        let proposed_start = self.tail.as_ref().map(|tail| tail.proposed_start());
+        self.view
+            .publish_proposed_start(proposed_start.unwrap_or_default());
         let log_end = self.tail.as_ref().map(|tail| tail.log_end);
         self.view.publish(|positions| {
             positions.role = role;
@@ -437,6 +440,7 @@ impl StateMachine for Partition {
 
         tail.push(index, pending, &self.committed);
         let log_end = tail.log_end;
+        self.view.publish_proposed_start(tail.proposed_start());
         self.cancel_ended_verifications();
         self.view.publish(|positions| positions.log_end = log_end);
     }

@@ -59,7 +59,12 @@ impl Partition {
             data,
             output: Output::Tiered,
         };
-        let log_end = header.end_offset_after(tail.log_end);
-        Ok((prepared, Some(PendingEntry::Tiered { log_end })))
+        let pending = match kind {
+            EntryKind::LocalStart => PendingEntry::LocalStart(offset),
+            _ => PendingEntry::Tiered {
+                log_end: header.end_offset_after(tail.log_end),
+            },
+        };
+        Ok((prepared, Some(pending)))
     }
 }

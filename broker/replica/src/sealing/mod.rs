@@ -38,6 +38,10 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How often the thread looks for indexed segments whose runs have expired or were deleted.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The rate at which a corrupt segment and its predecessors are emptied. Until that is done, the
+/// broker could not start again.
+const VACATE_BYTES_PER_SECOND: u64 = 64 << 20;
+
 /// Freeing many files at once would stall the disk's syncs.
 const MAX_SPARES_PER_INTERVAL: usize = 2;
 
@@ -85,6 +89,7 @@ pub(super) fn run(
     let mut pace = LogPace::new(log_dir.options(), Instant::now());
     let mut released_at = Instant::now();
     let mut written_at_step = 0;
+    let mut reported_segment = None;
 
     while stop.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
         wait = POLL_INTERVAL;
@@ -112,6 +117,16 @@ pub(super) fn run(
                     .and(Sealer::lock(host, urgent).copy_out(SealScope::All))
                     .map(|()| true);
             }
+        }
+
+        if let Some((segment, error)) = log_dir.log.corrupt_replayed_segment() {
+            if reported_segment != Some(segment) {
+                reported_segment = Some(segment);
+                let path = &host.path;
+                tracing::warn!(path, %error, "shared log is corrupt; vacating the segment");
+            }
+            let sealer = Sealer::lock(host, urgent).with_min_rate(VACATE_BYTES_PER_SECOND);
+            result = sealer.vacate_corrupt_segment(segment).map(|()| true);
         }
 
         if released_at.elapsed() >= RELEASE_INTERVAL {

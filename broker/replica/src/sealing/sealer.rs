@@ -165,6 +165,20 @@ impl<'a> Sealer<'a> {
         ))
     }
 
+    /// Works toward a log in which a restart no longer replays `segment`. A replica whose own entry
+    /// is unreadable goes offline, and is quarantined by a later call.
+    pub fn vacate_corrupt_segment(&self, segment: u64) -> Result<(), NoProgress> {
+        let log_dir = &self.host.log_dir;
+        let retired = log_dir.log.retire(segment);
+        self.logged("cannot start a new log segment", retired)?;
+
+        let before = log_dir.log.replay_start();
+        let round = self.seal(seal::groups_pinning_oldest_segment(log_dir), SealScope::All)?;
+        let unpinned = self.unpin(&round.stuck)?;
+        let has_progressed = round.shortened + unpinned > 0 || log_dir.log.replay_start() > before;
+        has_progressed.ok_or(NoProgress)
+    }
+
     /// Drops the expired indexed runs that pin the oldest segment, or else copies those runs to the
     /// column families.
     pub fn copy_out(&self, scope: SealScope) -> Result<(), NoProgress> {

@@ -350,6 +350,28 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::DIRECTORY_HAS_FREE_SPACE, |directory| {
             Some(MetricValue::Integer(directory.has_free_space.into()))
         }),
+        each(&table::DIRECTORY_PAUSED_REPLICAS, |directory| {
+            Some(MetricValue::Integer(directory.paused_replicas as u64))
+        }),
+        each(&table::SCRUB_BYTES, |directory| {
+            Some(MetricValue::Integer(directory.stats.scrubbed_bytes))
+        }),
+        each(&table::SCRUB_PROGRESS, |directory| {
+            Some(MetricValue::Float(directory.scrub.progress_ratio))
+        }),
+        each(&table::SCRUB_AGE, |directory| {
+            let age = directory.scrub.age(millrace_process::clock::now_ms())?;
+            Some(MetricValue::Integer(age.as_secs()))
+        }),
+        each(&table::DAMAGED_RUNS, |directory| {
+            Some(MetricValue::Integer(directory.damaged_runs as u64))
+        }),
+        each(&table::DAMAGED_RUNS_FOUND, |directory| {
+            Some(MetricValue::Integer(directory.stats.found_damaged_runs))
+        }),
+        each(&table::DAMAGED_RUNS_REPAIRED, |directory| {
+            Some(MetricValue::Integer(directory.stats.repaired_runs))
+        }),
         each(&table::LOG_SIZE, |directory| {
             Some(MetricValue::Integer(directory.log_bytes))
         }),

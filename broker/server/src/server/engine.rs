@@ -155,6 +155,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     maintenance.retention_check_interval = ms(config.log_retention_check_interval_ms);
     maintenance.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
     maintenance.erase_delay = ms(config.erase_delay_ms);
+    maintenance.scrub_interval = ms(config.scrub_interval_ms);
 
     // The directories share the cleaner's limits, as Kafka's cleaner threads do.
     let directories = config.log_dirs.len();

@@ -3,7 +3,7 @@
 use crate::bucket;
 use crate::os::{self, Host, ProcessId};
 use crate::plan::{BrokerId, EngineLimits, Plan, TIERED_TOPIC};
-use crate::volume::{MountedVolumes, Volume};
+use crate::volume::{MountedVolumes, StoredRun, Volume};
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_replica::EngineOptions;
 use millrace_server::identity;
@@ -42,6 +42,7 @@ const COMMON_SETTINGS: &[&str] = &[
     "auto.create.topics.enable=false",
     "log.initial.task.delay.ms=1000",
     "log.cleaner.backoff.ms=1000",
+    "millrace.scrub.interval.ms=5000",
     "remote.log.manager.task.interval.ms=1000",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
     "group.initial.rebalance.delay.ms=0",
@@ -217,6 +218,25 @@ impl Cluster {
     /// Returns the volume of the broker's log directory with this index.
     pub fn volume(&self, broker: BrokerId, index: usize) -> Volume {
         self.machine(broker).volumes[&log_dir(broker, index)].clone()
+    }
+
+    /// Returns the runs on all volumes of the broker.
+    pub fn stored_runs(&self, broker: BrokerId) -> Vec<StoredRun> {
+        let machine = self.machine(broker);
+        machine
+            .volumes
+            .values()
+            .flat_map(Volume::stored_runs)
+            .collect()
+    }
+
+    /// Returns the process of each broker, or `None` for a broker that is down.
+    pub fn process_ids(&self) -> Vec<Option<ProcessId>> {
+        let live_process = |broker| self.machine(broker).live_process();
+        self.plan
+            .brokers()
+            .map(|broker| live_process(broker).map(|process| process.id))
+            .collect()
     }
 }
 

@@ -62,12 +62,14 @@ pub enum FaultKind {
     ClockStep,
     /// The broker cannot reach the bucket, or reaches it slowly
     BucketOutage,
-    /// A volume fills up (off by default)
+    /// A volume fills up
     FullDisk,
+    /// A byte of a sealed run changes, or its file is cut or removed
+    DamagedBlock,
     /// Each sync and each read of records takes up to a second (off by default)
     SlowDisk,
-    /// A block of a volume is damaged, on at most one broker in a run (off by default)
-    DamagedBlock,
+    /// A bit of the shared log flips, on at most one broker in a run (off by default)
+    DamagedLog,
     /// Packets pass between the broker and the others in only one direction (off by default)
     OneWayLinks,
     /// The broker's wall clock is wrong by a year (off by default)
@@ -78,10 +80,13 @@ impl FaultKind {
     /// Returns false for the faults that the brokers are known to handle badly.
     pub fn is_on_by_default(self) -> bool {
         use FaultKind::*;
-        !matches!(
-            self,
-            FullDisk | SlowDisk | DamagedBlock | OneWayLinks | WrongClock
-        )
+        !matches!(self, SlowDisk | DamagedLog | OneWayLinks | WrongClock)
+    }
+
+    /// Returns true for the faults that destroy a broker's copy of records.
+    pub fn loses_data(self) -> bool {
+        use FaultKind::*;
+        matches!(self, LostDisk | DamagedBlock | DamagedLog)
     }
 }
 
@@ -141,7 +146,14 @@ impl Fault {
                 volume.fill(Some(free_bytes));
             }
             FaultKind::SlowDisk => volume.set_extra_delay(random_duration(1_000)),
-            FaultKind::DamagedBlock => volume.damage_block(),
+            FaultKind::DamagedBlock => {
+                let mut runs = cluster.stored_runs(broker);
+                runs.retain(|run| !run.is_damaged());
+                if let Some(run) = runs.choose(&mut rand::rng()) {
+                    run.damage();
+                }
+            }
+            FaultKind::DamagedLog => volume.damage_log(),
             FaultKind::ClockStep => {
                 set_clock(rand::random_range(-MAX_CLOCK_STEP_MS..=MAX_CLOCK_STEP_MS));
             }
@@ -270,7 +282,7 @@ pub async fn inject_for(
             sleep(plan.max_sync_time.mul_f64(rand::random())).await;
         }
 
-        if matches!(kind, FaultKind::LostDisk | FaultKind::DamagedBlock) {
+        if kind.loses_data() {
             broker = world.choose_broker_to_lose_data(broker);
         }
 

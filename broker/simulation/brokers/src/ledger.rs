@@ -11,16 +11,22 @@ use millrace_client::consumer::{ConsumerRecord, Isolation};
 use millrace_client::producer::ProducerRecord;
 use std::collections::BTreeMap;
 
-/// The number of distinct keys, which is small so that compaction has work.
+/// The number of keys that are in use at a time, which is small so that compaction has work.
 const KEY_COUNT: usize = 8;
+
+/// The least number of records, in all partitions, after which a key is replaced by a new one.
+const MIN_KEY_LIFETIME: usize = 128;
 
 /// The position of a record in the order of sending. Its value starts with this number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordId(usize);
 
 impl RecordId {
+    /// Keys go out of use after 2 to 16 s, so that no later value hides a key that has come back.
     pub fn key(self) -> usize {
-        self.0 % KEY_COUNT
+        let slot = self.0 % KEY_COUNT;
+        let generation = self.0 / (MIN_KEY_LIFETIME << (slot / 2));
+        generation * KEY_COUNT + slot
     }
 
     fn value(self, len: usize) -> Vec<u8> {
@@ -55,6 +61,7 @@ pub struct SentRecord {
     /// Known once the record has been acknowledged or read.
     pub offset: Option<i64>,
     pub is_acknowledged: bool,
+    pub is_tombstone: bool,
 }
 
 #[derive(Default)]
@@ -117,11 +124,34 @@ impl Ledger {
             transaction,
             offset: None,
             is_acknowledged: false,
+            is_tombstone: false,
         });
 
         let mut record = ProducerRecord::new(partition.topic.clone(), id.value(value_bytes));
         record.partition = Some(partition.partition);
         (id, record.with_key(id.key().to_string()))
+    }
+
+    /// Creates a record that deletes its key. A header has the bytes that identify it.
+    pub fn new_tombstone(
+        &mut self,
+        partition: &TopicPartition,
+        writer: WriterId,
+    ) -> (RecordId, ProducerRecord) {
+        let (id, mut record) = self.new_record(partition, writer, None);
+        self.records[id.0].is_tombstone = true;
+
+        let header = (Bytes::from_static(b"id"), record.value.take());
+        record.headers = std::iter::once(header).collect();
+        (id, record)
+    }
+
+    /// Returns the tombstones that were sent to a partition, whether or not they were written.
+    pub fn tombstones(&self, partition: &TopicPartition) -> Vec<RecordId> {
+        self.records()
+            .filter(|(_, record)| record.is_tombstone && record.partition == *partition)
+            .map(|(id, _)| id)
+            .collect()
     }
 
     pub fn acknowledge(&mut self, id: RecordId, offset: i64) {
@@ -133,13 +163,15 @@ impl Ledger {
     pub fn observe(&mut self, record: &ConsumerRecord, isolation: Isolation) -> RecordId {
         let partition = TopicPartition::new(record.topic.clone(), record.partition);
         let offset = record.offset;
-        let mut value: Bytes = record.value.clone().unwrap_or_default();
-        let id = RecordId(value.try_get_u64().unwrap_or(u64::MAX) as usize);
+        let header = record.headers.iter().next().and_then(|(_, value)| value);
+        let payload: Bytes = record.value.clone().or(header).unwrap_or_default();
+        let id = RecordId(payload.clone().try_get_u64().unwrap_or(u64::MAX) as usize);
 
         let is_same = |sent: &&SentRecord| {
             sent.partition == partition
                 && record.key.as_deref() == Some(id.key().to_string().as_bytes())
-                && record.value.as_deref() == Some(&id.value(sent.value_bytes))
+                && record.value.is_none() == sent.is_tombstone
+                && payload == id.value(sent.value_bytes)
         };
         let Some(sent) = self.records.get(id.0).filter(is_same) else {
             fail!("{partition} has a record at offset {offset} that was not sent there");

@@ -24,8 +24,10 @@ pub const TRANSACTIONS_TOPIC: &str = "transactions";
 pub const IDLE_TOPIC: &str = "idle";
 pub const COMPACTED_TOPIC: &str = "compacted";
 pub const TIERED_TOPIC: &str = "tiered";
-/// A topic with two replicas. A run that has it loses no disk.
+/// A topic with two replicas. A run that has it loses no data.
 pub const PAIRS_TOPIC: &str = "pairs";
+
+const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 
 #[derive(Debug)]
 pub struct Plan {
@@ -46,6 +48,16 @@ pub struct Plan {
     pub has_faults_during_bootstrap: bool,
     pub fault_period: Duration,
     pub max_fault_interval: Duration,
+    /// Set if the run has a phase in which volumes stay full until the brokers free their space.
+    pub space_remedy: Option<SpaceRemedy>,
+}
+
+/// The administrator's way to free the space of full volumes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SpaceRemedy {
+    ShorterRetention,
+    DeleteRecords,
+    DeleteTopic,
 }
 
 /// Options of the replica engine that no setting controls, or not down to these values.
@@ -79,7 +91,7 @@ impl Plan {
         let rng = &mut StdRng::seed_from_u64(seed);
         let broker_count = pick(rng, &[3, 3, 4, 5]);
         let mut topics = choose_topics(rng);
-        if extra_faults.contains(&FaultKind::DamagedBlock) {
+        if extra_faults.iter().any(|kind| kind.loses_data()) {
             topics.retain(|topic| topic.name != PAIRS_TOPIC);
         }
 
@@ -88,7 +100,7 @@ impl Plan {
         faults.extend(extra_faults.repeat(faults.len().div_ceil(2).max(1)));
         let has_topic = |name| topics.iter().any(|topic| topic.name == name);
         faults.retain(|kind| match kind {
-            FaultKind::LostDisk | FaultKind::DamagedBlock => !has_topic(PAIRS_TOPIC),
+            _ if kind.loses_data() => !has_topic(PAIRS_TOPIC),
             FaultKind::BucketOutage => has_topic(TIERED_TOPIC),
             _ => true,
         });
@@ -96,7 +108,7 @@ impl Plan {
         let mut clients = ClientKind::ALL.to_vec();
         clients.retain(|kind| rng.random_bool(0.5) || *kind == ClientKind::Producers);
 
-        Plan {
+        let mut plan = Plan {
             seed,
             broker_count,
             controller_count: pick(rng, &[3, broker_count]),
@@ -125,6 +137,29 @@ impl Plan {
             has_faults_during_bootstrap: rng.random_bool(0.25),
             fault_period: Duration::from_secs(rng.random_range(8..=24)),
             max_fault_interval: Duration::from_secs(pick(rng, &[1, 2, 5])),
+            space_remedy: None,
+        };
+
+        if plan.faults.contains(&FaultKind::FullDisk) && rng.random_bool(0.4) {
+            use SpaceRemedy::*;
+            plan.add_full_disk_phase(pick(rng, &[ShorterRetention, DeleteRecords, DeleteTopic]));
+        }
+        plan
+    }
+
+    fn add_full_disk_phase(&mut self, remedy: SpaceRemedy) {
+        self.space_remedy = Some(remedy);
+
+        // On a full disk, groups may write a quarter of a segment, so segments must be large. The
+        // small budget gets the bulk topic sealed after a few megabytes.
+        self.engine.segment_bytes = 1 << 20;
+        self.engine.log_budget_segments = 2;
+
+        // A leader that has room applies a shorter retention only at its next check.
+        if remedy == SpaceRemedy::ShorterRetention {
+            self.settings
+                .retain(|setting| !setting.starts_with(RETENTION_INTERVAL));
+            self.settings.push(format!("{RETENTION_INTERVAL}=1000"));
         }
     }
 
@@ -173,7 +208,7 @@ fn choose_settings(rng: &mut StdRng) -> Vec<String> {
         ),
         ("leader.imbalance.check.interval.seconds", &["5", "300"]),
         ("replica.lag.time.max.ms", &["3000", "10000"]),
-        ("log.retention.check.interval.ms", &["1000", "300000"]),
+        (RETENTION_INTERVAL, &["1000", "300000"]),
         ("offsets.retention.check.interval.ms", &["200", "600000"]),
         ("offsets.commit.timeout.ms", &["5000", "15000"]),
         ("offsets.topic.num.partitions", &["1", "3"]),

@@ -3,13 +3,15 @@
 //! 1. The brokers form a cluster, and the topics are created.
 //! 2. The clients work while random faults come and go.
 //! 3. Before the cluster has recovered, one broker breaks for good. The others must carry on.
-//! 4. That broker is healed too, and the cluster must settle.
+//! 4. That broker is healed too. The cluster must repair its damaged runs, and settle.
 //! 5. A broker is restarted and the leaders are moved, as planned maintenance.
-//! 6. The clients stop, and the records of every replica are compared with the ledger.
+//! 6. In some runs, volumes fill up, and the brokers must free their space.
+//! 7. The clients stop, and in some runs several replicas of a partition are damaged. The records
+//!    of every replica are compared with the ledger.
 //!
 //! The checks of safety run all the time.
 
-use crate::checks::{leaders, maintenance, outage, records, settled};
+use crate::checks::{full_disks, leaders, maintenance, outage, records, repair, settled};
 use crate::clients::{CLIENT_HOST, new_client};
 use crate::cluster::Cluster;
 use crate::faults::{self, FaultKind};
@@ -30,7 +32,7 @@ pub struct World {
     pub plan: &'static Plan,
     pub cluster: Cluster,
     ledger: RefCell<Ledger>,
-    /// The only broker that may lose data in this run, once a fault has chosen it.
+    /// The only broker that may lose data while the clients work, once a fault has chosen it.
     pub broker_with_lost_data: Cell<Option<BrokerId>>,
     /// Cancelled when the administrator must stop changing the cluster.
     pub faults_ended: CancellationToken,
@@ -103,15 +105,30 @@ async fn run_phases(world: &'static World) {
     outage::check_majority_carries_on(world).await;
 
     tracing::info!("phase: recovery");
+    repair::wait_until_repaired(world).await;
     settled::wait_until_settled(world).await;
 
     tracing::info!("phase: planned maintenance");
     maintenance::check_restart_and_elections(world).await;
 
+    if let Some(remedy) = plan.space_remedy {
+        tracing::info!("phase: full disks");
+        full_disks::check_space_returns(world, remedy).await;
+    }
+
     tracing::info!("phase: final checks");
     clients.finish(world).await;
-    settled::wait_until_settled(world).await;
+    let partitions = settled::wait_until_settled(world).await;
+    if plan.faults.contains(&FaultKind::DamagedBlock) {
+        repair::damage_several_replicas(world, &partitions).await;
+
+        // Either the scrub finds the damage, or the reads do.
+        if rand::random() {
+            repair::wait_until_repaired(world).await;
+        }
+    }
     records::check_all_replicas(world).await;
+    repair::wait_until_repaired(world).await;
     world.ledger().log_totals();
 }
 
@@ -128,7 +145,7 @@ async fn bootstrap(world: &'static World) {
     // A cluster cannot survive the loss of data before it has been replicated.
     if plan.has_faults_during_bootstrap {
         let mut kinds = plan.faults.clone();
-        kinds.retain(|kind| !matches!(kind, FaultKind::LostDisk | FaultKind::DamagedBlock));
+        kinds.retain(|kind| !kind.loses_data());
         faults::inject_for(
             world,
             &kinds,

@@ -49,6 +49,11 @@ pub trait RunReader: Send + Sync {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> Result<(), Error>;
     /// Fills `buffer` from the page cache. Returns false if the read would wait, or fails.
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> bool;
+    /// Like [`RunReader::read_at`], but reads from the disk even if the page cache has the bytes,
+    /// and leaves the cache as it is.
+    fn read_uncached_at(&self, buffer: &mut [u8], position: u64) -> Result<(), Error> {
+        self.read_at(buffer, position)
+    }
     fn path(&self) -> String;
 }
 
@@ -101,6 +106,12 @@ pub trait ColumnFamilies: Send + Sync {
 
     /// Returns the total size of the runs' files and the metadata rows.
     fn disk_bytes(&self) -> Result<u64, Error>;
+
+    /// Returns the runs whose files were so damaged that they had to be taken out of their column
+    /// families before those could be opened.
+    fn evicted_runs(&self) -> Vec<RunId> {
+        Vec::new()
+    }
 
     /// Returns the memory that the block cache uses.
     fn cached_bytes(&self) -> usize {

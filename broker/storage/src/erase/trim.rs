@@ -64,7 +64,7 @@ impl<'a> TrimBatch<'a> {
     /// Trims a group to the log start offset of its stored checkpoint, which no crash moves back.
     pub fn add(&mut self, group: &Arc<GroupStorage>) -> Result<(), Error> {
         let id = group.id();
-        let log_start = group.stored_checkpoint().log_start();
+        let log_start = group.needed_from(&group.stored_checkpoint());
         let runs = group.runs();
 
         let mut update = RowUpdate::new(group.clone());
@@ -175,8 +175,8 @@ pub(super) fn earliest_deadline_ms(log_dir: &LogDir) -> Option<i64> {
 /// `checkpoint`. Returns the bytes copied, or `None` if the copy is not worthwhile or does not fit.
 pub fn trim_for_space(log_dir: &LogDir, checkpoint: &Checkpoint) -> Result<Option<u64>, Error> {
     let id = checkpoint.group;
-    let log_start = checkpoint.log_start();
     let group = log_dir.groups.get(id)?;
+    let log_start = group.needed_from(checkpoint);
     let runs = group.runs();
     let Some(run) = runs.from(log_start).first() else {
         return Ok(None);

@@ -22,6 +22,7 @@ use crate::log::{LogReader, Record, RecordLocation, RecordRef};
 use crate::log_dir::{LogDir, LogDirOptions};
 use crate::rows::{IndexLocation, Placement, SealedRun};
 use crate::run_file::{BlockHandle, IndexEntry, IndexTarget};
+use crate::runs::RunStore;
 use crate::seal::SelectedEntries;
 use bytes::Bytes;
 use millrace_common::entry::EntryHeader;
@@ -237,20 +238,31 @@ pub fn scan_intact(
 /// Visits the entries of an indexed run until `visit` returns false, starting with the last entry
 /// that begins at or before `from`.
 pub(crate) fn scan(
-    reader: &LogReader,
+    store: &RunStore,
     group: RaftGroupId,
     run: &SealedRun,
     from: Offset,
     visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
 ) -> Result<(), Error> {
-    let entries = entries(reader, group, run)?;
-    let entries = &entries[entries
+    let id = run.id(group);
+    let reader = store.log_reader();
+    let entries = entries(reader, group, run)
+        .map_err(|error| store.classify(id, run.base_offset..run.next_offset, error))?;
+    let skipped = entries
         .partition_point(|(base, _)| *base <= from)
-        .saturating_sub(1)..];
+        .saturating_sub(1);
+    let entries = &entries[skipped..];
+
     let locations = Vec::from_iter(entries.iter().filter_map(|(_, entry)| entry.on_disk()));
     let mut bases = entries.iter().map(|(base, _)| *base);
-    reader.read_entries(&locations, group, &mut |data| {
+    let read = reader.read_entries(&locations, group, &mut |data| {
         bases.next().is_some_and(|base| visit(base, &data))
-    })?;
-    Ok(())
+    });
+
+    // The first entry that has not been visited is the one that failed.
+    read.map_err(|error| {
+        let start = bases.next().unwrap_or(run.base_offset);
+        let end = bases.next().unwrap_or(run.next_offset);
+        store.classify(id, start..end, error.into())
+    })
 }

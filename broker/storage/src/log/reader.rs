@@ -52,6 +52,55 @@ impl LogReader {
             && Some(u64::from(offset) + u64::from(location.len)) <= valid_end
     }
 
+    /// Returns the newest segment from `first` on in which a read has found corruption, and the
+    /// error.
+    pub fn newest_corrupt_segment(&self, first: u64) -> Option<(u64, Error)> {
+        let live = self.live.read();
+        let mut segments = live.range(first..).rev();
+        segments.find_map(|(number, segment)| Some((*number, segment.corruption.get()?.clone())))
+    }
+
+    /// Verifies the block at `at` as a replay would, and returns the position of the next block.
+    /// Returns `None` at `synced`, which is the end of the log's durable blocks.
+    pub fn verify_block(&self, at: Position, synced: Position) -> Result<Option<Position>, Error> {
+        let at = Position {
+            offset: at.offset.max(format::SEGMENT_HEADER_LEN as u32),
+            ..at
+        };
+        if at >= synced {
+            return Ok(None);
+        }
+        let number = at.segment;
+        let segment = self.live.get(number);
+        let segment = segment.ok_or(Error::SegmentReleased { segment: number })?;
+
+        // The header of the next segment says where this one ends.
+        let next = self.live.get(number + 1);
+        let end = next.map_or(synced.offset, |next| next.header.previous_end);
+        if at.offset >= end {
+            return Ok(Some(Position {
+                segment: number + 1,
+                offset: 0,
+            }));
+        }
+
+        let blocks = BlockReader {
+            file: &segment.name,
+            header: segment.header,
+            limit: end.into(),
+            read: &|offset, len| self.bytes(&segment, offset, len as u32),
+        };
+        match blocks.at(at.offset.into())? {
+            BlockRead::Block(block) => Ok(Some(Position {
+                offset: block.next as u32,
+                ..at
+            })),
+            BlockRead::Invalid { at, reason } => {
+                Err(self.classify_error(&segment, Error::corrupt(&segment.name, at, reason)))
+            }
+        }
+    }
+
     /// Visits the records of a segment's intact blocks.
     pub fn scan_segment(&self, number: u64, visit: &mut dyn FnMut(RecordLocation, Record)) {
         let Some(segment) = self.live.get(number) else {
@@ -255,13 +304,17 @@ impl LogReader {
     }
 
     /// Replaces `error` with `SegmentReleased` if the segment was released concurrently. Its file
-    /// may have been recycled, so the data is not really corrupt.
+    /// may have been recycled, so the data is not really corrupt. Real corruption is remembered.
     fn classify_error(&self, segment: &Segment, error: Error) -> Error {
-        let segment = segment.header.number;
-        match self.live.get(segment) {
-            Some(_) => error,
-            None => Error::SegmentReleased { segment },
+        let number = segment.header.number;
+        if self.live.get(number).is_none() {
+            return Error::SegmentReleased { segment: number };
         }
+
+        if let Error::Corrupt { .. } = error {
+            segment.corruption.get_or_init(|| error.clone());
+        }
+        error
     }
 }
 

@@ -7,7 +7,7 @@ use crate::disk::{Disk, DiskFile};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 pub(super) fn name(number: u64) -> String {
     format!("{number:020}.log")
@@ -41,6 +41,8 @@ pub(super) struct Segment {
     pub file: Arc<dyn DiskFile>,
     /// The error of the first failed sync, if any. Locked during each sync.
     failure: Mutex<Option<Error>>,
+    /// The first corruption that a read has found in the segment.
+    pub corruption: OnceLock<Error>,
 }
 
 impl Segment {
@@ -56,6 +58,7 @@ impl Segment {
             len,
             file,
             failure: Mutex::default(),
+            corruption: OnceLock::new(),
         }
     }
 

@@ -8,7 +8,7 @@
 use super::positions::PeerPositions;
 use super::{GroupStorage, LogDirOptions};
 use crate::error::Error;
-use crate::log::{LogReader, Position, RecordLocation, RecordRef, SharedLog};
+use crate::log::{self, LogReader, Position, RecordLocation, RecordRef, SharedLog};
 use crate::stats::Counters;
 use millrace_common::ports::GroupWrite;
 use parking_lot::{Mutex, MutexGuard};
@@ -273,6 +273,42 @@ impl DirectoryLog {
     /// headers.
     pub fn max_entry_bytes(&self) -> usize {
         (self.options.log.segment_bytes as usize).saturating_sub(ENTRY_OVERHEAD_BYTES)
+    }
+
+    /// Returns the newest segment that a restart would replay although a read has found it corrupt,
+    /// and the error. Such a restart would fail.
+    pub fn corrupt_replayed_segment(&self) -> Option<(u64, log::Error)> {
+        let reader = self.reader.get()?;
+        reader.newest_corrupt_segment(self.replay_start())
+    }
+
+    /// Continues the log in a new file, unless that has been done since `segment` was written. The
+    /// entries in the earlier segments can then be moved, and their files are not reused.
+    pub fn retire(&self, segment: u64) -> Result<(), Error> {
+        let is_retired =
+            |log: &SharedLog| log.is_being_erased(segment) && log.active_segment() > segment;
+        while !is_retired(&self.lock()) {
+            self.lock().roll_to_new_file()?;
+        }
+        Ok(())
+    }
+
+    /// Verifies the first block of the replayed log at or after `at`, and returns the position of
+    /// the next one, or `None` at the end. A corrupt segment is recorded, and then skipped.
+    pub fn verify_block(&self, at: Position) -> Result<Option<Position>, Error> {
+        let Some(reader) = self.reader.get() else {
+            return Ok(None);
+        };
+        let start_of = |segment| Position { segment, offset: 0 };
+        let at = at.max(start_of(self.replay_start()));
+
+        let synced = self.lock().synced_position();
+        match reader.verify_block(at, synced) {
+            Err(log::Error::Corrupt { .. } | log::Error::SegmentReleased { .. }) => {
+                Ok(Some(start_of(at.segment + 1)))
+            }
+            result => Ok(result?),
+        }
     }
 
     /// Returns the replay start, unless relocating its entries is useless or premature.

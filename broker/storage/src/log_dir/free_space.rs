@@ -13,9 +13,23 @@ use std::sync::{Arc, OnceLock};
 /// Extra space released for a write, which covers file system overhead.
 const MARGIN_BYTES: u64 = 2 << 20;
 
-/// While the reserve is in use, essential records may fill 1/N of a log segment. The rest is kept
-/// for elections and deletions.
-const ESSENTIAL_RECORDS_DIVISOR: u64 = 4;
+/// While the reserve is in use, records may fill 1/N of a log segment. The rest is kept for
+/// elections and deletions.
+const ESSENTIAL_RECORDS_DIVISOR: u64 = 2;
+
+/// A follower takes at most 1/N of a log segment between two checks of a nearly full disk. That is
+/// also all that it takes of producers' records once half of the minimum free space is gone, so
+/// they leave room for essential records.
+const TAIL_DIVISOR: u64 = 4;
+
+/// The bytes that a follower can still take, as of one check of the free space.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FollowerRoom {
+    /// The free space above the minimum, or `None` if the directory rejects new records.
+    pub spare_bytes: Option<u64>,
+    /// The limit for records that cannot be committed without this follower.
+    pub tail_bytes: u64,
+}
 
 /// The free space and the space reserve of a log directory's disk.
 pub struct DiskSpace {
@@ -26,6 +40,8 @@ pub struct DiskSpace {
     written_with_reserve_intact: AtomicU64,
     /// The replicated bytes admitted to a nearly full disk since its free space was last checked.
     admitted_since_refresh: AtomicU64,
+    /// The bytes of producers' records admitted since half of the minimum was last seen free.
+    admitted_tail_bytes: AtomicU64,
     options: LogDirOptions,
     counters: Arc<Counters>,
 }
@@ -42,6 +58,7 @@ impl DiskSpace {
             accepts_records: AtomicBool::new(true),
             written_with_reserve_intact: AtomicU64::new(0),
             admitted_since_refresh: AtomicU64::new(0),
+            admitted_tail_bytes: AtomicU64::new(0),
             options: options.clone(),
             counters,
         }
@@ -87,25 +104,51 @@ impl DiskSpace {
         }
     }
 
-    /// Returns true if there is space for essential records: those that a leader has already
-    /// accepted, and those of consumer groups, without which consumers cannot read.
+    /// Returns true if there is space for essential records: those of consumer groups, without
+    /// which consumers cannot read, and those that end transactions.
     pub fn has_space_for_essential_records(&self) -> bool {
         let since = self.written_with_reserve_intact.load(Ordering::Relaxed);
         let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
         self.is_reserve_intact() || self.counters.log_bytes().saturating_sub(since) < allowed
     }
 
-    /// Decides whether a follower accepts `bytes` of records from its leader. On a nearly full disk
-    /// it accepts only a little per write, because a burst could use up the reserve before
-    /// `DiskSpace::has_space_for_essential_records` notices.
-    pub fn admit_replicated_records(&self, bytes: u64) -> bool {
-        let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
+    /// Decides whether a follower accepts `bytes` of essential records from its leader. On a nearly
+    /// full disk it accepts only a little per write, because a burst could use up the reserve
+    /// before `DiskSpace::has_space_for_essential_records` notices.
+    pub fn admit_essential_records(&self, bytes: u64) -> bool {
         self.has_space_for_essential_records()
-            && (self.has_free_space()
-                || self
-                    .admitted_since_refresh
-                    .fetch_add(bytes, Ordering::Relaxed)
-                    < allowed)
+            && (self.has_free_space() || self.charge(&self.admitted_since_refresh, bytes))
+    }
+
+    /// Like [`DiskSpace::admit_essential_records`], for records that a leader has accepted from
+    /// producers.
+    pub fn admit_produced_records(&self, bytes: u64) -> bool {
+        self.has_free_space()
+            || (self.admit_essential_records(bytes)
+                && self.charge(&self.admitted_tail_bytes, bytes))
+    }
+
+    /// Adds `bytes` to `admitted`, and returns whether that was still below its limit.
+    fn charge(&self, admitted: &AtomicU64, bytes: u64) -> bool {
+        admitted.fetch_add(bytes, Ordering::Relaxed) < self.tail_allowance()
+    }
+
+    fn tail_allowance(&self) -> u64 {
+        self.options.log.segment_bytes / TAIL_DIVISOR
+    }
+
+    /// Returns how much more the directory's followers can take.
+    pub fn follower_room(&self) -> FollowerRoom {
+        let free_bytes = self.free_bytes().unwrap_or(0);
+        let min_free_bytes = self.options.min_free_bytes;
+        let admitted = self.admitted_tail_bytes.load(Ordering::Relaxed);
+        let allowance = self.tail_allowance().saturating_sub(admitted);
+
+        let spare_bytes = free_bytes.saturating_sub(min_free_bytes);
+        FollowerRoom {
+            spare_bytes: self.has_free_space().then_some(spare_bytes),
+            tail_bytes: free_bytes.saturating_sub(min_free_bytes / 2) + allowance,
+        }
     }
 
     /// Returns true if there is enough free space for new records. Deletions, reads, votes and
@@ -132,13 +175,17 @@ impl DiskSpace {
         } else {
             min_free_bytes.saturating_add(min_free_bytes / 16)
         };
-        let has_space = match self.disk.free_bytes() {
-            Ok(free) => free >= needed && is_reserve_intact,
-            Err(error) => {
-                tracing::warn!(%error, "cannot read the disk's free space");
-                false
-            }
-        };
+        let free_bytes = self
+            .disk
+            .free_bytes()
+            .inspect_err(|error| tracing::warn!(%error, "cannot read the disk's free space"));
+        let is_free =
+            |bytes| is_reserve_intact && free_bytes.as_ref().is_ok_and(|free| *free >= bytes);
+        if is_free(min_free_bytes / 2) {
+            self.admitted_tail_bytes.store(0, Ordering::Relaxed);
+        }
+
+        let has_space = is_free(needed);
         if self.accepts_records.swap(has_space, Ordering::Relaxed) != has_space {
             if has_space {
                 tracing::info!(

@@ -83,6 +83,28 @@ impl GroupStorage {
             .max(sealed.row.cleanup.trimmed_to)
     }
 
+    /// Returns the offset below which records were [dropped early](crate::retention::drop_early).
+    pub fn dropped_to(&self) -> Offset {
+        self.sealed.lock().row.cleanup.dropped_to
+    }
+
+    /// Returns the first offset that the group must store, if its state is `checkpoint`.
+    pub(crate) fn needed_from(&self, checkpoint: &Checkpoint) -> Offset {
+        checkpoint.log_start().max(self.dropped_to())
+    }
+
+    /// Returns the run that contains `from`, or else the next one. Fails if the record at `from`
+    /// was dropped early, because a run that was trimmed for that reason would just seem compacted.
+    pub(crate) fn run_from(&self, from: Offset) -> Result<Option<SealedRun>, Error> {
+        let sealed = self.sealed.lock();
+        let end = sealed.row.cleanup.dropped_to;
+        if from < end {
+            let group = self.id();
+            return Err(Error::Hole { group, end });
+        }
+        Ok(sealed.runs.from(from).first().cloned())
+    }
+
     /// Returns the current runs that start below `offset`.
     pub fn runs_starting_below(&self, offset: Offset) -> Vec<SealedRun> {
         self.runs().between(Offset(0), offset).to_vec()

@@ -247,15 +247,12 @@ impl GroupTable {
             .is_ok_and(|group| group.oldest_indexed_segment().is_some())
     }
 
-    /// Returns true if the group has a run entirely below `log_start`.
+    /// Returns true if the group has a run entirely below `log_start`, or one that it has dropped
+    /// early.
     pub fn has_expired_runs(&self, group: RaftGroupId, log_start: Offset) -> bool {
         self.get(group).is_ok_and(|group| {
-            group
-                .sealed
-                .lock()
-                .runs
-                .first()
-                .is_some_and(|run| run.next_offset <= log_start)
+            let needed_from = log_start.max(group.dropped_to());
+            !group.runs().below(needed_from).is_empty()
         })
     }
 }

@@ -38,7 +38,7 @@ mod row_store;
 mod salvage;
 
 pub use directory_log::{DirectoryLog, LogBounds};
-pub use free_space::DiskSpace;
+pub use free_space::{DiskSpace, FollowerRoom};
 pub use group::{GroupStartState, GroupStorage};
 pub use group_table::GroupTable;
 pub use labels::{GroupRange, ReplicaLabel, ReplicaOrigin};
@@ -58,6 +58,7 @@ use super::log::{LogOptions, Position, Record, RecordLocation, SharedLog};
 use super::reserve::SpaceReserve;
 use super::rows::SealedRun;
 use super::runs::{RunStore, sweep};
+use super::scrub::ScrubProgress;
 use super::stats::{Counters, LogDirStats};
 use millrace_common::ports::{Index, RaftGroupId};
 use opening::{check_format, check_indexed_runs, read_replay_start, read_rows, read_runs};
@@ -126,6 +127,7 @@ pub struct LogDir {
     pub space: Arc<DiskSpace>,
     pub(crate) salvage: SalvageFiles,
     pub erasure: Arc<ErasureSignals>,
+    pub scrub: ScrubProgress,
     openings: Openings,
     cache: TailCache,
     pub(crate) counters: Arc<Counters>,
@@ -225,16 +227,15 @@ impl LogDir {
             }
         }
 
-        // Remove what a crash left of an append, and set aside the groups that lack a part of a
-        // run.
+        // Remove what a crash left of an append.
         for (id, group) in &groups {
-            if corrupt_groups.contains_key(id) {
-                continue;
+            if !corrupt_groups.contains_key(id) {
+                run_store.truncate_open_runs(group)?;
             }
-            match run_store.truncate_open_runs(group) {
-                Err(error) if error.is_corruption() => _ = corrupt_groups.insert(*id, error),
-                result => result?,
-            }
+        }
+        for id in column_families.evicted_runs() {
+            let reason = format!("RocksDB cannot open the file of {id}");
+            run_store.damaged.insert(id, &reason);
         }
 
         for (id, group) in groups.extract_if(.., |id, _| corrupt_groups.contains_key(id)) {
@@ -266,6 +267,7 @@ impl LogDir {
             rows: RowStore::new(column_families, space.clone(), erasure.clone()),
             runs: run_store,
             cache: TailCache::new(options.cache_bytes),
+            scrub: ScrubProgress::default(),
             space,
             erasure,
             counters,
@@ -281,6 +283,7 @@ impl LogDir {
                 .salvage
                 .keep_runs(id, runs.remove(&id).unwrap_or_default());
         }
+        log_dir.scrub = ScrubProgress::load(&log_dir);
         if let Err(error) = sweep::files(&log_dir) {
             tracing::warn!(%error, "cannot remove the files of deleted runs; will retry");
         }

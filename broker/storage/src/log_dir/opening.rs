@@ -10,7 +10,7 @@ use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
 
 /// The format version of the log directory as a whole.
-const FORMAT_VERSION: u8 = 8;
+const FORMAT_VERSION: u8 = 9;
 
 /// The rows are read once and then kept decoded. Reading ahead keeps them out of the block cache.
 pub(super) const READAHEAD_BYTES: usize = 256 << 10;

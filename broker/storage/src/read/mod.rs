@@ -88,6 +88,8 @@ pub fn cached(
 /// in it, and is thus incomplete even for the records before it.
 pub fn check_no_hole(log_dir: &LogDir, id: RaftGroupId, from: Offset) -> Result<(), Error> {
     let group = log_dir.groups.get(id)?;
+    group.run_from(from)?;
+
     let sealed = group.sealed.lock();
     let mut covered_to = from;
     for run in sealed.runs.from(from) {
@@ -149,7 +151,7 @@ fn read_sealed(
     let mut collector = BatchCollector::new(range);
     let mut from = range.from;
     loop {
-        let run = group.sealed.lock().runs.from(from).first().cloned();
+        let run = group.run_from(from)?;
         if let Some(run) = run.as_ref().filter(|run| run.base_offset > from) {
             // Compaction never leaves a gap between runs, so the records in it still exist.
             if !collector.is_empty() {
@@ -164,8 +166,16 @@ fn read_sealed(
             return read_after_runs(group, collector, rest);
         };
         let scanned = read_run(&log_dir.runs, id, &run, from, &mut collector);
-        let Some(more) = group.if_still_listed(&run, scanned)? else {
-            return Ok(None);
+        let more = match group.if_still_listed(&run, scanned) {
+            Ok(Some(more)) => more,
+            Ok(None) => return Ok(None),
+            // A bad block fails only the read that needs it first.
+            Err(Error::Damaged(damage))
+                if !collector.is_empty() || damage.offsets.start >= range.upto =>
+            {
+                false
+            }
+            Err(error) => return Err(error),
         };
         from = run.next_offset;
         if !more {

@@ -163,6 +163,28 @@ pub struct DataRow {
 
 /// Parses the contents of a data block. Returns `None` if they are malformed.
 pub fn data_rows(contents: &[u8]) -> Option<Vec<DataRow>> {
+    parse_rows(contents, |key, value| {
+        let base = keys::parse_record(key.strip_suffix(&KEY_SUFFIX)?)?.base;
+        Some(DataRow { base, value })
+    })
+}
+
+/// Parses the contents of a metaindex, whose values are the locations of other blocks.
+pub fn listed_handles(contents: &[u8]) -> Option<Vec<BlockHandle>> {
+    parse_rows(contents, |_, value| {
+        let mut encoded = &contents[value];
+        Some(BlockHandle {
+            position: varint::get(&mut encoded)?,
+            len: varint::get(&mut encoded)?.try_into().ok()?,
+        })
+    })
+}
+
+/// Calls `parse` with the key of each row, and the range of `contents` that holds its value.
+fn parse_rows<T>(
+    contents: &[u8],
+    parse: impl Fn(&[u8], Range<usize>) -> Option<T>,
+) -> Option<Vec<T>> {
     let (body, count) = contents.split_last_chunk::<4>()?;
     let count = u32::from_le_bytes(*count) as usize;
     let rows_len = body.len().checked_sub(4 * count)?;
@@ -173,14 +195,11 @@ pub fn data_rows(contents: &[u8]) -> Option<Vec<DataRow>> {
         let _shared_key_len = varint::get(&mut rest)?;
         let key_len = varint::get(&mut rest)? as usize;
         let value_len = varint::get(&mut rest)? as usize;
-        let key = rest.split_off(..key_len)?.strip_suffix(&KEY_SUFFIX)?;
+        let key = rest.split_off(..key_len)?;
 
         let start = rows_len - rest.len();
         rest.split_off(..value_len)?;
-        rows.push(DataRow {
-            base: keys::parse_record(key)?.base,
-            value: start..start + value_len,
-        });
+        rows.push(parse(key, start..start + value_len)?);
     }
     Some(rows)
 }

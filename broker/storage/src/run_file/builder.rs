@@ -5,11 +5,10 @@
 
 use super::block::{BlockHandle, BlockWriter, KEY_SUFFIX, TRAILER_BYTES};
 use super::index::{self, ENTRIES_PER_PAGE, IndexEntry, IndexTarget};
-use super::properties::{FORMAT_VERSION, TableProperties};
-use super::{PAGE_BYTES, RunFile, RunFileReader};
+use super::properties::TableProperties;
+use super::{PAGE_BYTES, RunFile, RunFileReader, footer};
 use crate::column_families::{ColumnFamilies, Error, RunAppender};
 use crate::keys::{self, RECORD_KEY_BYTES, RunId};
-use crc32c::crc32c;
 use millrace_common::ids::Offset;
 use millrace_wire::batch::headers;
 
@@ -18,11 +17,6 @@ const BLOCK_BYTES: usize = 64 << 10;
 
 /// Appends of at least this size are padded, which adds at most 3% on average.
 const MIN_ALIGNED_BYTES: u64 = 64 << 10;
-
-const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
-const FOOTER_MAGIC: [u8; 4] = [0x3e, 0x00, 0x7a, 0x00];
-const FOOTER_BYTES: usize = 53;
-const CHECKSUM_CRC32C: u8 = 1;
 
 /// One append to a run's file.
 pub struct RunFileBuilder<'a> {
@@ -137,9 +131,10 @@ impl<'a> RunFileBuilder<'a> {
         let row_bytes = metaindex
             .iter()
             .map(|(key, value)| 3 + key.len() + value.len() + 4);
-        self.pad_before(row_bytes.sum::<usize>() + 4 + TRAILER_BYTES + FOOTER_BYTES)?;
+        self.pad_before(row_bytes.sum::<usize>() + 4 + TRAILER_BYTES + footer::BYTES)?;
         let metaindex = self.write_named_rows(&metaindex)?;
-        self.write_footer(metaindex)?;
+        let footer = footer::encode(metaindex.len, self.out.context, self.out.position);
+        self.out.write(&footer)?;
         self.flush()
     }
 
@@ -198,21 +193,6 @@ impl<'a> RunFileBuilder<'a> {
             self.out.write_row(&[name.as_bytes()], value)?;
         }
         self.out.finish_rows()
-    }
-
-    fn write_footer(&mut self, metaindex: BlockHandle) -> Result<(), Error> {
-        let context = self.out.context;
-        let mut footer = [0; FOOTER_BYTES];
-        footer[0] = CHECKSUM_CRC32C;
-        footer[1..5].copy_from_slice(&FOOTER_MAGIC);
-        footer[9..13].copy_from_slice(&context.0.to_le_bytes());
-        footer[13..17].copy_from_slice(&metaindex.len.to_le_bytes());
-        footer[41..45].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
-        footer[45..].copy_from_slice(&MAGIC.to_le_bytes());
-
-        let checksum = context.checksum(crc32c(&footer), self.out.position);
-        footer[5..9].copy_from_slice(&checksum);
-        self.out.write(&footer)
     }
 
     /// Pads a large append, so that it ends on a page boundary after `remaining_bytes` more.

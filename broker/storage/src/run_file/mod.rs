@@ -15,7 +15,7 @@
 //!
 //! - `block.rs`: the encoding and the checksum of a block.
 //! - `index.rs`: the tree of index pages, with offsets, timestamps and sizes.
-//! - `builder.rs`, `properties.rs`: appending to a file, and closing it.
+//! - `builder.rs`, `properties.rs`, `footer.rs`: appending to a file, and closing it.
 //! - `reader.rs`: reading open and closed files alike.
 //!
 //! **Invariant:** the bytes below a committed [`RunFile::len`] never change, and the bytes beyond
@@ -23,6 +23,7 @@
 
 mod block;
 mod builder;
+mod footer;
 mod index;
 mod properties;
 mod reader;
@@ -30,7 +31,7 @@ mod reader;
 pub use block::{BlockHandle, KEY_SUFFIX};
 pub use builder::RunFileBuilder;
 pub use index::{IndexEntry, IndexTarget};
-pub use reader::RunFileReader;
+pub use reader::{BlockError, RunFileReader};
 
 use crate::column_families::Error;
 use crate::keys::RunId;

@@ -104,7 +104,12 @@ fn close_selected(
 ) -> Result<SealReport, Error> {
     let selected_runs = |group: &GroupStorage| {
         let runs = group.runs();
-        Vec::from_iter(runs.open().filter(|run| is_selected(&runs, run)).cloned())
+        // A damaged run is about to be replaced, and its index may be unreadable.
+        let is_intact = |run: &SealedRun| !log_dir.runs.damaged.contains(run.id(group.id()));
+        let selected = runs
+            .open()
+            .filter(|run| is_selected(&runs, run) && is_intact(run));
+        Vec::from_iter(selected.cloned())
     };
     let mut groups = log_dir.groups.existing(ids);
     groups.retain(|group| !selected_runs(group).is_empty());

@@ -57,9 +57,15 @@ impl<'a> RunEntries<'a> {
         let store = &self.log_dir.runs;
         let scanned = store.scan_from(self.group, run, self.from, READAHEAD_BYTES, &mut collect);
         let group = self.log_dir.groups.get(self.group)?;
-        group
-            .if_still_listed(run, scanned)?
-            .ok_or(Error::RunsChanged(self.group))?;
+        match group.if_still_listed(run, scanned) {
+            // The entries before a bad block come first, and the next chunk reports the damage.
+            Err(Error::Damaged(damage))
+                if damage.offsets.start > self.from.max(run.base_offset) =>
+            {
+                end = damage.offsets.start;
+            }
+            listed => listed?.ok_or(Error::RunsChanged(self.group))?,
+        }
 
         self.chunk = chunk;
         self.from = end;

@@ -19,11 +19,13 @@
 //! - `list.rs`, `locks.rs`: a group's runs in memory, and the lock for changing them.
 //! - [`close`]: when runs are closed.
 //! - [`rewrite`]: replacing runs, for log compaction and erasure.
+//! - [`repair`]: replacing damaged runs, with the help of other replicas.
 
 pub mod close;
 mod entries;
 mod list;
 mod locks;
+pub mod repair;
 pub mod rewrite;
 mod search;
 mod store;

@@ -59,8 +59,8 @@ impl RewrittenRuns {
 
 /// The new files of one or more rewrites.
 pub struct Rewriter<'a> {
-    log_dir: &'a LogDir,
-    files: FileBatch<'a>,
+    pub(super) log_dir: &'a LogDir,
+    pub(super) files: FileBatch<'a>,
 }
 
 impl<'a> Rewriter<'a> {
@@ -153,7 +153,7 @@ impl<'a> Rewriter<'a> {
     }
 
     /// Fails if a large rewrite would make the directory reject new records.
-    fn check_room(&self, bytes: u64) -> Result<(), Error> {
+    pub(super) fn check_room(&self, bytes: u64) -> Result<(), Error> {
         let options = &self.log_dir.options;
         let free_bytes = self.log_dir.space.free_bytes().unwrap_or(0);
         let needed_bytes = bytes.saturating_add(options.min_free_bytes);

@@ -4,6 +4,7 @@
 use super::RunStore;
 use crate::error::Error;
 use crate::indexed;
+use crate::keys::RunId;
 use crate::rows::{Placement, SealedRun};
 use crate::run_file::{IndexEntry, IndexTarget};
 use bytes::Bytes;
@@ -57,11 +58,11 @@ impl RunSearch<'_> {
     /// Returns the top entries of the index, which cover the run.
     pub fn roots(&self) -> Result<Vec<IndexEntry>, Error> {
         match &self.run.placement {
-            Placement::Open(file) | Placement::Closed(file) => {
-                Ok(file.roots(self.run.id(self.group))?)
-            }
+            Placement::Open(file) | Placement::Closed(file) => Ok(file.roots(self.id())?),
             Placement::Indexed(_) => {
-                indexed::summaries(self.store.log_reader(), self.group, self.run)
+                let summaries = indexed::summaries(self.store.log_reader(), self.group, self.run);
+                let offsets = self.run.base_offset..self.run.next_offset;
+                summaries.map_err(|error| self.store.classify(self.id(), offsets, error))
             }
             Placement::Empty => Ok(Vec::new()),
         }
@@ -70,8 +71,9 @@ impl RunSearch<'_> {
     /// Reads the entries of a page, or the batch headers of a block.
     pub fn parts(&self, entry: &IndexEntry) -> Result<Vec<IndexEntry>, Error> {
         if let IndexTarget::Page { .. } = entry.target {
-            let reader = self.store.open(self.run.id(self.group))?;
-            return Ok(reader.read_page(entry.handle)?);
+            return self.read(entry, || {
+                Ok(self.store.open(self.id())?.read_page(entry.handle)?)
+            });
         }
 
         let batches = self.read_batches(entry)?;
@@ -81,12 +83,26 @@ impl RunSearch<'_> {
     }
 
     pub fn read_batches(&self, block: &IndexEntry) -> Result<Bytes, Error> {
-        if self.run.index_location().is_some() {
-            let reader = self.store.log_reader();
-            return indexed::read_entry(reader, self.group, self.run, block.base_offset);
-        }
+        self.read(block, || {
+            if self.run.index_location().is_some() {
+                let reader = self.store.log_reader();
+                return indexed::read_entry(reader, self.group, self.run, block.base_offset);
+            }
+            Ok(self.store.open(self.id())?.read_batches(block.handle)?)
+        })
+    }
 
-        let reader = self.store.open(self.run.id(self.group))?;
-        Ok(reader.read_batches(block.handle)?)
+    /// Runs a read of the page or block that `entry` describes, and records any damage to it.
+    fn read<T>(
+        &self,
+        entry: &IndexEntry,
+        read: impl FnOnce() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let offsets = entry.base_offset..entry.next_offset;
+        read().map_err(|error| self.store.classify(self.id(), offsets, error))
+    }
+
+    fn id(&self) -> RunId {
+        self.run.id(self.group)
     }
 }

@@ -1,10 +1,11 @@
 //! Access to the records of sealed runs, wherever they are, and the numbering of new runs.
 
-use crate::column_families::ColumnFamilies;
+use crate::column_families::{self, ColumnFamilies};
+use crate::damage::{Damage, DamagedRuns};
 use crate::error::Error;
 use crate::indexed;
 use crate::keys::{RunId, RunNumber};
-use crate::log::LogReader;
+use crate::log::{self, LogReader};
 use crate::log_dir::GroupStorage;
 use crate::rows::{Placement, SealedRun};
 use crate::run_file::RunFileReader;
@@ -12,6 +13,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -23,6 +25,7 @@ pub struct RunStore {
     last_number: AtomicU64,
     /// The new files whose rows may still be committed. A sweep must not take them for orphans.
     pub(super) uncommitted: Mutex<BTreeSet<RunId>>,
+    pub(crate) damaged: DamagedRuns,
 }
 
 impl RunStore {
@@ -38,6 +41,7 @@ impl RunStore {
             files,
             log_reader,
             uncommitted: Mutex::default(),
+            damaged: DamagedRuns::default(),
         }
     }
 
@@ -66,14 +70,37 @@ impl RunStore {
         readahead_bytes: usize,
         visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
     ) -> Result<(), Error> {
+        let id = run.id(group);
+        let rest = from.max(run.base_offset)..run.next_offset;
         match &run.placement {
             Placement::Open(file) | Placement::Closed(file) => {
-                let reader = self.open(run.id(group))?;
-                Ok(reader.scan(file, from, readahead_bytes, visit)?)
+                let reader = self
+                    .open(id)
+                    .map_err(|error| self.classify(id, rest, error))?;
+                let scanned = reader.scan(file, from, readahead_bytes, visit);
+                scanned.map_err(|error| {
+                    let offsets = error.offsets.start..error.offsets.end.min(run.next_offset);
+                    self.classify(id, offsets, error.cause.into())
+                })
             }
-            Placement::Indexed(_) => indexed::scan(self.log_reader(), group, run, from, visit),
+            Placement::Indexed(_) => indexed::scan(self, group, run, from, visit),
             Placement::Empty => Ok(()),
         }
+    }
+
+    /// Converts a failed read of `offsets` in the run `id`. If the stored bytes are bad, the run is
+    /// recorded as damaged, and the result is an [`Error::Damaged`].
+    pub(crate) fn classify(&self, id: RunId, offsets: Range<Offset>, error: Error) -> Error {
+        let (Error::ColumnFamilies(column_families::Error::Corrupt { .. })
+        | Error::Log(log::Error::Corrupt { .. })) = error
+        else {
+            return error;
+        };
+
+        let reason = error.to_string();
+        let damage = Damage { offsets, reason };
+        self.damaged.insert(id, &damage);
+        Error::Damaged(Box::new(damage))
     }
 
     pub(crate) fn open(&self, id: RunId) -> Result<RunFileReader, Error> {
@@ -86,9 +113,11 @@ impl RunStore {
     }
 
     /// Ingests the files of runs whose rows now say that they are closed. A failure does not undo
-    /// that commit: the runs stay readable, and the next sweep retries.
+    /// that commit: the runs stay readable, and the next sweep retries. Damaged runs are skipped.
     pub(crate) fn ingest(&self, closed: &[RunId]) {
-        if let Err(error) = self.files.ingest_runs(closed) {
+        let mut intact = closed.to_vec();
+        intact.retain(|id| !self.damaged.contains(*id));
+        if let Err(error) = self.files.ingest_runs(&intact) {
             tracing::warn!(%error, "cannot ingest closed runs; will retry");
         }
     }
@@ -100,12 +129,17 @@ impl RunStore {
         }
     }
 
-    /// Cuts the files of a group's open runs to their committed lengths. Fails if a file is missing
-    /// or shorter. No append may be in progress.
+    /// Cuts the files of a group's open runs to their committed lengths. A file that is missing or
+    /// shorter is recorded as damaged. No append may be in progress.
     pub(crate) fn truncate_open_runs(&self, group: &GroupStorage) -> Result<(), Error> {
         for run in group.runs().open() {
-            if let Some(file) = run.file() {
-                self.files.truncate_run(run.id(group.id()), file.len)?;
+            let id = run.id(group.id());
+            let committed_len = run.file().map_or(0, |file| file.len);
+            match self.files.truncate_run(id, committed_len) {
+                Err(error @ column_families::Error::Corrupt { .. }) => {
+                    self.damaged.insert(id, &error);
+                }
+                result => result?,
             }
         }
         Ok(())

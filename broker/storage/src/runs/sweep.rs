@@ -9,8 +9,10 @@ use crate::error::Error;
 use crate::keys::{self, RunId};
 use crate::log_dir::{GroupStorage, LogDir};
 use crate::rows::Placement;
+use std::collections::BTreeSet;
 
-/// Removes orphans, and ingests the closed runs that RocksDB lacks.
+/// Removes orphans, ingests the closed runs that RocksDB lacks, and records the runs without a file
+/// as damaged.
 pub fn files(log_dir: &LogDir) -> Result<(), Error> {
     let files = &log_dir.runs.files;
     let mut unlisted = files.list_runs();
@@ -26,6 +28,14 @@ pub fn files(log_dir: &LogDir) -> Result<(), Error> {
             }
         }
     }
+
+    // List the files again, because runs may have been written since the first listing.
+    let existing = BTreeSet::from_iter(files.list_runs());
+    for id in closed.iter().filter(|id| !existing.contains(id)) {
+        let reason = format!("the file of {id} is missing");
+        log_dir.runs.damaged.insert(*id, &reason);
+    }
+
     listed.sort_unstable();
     unlisted.retain(|id| listed.binary_search(id).is_err());
 

@@ -147,18 +147,22 @@ impl<'a, 'b> RunWriter<'a, 'b> {
             return Ok(RunWriter::new(batch, group, run.next_offset, u64::MAX));
         };
 
-        let files = &*batch.log_dir.runs.files;
+        let store = &batch.log_dir.runs;
+        let id = run.id(group);
+        let builder = RunFileBuilder::open(&*store.files, id, file.clone(), expected_bytes)
+            .map_err(|error| store.classify(id, run.base_offset..run.next_offset, error.into()))?;
+
         let mut writer = RunWriter::new(batch, group, run.base_offset, u64::MAX);
         writer.current = Some(UnfinishedRun {
             number: run.number,
             bytes: run.bytes,
-            builder: RunFileBuilder::open(files, run.id(group), file.clone(), expected_bytes)?,
+            builder,
         });
         Ok(writer)
     }
 
     /// Prepares to add about `expected_bytes` at `offset`, within the group's limits. It continues
-    /// an open run that ends there. The group's run lock must be held.
+    /// an open run that ends there, unless that run is damaged. The group's run lock must be held.
     pub fn at(
         batch: &'b FileBatch<'a>,
         group: &GroupStorage,
@@ -169,7 +173,10 @@ impl<'a, 'b> RunWriter<'a, 'b> {
         let options = &batch.log_dir.options;
         let max_bytes = close::max_run_bytes(options, group);
         let previous = group.sealed.lock().runs.below(offset).last().cloned();
-        let Some(previous) = previous.filter(|run| run.next_offset == offset) else {
+        let damaged = &batch.log_dir.runs.damaged;
+        let can_continue =
+            |run: &SealedRun| run.next_offset == offset && !damaged.contains(run.id(id));
+        let Some(previous) = previous.filter(can_continue) else {
             return Ok(RunWriter::new(batch, id, offset, max_bytes));
         };
 
@@ -238,10 +245,18 @@ impl<'a, 'b> RunWriter<'a, 'b> {
         next_offset: Offset,
         end: RunEnd,
     ) -> Result<(), Error> {
-        let written = match end {
-            RunEnd::Open => run.builder.finish()?,
-            RunEnd::Closed => run.builder.close()?,
+        let id = RunId {
+            group: self.group,
+            number: run.number,
         };
+        let written = match end {
+            RunEnd::Open => run.builder.finish(),
+            // Closing reads the index pages of earlier appends, which may be damaged.
+            RunEnd::Closed => run.builder.close(),
+        };
+        let store = &self.batch.log_dir.runs;
+        let written = written
+            .map_err(|error| store.classify(id, self.base_offset..next_offset, error.into()))?;
         self.batch
             .log_dir
             .counters

@@ -102,7 +102,7 @@ impl<'a> SealBatch<'a> {
         };
         let bounds = SealBounds {
             applied: checkpoint.applied,
-            log_start: checkpoint.log_start(),
+            log_start: group.needed_from(checkpoint),
             last_segment: self.last_segment,
             max_bytes: options.base_run_bytes,
             max_entries,

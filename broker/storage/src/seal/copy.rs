@@ -47,7 +47,7 @@ pub(crate) fn copy_to_runs(
         while let Some((selected, result)) = take_next() {
             *result = copy_entries(files, selected, &mut |bytes| throttle.lock()(bytes));
             if let Err(error) = result
-                && !error.is_corruption()
+                && !error.is_bad_data()
             {
                 // The other threads take no further groups.
                 queue.lock().by_ref().for_each(drop);

@@ -106,7 +106,7 @@ impl SealReport {
         result: Result<T, Error>,
     ) -> Result<Option<T>, Error> {
         match result {
-            Err(error) if error.is_corruption() => {
+            Err(error) if error.is_bad_data() => {
                 if !group.sealed.lock().deleted {
                     self.corrupt.push((group.id(), error));
                 }

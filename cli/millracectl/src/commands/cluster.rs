@@ -77,6 +77,7 @@ fn summary(
         health,
         topics,
         findings,
+        scrubs,
         ..
     }: &Diagnosis,
 ) -> Value {
@@ -107,5 +108,6 @@ fn summary(
         partitions: partitions,
         source_broker: health.and_then(Health::source).map(|broker| broker.id),
         checked_at: output::time(millrace_process::clock::now_ms()),
+        scrub: scrubs,
     }
 }

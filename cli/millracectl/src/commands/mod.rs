@@ -6,6 +6,7 @@ pub mod cluster;
 mod configs;
 pub mod connector;
 pub mod context;
+mod damage;
 pub mod debug;
 pub mod demo;
 pub mod group;

@@ -2,7 +2,7 @@
 
 use super::configs::{self, affects_retention, warn_about_ignored};
 use super::topic_traffic::{self, BusiestClients};
-use super::{Gaps, acl, group, replicas, settings_of};
+use super::{Gaps, acl, damage, group, replicas, settings_of};
 use crate::output::{self, Value, fields};
 use crate::session::Session;
 use crate::{completion, input};
@@ -73,6 +73,11 @@ pub enum Command {
     },
     /// Delete a topic's oldest records.
     Trim(TrimOptions),
+    /// Give up damaged records that no replica can read, so that consumers get past them.
+    ///
+    /// In a compacted topic, a key whose newest record or tombstone is among them may return to an
+    /// older value.
+    DiscardDamaged(damage::DiscardOptions),
     /// Delete topics with all their records.
     Delete {
         /// The exact names of the topics.
@@ -155,6 +160,7 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::Move(options) => replicas::move_partition(options, session).await,
         Command::Moves { name, cancel } => replicas::moves(&name, cancel, session).await,
         Command::Trim(options) => trim(options, session).await,
+        Command::DiscardDamaged(options) => damage::discard(options, session).await,
         Command::Delete { names } => delete(names, session).await,
     }
 }

@@ -36,6 +36,10 @@ settings! {
         "The size at which a sealed run is closed, which is a file that one partition's records \
          move into from the shared log. Unless the topic is compacted, a run may also grow to a \
          quarter of its partition. No run exceeds segment.bytes.";
+    "millrace.scrub.interval.ms", Long, "2592000000", AtLeast(1000), Low, ReadOnly, Supported,
+        "How often each log directory reads all of its records to find damage, which is then \
+         repaired from other replicas. A pass is spread over this time, but reads at least 1 MiB/s. \
+         One also begins or resumes log.initial.task.delay.ms after each start.";
     "millrace.erase.delay.ms", Long, "21600000", AtLeast(1000), Medium, ReadOnly, Supported,
         "The longest time that a record stays in any file of a running broker after compaction or \
          a deletion has removed it. After retention, it may stay longer by the smaller of \

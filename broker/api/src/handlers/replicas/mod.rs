@@ -6,5 +6,7 @@ pub(crate) mod alter_replica_log_dirs;
 pub(crate) mod alter_topic_pin;
 pub(crate) mod describe_balancer;
 pub(crate) mod describe_log_dirs;
+pub(crate) mod describe_storage;
+pub(crate) mod discard_damaged_records;
 pub(crate) mod elect_leaders;
 pub(crate) mod list_partition_reassignments;

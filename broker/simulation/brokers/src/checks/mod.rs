@@ -1,13 +1,16 @@
 //! The properties that every run must have, besides those that the ledger and the clients check.
 //!
 //! - Safety: [`leaders`], [`records`] and [`warnings`].
-//! - Liveness: [`outage`], [`settled`] and [`maintenance`].
+//! - Liveness: [`outage`], [`settled`], [`maintenance`], [`full_disks`] and [`repair`].
 
 mod fetch;
+pub mod full_disks;
 pub mod leaders;
 pub mod maintenance;
 pub mod outage;
+mod probe;
 pub mod records;
+pub mod repair;
 pub mod settled;
 pub mod warnings;
 

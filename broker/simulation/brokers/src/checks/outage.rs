@@ -1,21 +1,16 @@
 //! One broker breaks for good, at a moment when the cluster has not recovered from the earlier
 //! faults. As in TigerBeetle's simulation, no later fault can then hide that the majority is stuck.
 
+use super::probe::Probe;
 use super::settled::agreed_partitions;
 use super::{ReportedPartition, ask_broker};
-use crate::clients::{
-    CoordinatorKind, client_of, connect, connect_to_coordinator, eventually, text,
-};
+use crate::clients::{client_of, eventually};
 use crate::faults::{Fault, FaultKind};
 use crate::plan::{BrokerId, IDLE_TOPIC, PAIRS_TOPIC};
 use crate::run::World;
-use crate::workload::offsets;
-use futures_util::future::{Either, join_all, select};
+use futures_util::future::{Either, select};
 use millrace_client::admin::{AlterConfig, BrokerState, ConfigResource};
 use millrace_client::{Client, Error, TopicPartition};
-use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use millrace_wire::messages::{InitProducerIdRequest, ProduceRequest, TopicName, TransactionalId};
-use millrace_wire::{BatchBuilder, BatchSettings};
 use rand::seq::IndexedRandom as _;
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -41,12 +36,6 @@ const SETTING_LIMIT: Duration = Duration::from_secs(2);
 
 const MIN_ISR: &str = "min.insync.replicas";
 const MIN_ISR_TOPICS: [&str; 3] = [IDLE_TOPIC, "__consumer_offsets", "__transaction_state"];
-
-/// The ID of the group and the transactional ID that the checks use.
-const PROBE_ID: &str = "probe";
-
-/// The last version that names topics instead of giving their IDs.
-const PRODUCE_VERSION: i16 = 12;
 
 struct Outage {
     world: &'static World,
@@ -108,67 +97,11 @@ impl Outage {
     /// Writes to those of the partitions that have a majority, and to both kinds of coordinator.
     async fn write(&self, mut partitions: Vec<TopicPartition>) -> Result<(), String> {
         partitions.retain(|partition| &*partition.topic != PAIRS_TOPIC);
-        let reported = ask_broker(self.random_survivor()).await?;
-
-        let produce = async |partition: &TopicPartition| {
-            let leader = reported.get(partition).and_then(|state| state.leader);
-            let leader = leader.ok_or_else(|| format!("{partition} has no leader"))?;
-            let produced = self.produce(leader, partition).await;
-            produced.map_err(|error| format!("cannot write to {partition}: {error}"))
+        let probe = Probe {
+            world: self.world,
+            brokers: self.survivors.clone(),
         };
-        let (produced, committed, initialized) = tokio::join!(
-            join_all(partitions.iter().map(produce)),
-            self.commit_offset(),
-            self.init_producer(),
-        );
-
-        committed.map_err(|error| format!("cannot commit an offset: {error}"))?;
-        initialized.map_err(|error| format!("cannot initialize a producer: {error}"))?;
-        produced.into_iter().collect()
-    }
-
-    async fn produce(&self, leader: BrokerId, partition: &TopicPartition) -> Result<(), Error> {
-        let writer = self.world.ledger().new_writer();
-        let (id, record) = self.world.ledger().new_record(partition, writer, None);
-        let mut batch = BatchBuilder::new(BatchSettings::default());
-        let now_ms = millrace_process::clock::now_ms();
-        batch.push(now_ms, record.key.as_deref(), record.value.as_deref());
-
-        let data = PartitionProduceData::default()
-            .with_index(partition.partition)
-            .with_records(Some(batch.build().expect("a valid batch")));
-        let topic = TopicProduceData::default()
-            .with_name(TopicName(text(&partition.topic)))
-            .with_partition_data(vec![data]);
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(2_000)
-            .with_topic_data(vec![topic]);
-
-        let response = connect(leader)
-            .await?
-            .send_version(PRODUCE_VERSION, &request)
-            .await?;
-        let stored = &response.responses[0].partition_responses[0];
-        Error::check(stored.error_code, None)?;
-        self.world.ledger().acknowledge(id, stored.base_offset);
-        Ok(())
-    }
-
-    async fn commit_offset(&self) -> Result<(), Error> {
-        let broker = self.random_survivor();
-        let coordinator = connect_to_coordinator(broker, CoordinatorKind::Group, PROBE_ID).await?;
-        offsets::commit(&coordinator, PROBE_ID, 0).await
-    }
-
-    async fn init_producer(&self) -> Result<(), Error> {
-        let broker = self.random_survivor();
-        let coordinator =
-            connect_to_coordinator(broker, CoordinatorKind::Transaction, PROBE_ID).await?;
-        let request = InitProducerIdRequest::default()
-            .with_transactional_id(Some(TransactionalId(text(PROBE_ID))))
-            .with_transaction_timeout_ms(1_000);
-        Error::check(coordinator.send(&request).await?.error_code, None)
+        probe.write(partitions).await
     }
 
     /// Blocks writes with a setting that needs the broken broker, and then lowers it, as the

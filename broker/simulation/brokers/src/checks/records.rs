@@ -49,6 +49,7 @@ pub async fn check_all_replicas(world: &World) {
     check_transactions_are_whole(ledger);
     for log in &logs {
         check_nothing_is_lost(ledger, log);
+        check_deleted_keys_stay_deleted(ledger, log);
     }
 }
 
@@ -141,7 +142,7 @@ impl FinalLog {
 }
 
 /// Every record that was acknowledged or read is still there, unless its deletion was requested, or
-/// compaction has kept a later record with its key.
+/// compaction has kept a later record with its key, or a tombstone has deleted its key.
 fn check_nothing_is_lost(ledger: &mut Ledger, log: &FinalLog) {
     let FinalLog {
         partition,
@@ -153,6 +154,7 @@ fn check_nothing_is_lost(ledger: &mut Ledger, log: &FinalLog) {
     let history = ledger.partition(partition);
     let retained = history.records.range(history.deletable_below..);
     let retained = Vec::from_iter(retained.map(|(offset, id)| (*offset, *id)));
+    let tombstones = ledger.tombstones(partition);
 
     for (offset, id) in retained {
         let transaction = ledger.record(id).transaction;
@@ -165,10 +167,44 @@ fn check_nothing_is_lost(ledger: &mut Ledger, log: &FinalLog) {
                 .any(|(_, later)| later.id.key() == id.key())
         };
 
+        // A tombstone without a known offset may have been written and purged before any read.
+        let is_deleted = || {
+            tombstones.iter().any(|tombstone| {
+                let deleted_at = ledger.record(*tombstone).offset;
+                tombstone.key() == id.key() && deleted_at.is_none_or(|at| at >= offset)
+            })
+        };
+
         check!(
-            records.contains_key(&offset) || is_hidden || (is_compacted && is_replaced()),
+            records.contains_key(&offset)
+                || is_hidden
+                || (is_compacted && (is_replaced() || is_deleted())),
             "broker {broker} has lost {id:?} at offset {offset} of {partition} ({isolation:?})"
         );
+    }
+}
+
+/// A replica's last value of a key is never older than a tombstone for that key, even if the
+/// tombstone has been purged.
+fn check_deleted_keys_stay_deleted(ledger: &Ledger, log: &FinalLog) {
+    for tombstone in ledger.tombstones(&log.partition) {
+        let key = tombstone.key();
+        let last = log
+            .records
+            .iter()
+            .rfind(|(_, record)| record.id.key() == key);
+
+        if let Some(deleted_at) = ledger.record(tombstone).offset
+            && let Some((offset, record)) = last
+        {
+            check!(
+                *offset >= deleted_at || ledger.record(record.id).is_tombstone,
+                "broker {} has key {key} at offset {offset} of {}, although it was deleted at \
+                 offset {deleted_at}",
+                log.broker,
+                log.partition
+            );
+        }
     }
 }
 

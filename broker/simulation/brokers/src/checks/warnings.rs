@@ -71,7 +71,12 @@ const DISK_FULL: &[&str] = &[
 /// A paused broker also finds that its last write has taken long.
 const DISK_SLOW: &[&str] = &["log directory stalled or full"];
 
-const DATA_DAMAGED: &[&str] = &["corrupt"];
+const DATA_DAMAGED: &[&str] = &[
+    "corrupt",
+    "found damaged records",
+    "cannot repair damaged records",
+    "taking a damaged file out of RocksDB",
+];
 
 const BUCKET_UNREACHABLE: &[&str] = &["(unavailable)", "no response from"];
 
@@ -85,7 +90,7 @@ pub fn expect_for(fault: FaultKind, broker: BrokerId) {
         FaultKind::FailingDisk => DISK_FAILED,
         FaultKind::FullDisk => DISK_FULL,
         FaultKind::SlowDisk | FaultKind::Pause => DISK_SLOW,
-        FaultKind::DamagedBlock => DATA_DAMAGED,
+        FaultKind::DamagedBlock | FaultKind::DamagedLog => DATA_DAMAGED,
         FaultKind::BucketOutage => BUCKET_UNREACHABLE,
         _ => return,
     };

@@ -108,6 +108,7 @@ fn new_topic(topic: &TopicPlan) -> NewTopic {
             ("cleanup.policy", "compact"),
             ("segment.ms", "1000"),
             ("min.cleanable.dirty.ratio", "0.1"),
+            ("delete.retention.ms", "1000"),
         ],
         TIERED_TOPIC => &[
             ("remote.storage.enable", "true"),

@@ -4,7 +4,7 @@
 use super::think;
 use crate::clients::{RECOVERY_LIMIT, eventually};
 use crate::cluster::rack_of;
-use crate::plan::{IDLE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::plan::{COMPACTED_TOPIC, IDLE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::run::World;
 use millrace_client::consumer::{Consumer, ConsumerConfig, Isolation, OffsetReset, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig};
@@ -15,6 +15,9 @@ use std::time::Duration;
 use tokio::task::{JoinSet, spawn_local};
 
 const MAX_BURST_RECORDS: usize = 8;
+
+/// The share of the compacted topic's records that delete their key.
+const TOMBSTONE_RATE: f64 = 0.3;
 
 pub async fn run(world: &'static World) {
     let mut partitions = world.plan.partitions();
@@ -50,7 +53,12 @@ async fn produce(world: &'static World, partitions: &[TopicPartition]) {
     while !world.writes_ended.is_cancelled() {
         let partition = partitions.choose(&mut rand::rng()).expect("partitions");
         for _ in 0..rand::random_range(1..=MAX_BURST_RECORDS) {
-            let (id, record) = world.ledger().new_record(partition, writer, None);
+            let is_compacted = &*partition.topic == COMPACTED_TOPIC;
+            let (id, record) = if is_compacted && rand::random_bool(TOMBSTONE_RATE) {
+                world.ledger().new_tombstone(partition, writer)
+            } else {
+                world.ledger().new_record(partition, writer, None)
+            };
             let Ok(delivery) = producer.send(record).await else {
                 break;
             };

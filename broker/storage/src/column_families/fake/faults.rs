@@ -131,6 +131,20 @@ impl FakeColumnFamilies {
         entries.map(|(_, key)| key).collect()
     }
 
+    /// Returns the key of every entry in one run's file, committed or not.
+    pub fn records_in_run(&self, id: RunId) -> Vec<RecordKey> {
+        self.find_keys(id).into_iter().map(|(_, key)| key).collect()
+    }
+
+    /// Cuts a run's file to `len` bytes, even if it is ingested.
+    pub fn shorten_run_file(&self, id: RunId, len: usize) {
+        let state = self.state.lock();
+        let mut file = state.files[&id].lock();
+        file.data.truncate(len);
+        file.synced_len = file.synced_len.min(len);
+        file.is_corrupt = true;
+    }
+
     /// Changes a byte of an entry, so that reading its block fails.
     pub fn corrupt_record(&self, key: RecordKey) {
         let found = self

@@ -224,6 +224,7 @@ impl From<AppendError> for ProduceRejection {
             },
             AppendError::Failed(RaftError::Overloaded)
             | AppendError::DiskFull { .. }
+            | AppendError::ReplicasFull { .. }
             | AppendError::TooLarge { .. } => (false, true),
             AppendError::Failed(_) => (false, false),
         };

@@ -1,6 +1,10 @@
 //! The simulated volume of a log directory. It adds two things to the fakes of `millrace-storage`:
 //! operations take time, and the log, the reserve and the runs share one capacity.
 
+mod runs;
+
+pub use runs::StoredRun;
+
 use bytes::Bytes;
 use millrace_replica::StorageBackend;
 use millrace_rocksdb::RocksSettings;
@@ -13,7 +17,7 @@ use millrace_storage::disk::{Disk, DiskFile, FakeDisk, UnsyncedWrites};
 use millrace_storage::keys::RunId;
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,6 +35,10 @@ struct Device {
     max_sync_time: Duration,
     /// The time that a slow disk adds to every operation that reaches it.
     extra_delay: Duration,
+    /// The space that the files of runs take in addition to their contents.
+    ballast: BTreeMap<RunId, u64>,
+    /// Every run that a fault has damaged, including those that were replaced since.
+    damaged_runs: BTreeSet<RunId>,
 }
 
 /// A handle to a volume. After [`Volume::reopen`], its older clones fail.
@@ -47,6 +55,8 @@ impl Volume {
             capacity_bytes: DEFAULT_CAPACITY_BYTES,
             max_sync_time,
             extra_delay: Duration::ZERO,
+            ballast: BTreeMap::new(),
+            damaged_runs: BTreeSet::new(),
         };
         let disk = FakeDisk::new();
         disk.set_capacity(Some(u64::MAX));
@@ -85,19 +95,11 @@ impl Volume {
         self.device.lock().capacity_bytes = capacity.unwrap_or(DEFAULT_CAPACITY_BYTES);
     }
 
-    /// Damages one sealed record, or one bit of the shared log.
-    pub fn damage_block(&self) {
-        let rng = &mut rand::rng();
-        if rand::random()
-            && let Some(record) = self.families.records().choose(rng)
-        {
-            tracing::info!(?record, "damaging a sealed record");
-            return self.families.corrupt_record(*record);
-        }
-
+    /// Flips one bit of the shared log.
+    pub fn damage_log(&self) {
         let mut names = self.disk.list().unwrap_or_default();
         names.retain(|name| name != "reserve");
-        if let Some(name) = names.choose(rng)
+        if let Some(name) = names.choose(&mut rand::rng())
             && let Some(contents) = self.disk.contents(name)
             && let Some(end) = contents.iter().rposition(|byte| *byte != 0)
         {
@@ -109,10 +111,16 @@ impl Volume {
 
     fn used_bytes(&self) -> u64 {
         let log_bytes = u64::MAX - self.disk.free_bytes().unwrap_or(u64::MAX);
-        log_bytes + self.families.disk_bytes().unwrap_or(0)
+        log_bytes + self.families.disk_bytes().unwrap_or(0) + self.ballast_bytes()
     }
 
-    fn available_bytes(&self) -> u64 {
+    fn ballast_bytes(&self) -> u64 {
+        let mut ballast = self.device.lock().ballast.clone();
+        ballast.retain(|id, _| self.families.list_runs().contains(id));
+        ballast.values().sum()
+    }
+
+    pub fn available_bytes(&self) -> u64 {
         let used_bytes = self.used_bytes();
         self.device.lock().capacity_bytes.saturating_sub(used_bytes)
     }
