@@ -277,6 +277,39 @@ groups:
             hour. Its disk or memory may be faulty.
           runbook: docs/operations/runbooks.md#millracereplicarebuilt
 
+      - alert: MillraceDamagedRecords
+        expr: millrace_damaged_runs > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: A broker cannot repair damaged records.
+          description: >-
+            {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            has {{ $value }} damaged file(s) that the other replicas have not replaced.
+          runbook: docs/operations/runbooks.md#millracedamagedrecords
+
+      - alert: MillraceDamageFound
+        expr: increase(millrace_damaged_runs_found_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A broker found a damaged file.
+          description: >-
+            {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            had a damaged file in the last hour. Its disk or memory may be faulty.
+          runbook: docs/operations/runbooks.md#millracedamagefound
+
+      - alert: MillraceReplicasPaused
+        expr: millrace_directory_paused_replicas > 0 and millrace_directory_has_free_space == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Followers wait for disk space.
+          description: >-
+            {{ $value }} replica(s) in {{ $labels.directory }} on
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} lack more records than the
+            disk has room for.
+          runbook: docs/operations/runbooks.md#millracereplicaspaused
+
       - alert: MillraceStrayReplicas
         expr: millrace_stray_replicas > 0
         for: 15m

@@ -180,6 +180,13 @@ CASES = {
     "ReplicasOffline": single("partitions", 1, 0, state="offline")
     + single("partitions", 1, state="leader"),
     "ReplicaRebuilt": single("replicas_rebuilt_total", "0x9 1x50", 1),
+    "DamagedRecords": single("damaged_runs", 1, 0),
+    "DamageFound": single("damaged_runs_found_total", "0x9 1x50", 1),
+    "ReplicasPaused": [
+        paused_replicas(1, has_free_space=1),
+        paused_replicas(1, has_free_space=0),
+        paused_replicas(0, has_free_space=1),
+    ],
     "StrayReplicas": single("stray_replicas", 1, 0),
     "ErasureOverdue": [
         erasure(rising(60), delay_s=60),
