@@ -137,12 +137,12 @@ class Disk:
         self._request("mount")
 
     def fill(self):
-        with self._ballast.open("wb", buffering=0) as file:
+        """Takes every free byte. Another call also takes the space that was freed since."""
+        with self._ballast.open("ab", buffering=0) as file:
             space = os.statvfs(self.directory)
             # The broker may have used some of the space in the meantime.
             with suppress(OSError):
-                os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize)
-            file.seek(0, os.SEEK_END)
+                os.posix_fallocate(file.fileno(), file.tell(), space.f_bavail * space.f_frsize)
             block_bytes = 1 << 16
             while block_bytes >= 512:
                 try:
