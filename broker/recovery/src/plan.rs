@@ -420,18 +420,21 @@ impl Findings {
     ) -> ElectionRequest {
         // Among the replicas of one group, raft has never committed what the best log lacks.
         let may_have_diverged = self.mode == Mode::OldCopies || chosen.peer.is_none();
-        let (diverged, superseded): (Vec<&Candidate<'_>>, Vec<_>) = candidates
+        let is_irreplaceable = |copy: &StoredCopy| {
+            let has_diverged =
+                (may_have_diverged || copy.has_gap) && copy.diverges_from(chosen.copy);
+            // Next to a damaged copy, any other may have the only good copy of a block.
+            has_diverged || copy.is_damaged || chosen.copy.is_damaged
+        };
+        let (irreplaceable, superseded): (Vec<&Candidate<'_>>, Vec<_>) = candidates
             .iter()
             .filter(|candidate| candidate.peer.is_some() && candidate.broker != chosen.broker)
-            .partition(|candidate| {
-                (may_have_diverged || candidate.copy.has_gap)
-                    && candidate.copy.diverges_from(chosen.copy)
-            });
+            .partition(|candidate| is_irreplaceable(candidate.copy));
 
         // A broker that was declared lost may return after all, with records that no other has.
         let mut kept = partition.replicas.clone();
         kept.retain(|broker| self.lost.contains(broker) && !self.surveys.contains_key(broker));
-        kept.extend(diverged.iter().map(|candidate| candidate.broker));
+        kept.extend(irreplaceable.iter().map(|candidate| candidate.broker));
 
         ElectionRequest {
             broker: chosen.broker,

@@ -156,7 +156,8 @@ impl Plan {
         for kept in &election.kept {
             if let Some(copy) = self.findings.copy(*kept, partition.group()) {
                 line += &format!(
-                    "; broker {kept} has other records up to offset {}, and keeps them as a stray",
+                    "; broker {kept} may have other records up to offset {}, and keeps them as a \
+                     stray",
                     copy.end_offset
                 );
             }

@@ -8,8 +8,8 @@ use millrace_metadata::UncleanElection;
 use millrace_partition::OpenTransaction;
 use millrace_partition::epochs::term_of;
 use millrace_replica::replay::{self, ReplayError};
-use millrace_storage::import;
 use millrace_storage::log_dir::{LogDir, ReplicaLabel};
+use millrace_storage::{damage, import};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -49,6 +49,8 @@ pub struct StoredCopy {
     /// Whether the copy lacks records of which its state does not know that they are gone. It has
     /// skipped or dropped them because the leader no longer had them.
     pub has_gap: bool,
+    /// Whether any of its sealed runs is known to have an unreadable part.
+    pub is_damaged: bool,
     /// The memberships that may be in force. A replica that was never filled has an empty one.
     pub memberships: Vec<Membership>,
     /// Absent if it was not requested, or if an interrupted transfer would have to be read for it.
@@ -96,6 +98,7 @@ impl StoredCopy {
             last_index,
             end_offset: log.log_end().0,
             has_gap: false,
+            is_damaged: damage::affects(log_dir, id),
             memberships: match membership {
                 MembershipSource::Running => vec![Membership::from_conf_state(&log.conf_state())],
                 MembershipSource::Stored(won) => Membership::in_log(&start, committed, won)?,

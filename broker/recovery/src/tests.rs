@@ -56,6 +56,7 @@ fn copy(peer: u64, term: u64, end_offset: i64) -> CopyState {
         last_index: Index(end_offset.cast_unsigned()),
         end_offset,
         has_gap: false,
+        is_damaged: false,
         memberships: vec![Membership {
             voters: PEERS.into(),
             ..Membership::default()
@@ -141,6 +142,19 @@ fn replica_with_other_records_than_the_chosen_stray_is_kept() {
 
     assert_eq!(election.kept, [1]);
     assert!(election.superseded.is_empty());
+}
+
+#[test]
+fn replicas_are_kept_if_the_chosen_one_is_damaged() {
+    let mut damaged = copy(11, 2, 50);
+    if let CopyState::Readable(copy) = &mut damaged {
+        copy.is_damaged = true;
+    }
+    let mut findings = findings([(1, damaged), (3, copy(13, 2, 40))]);
+    findings.mode = Mode::OldCopies;
+
+    let election = election(&findings);
+    assert_eq!((election.broker, election.kept), (1, vec![3]));
 }
 
 #[test]

@@ -492,11 +492,35 @@ fn corrupt_files_are_reported_at_open() {
     check(&|f| fs::write(f.join("CURRENT"), "").unwrap(), "CURRENT");
     check(&|f| fs::remove_file(manifest(f)).unwrap(), "MANIFEST");
     check(&|f| flip_bit(&manifest(f), 200), "MANIFEST");
-    check(&|f| fs::remove_file(&files(f, "sst")[0]).unwrap(), ".sst");
-    let truncate = |file: &Path| {
+}
+
+#[test]
+fn bad_file_of_a_closed_run_is_evicted_at_open() {
+    let remove = |file: &Path| fs::remove_file(file).unwrap();
+    let shorten = |file: &Path| {
         let len = fs::metadata(file).unwrap().len();
         let file = fs::File::options().write(true).open(file).unwrap();
         file.set_len(len - 1).unwrap();
     };
-    check(&|f| truncate(&files(f, "sst")[0]), ".sst");
+    let flip_footer = |file: &Path| flip_bit(file, fs::metadata(file).unwrap().len() - 1);
+
+    let cases: [(&dyn Fn(&Path), bool); 3] =
+        [(&remove, false), (&shorten, true), (&flip_footer, true)];
+    for (damage, keeps_records) in cases {
+        let (dir, families, [bad, good]) = two_runs(0);
+        let path = bad.path(&families);
+        drop(families);
+        damage(&path);
+
+        // The second open finds nothing left to evict.
+        for expected in [vec![bad.id], Vec::new()] {
+            let families = open_in(&dir, 0);
+            assert_eq!(families.evicted_runs(), expected);
+            assert_eq!(rocksdb_values(&families), good.entries);
+            assert_eq!(good.read(&families).unwrap(), good.entries);
+            if keeps_records {
+                assert_eq!(bad.read(&families).unwrap(), bad.entries);
+            }
+        }
+    }
 }

@@ -52,6 +52,13 @@ def free_space(values, stored, in_log=GIB):
     }
 
 
+def paused_replicas(count, has_free_space):
+    return {
+        series("directory_paused_replicas"): count,
+        series("directory_has_free_space"): has_free_space,
+    }
+
+
 def syncs(fast, slow):
     buckets = {"0.05": fast, "0.5": fast + slow, "+Inf": fast + slow}
     name = "log_sync_duration_seconds_bucket"

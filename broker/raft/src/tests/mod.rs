@@ -11,6 +11,7 @@ mod memory;
 mod missed_events;
 mod network;
 mod overload;
+mod paused_follower;
 mod quiescence;
 mod read_index;
 mod runtime;

@@ -210,6 +210,11 @@ impl Cluster {
 
     /// Syncs all disks and delivers all messages until the cluster is idle.
     pub(super) fn settle(&mut self) {
+        self.settle_with(|_| true);
+    }
+
+    /// Like [`Cluster::settle`], but `admit` may change each message, or drop it by returning false.
+    pub(super) fn settle_with(&mut self, mut admit: impl FnMut(&mut Message) -> bool) {
         for round in 0.. {
             assert!(round < 1000, "the cluster did not settle");
             for node in self.nodes.values_mut() {
@@ -219,8 +224,10 @@ impl Cluster {
             if messages.is_empty() {
                 return;
             }
-            for (_, message) in messages {
-                self.deliver(message);
+            for (_, mut message) in messages {
+                if admit(&mut message) {
+                    self.deliver(message);
+                }
             }
         }
     }

@@ -8,6 +8,7 @@ mod isolation;
 mod moves;
 mod next_record;
 mod producers;
+mod repair;
 mod replication;
 mod share;
 

@@ -102,7 +102,9 @@ impl Replica {
         let marker = format!("<{key}>");
         let families = self.dir.path().join("families");
         let folders = [families.join("runs"), families];
-        let files = folders.iter().flat_map(|folder| folder.read_dir().expect("list"));
+        let files = folders
+            .iter()
+            .flat_map(|folder| folder.read_dir().expect("list"));
         for path in files.map(|entry| entry.expect("an entry").path()) {
             let bytes = std::fs::read(&path).unwrap_or_default();
             let mut parts = bytes.windows(marker.len());
@@ -113,7 +115,10 @@ impl Replica {
         }
 
         let end = self.handle.positions().high_watermark.0;
-        let read = |offset| self.handle.read(Offset(offset), FetchIsolation::HighWatermark, 1);
+        let read = |offset| {
+            self.handle
+                .read(Offset(offset), FetchIsolation::HighWatermark, 1)
+        };
         assert!((0..end).filter(|offset| read(*offset).is_err()).count() > 0);
         assert!(!self.handle.is_offline());
     }
@@ -125,7 +130,8 @@ impl Replica {
     ) -> Result<Vec<Range<Offset>>, RepairError> {
         let run = self.engine.damaged_runs().remove(0);
         let is_stopping = AtomicBool::new(false);
-        self.handle.repair(run.id, &Peers(peers), permit.as_ref(), &is_stopping)
+        self.handle
+            .repair(run.id, &Peers(peers), permit.as_ref(), &is_stopping)
     }
 
     /// Returns the keys of the records that have a value.
@@ -158,7 +164,8 @@ fn permit(offsets: Range<i64>, is_forced: bool) -> Option<DiscardPermit> {
 
 #[test]
 fn two_damaged_replicas_repair_each_other() {
-    let [first, second] = [(); 2].map(|()| Replica::with_records(CleanupPolicy::Delete, &["a", "b"]));
+    let [first, second] =
+        [(); 2].map(|()| Replica::with_records(CleanupPolicy::Delete, &["a", "b"]));
     first.damage("a");
     second.damage("b");
 
@@ -169,31 +176,46 @@ fn two_damaged_replicas_repair_each_other() {
 
 #[test]
 fn only_records_without_a_good_copy_are_discarded_and_only_with_a_permit() {
-    let [first, second] = [(); 2].map(|()| Replica::with_records(CleanupPolicy::Delete, &["a", "b"]));
+    let [first, second] =
+        [(); 2].map(|()| Replica::with_records(CleanupPolicy::Delete, &["a", "b"]));
     for (replica, key) in [(&first, "a"), (&first, "b"), (&second, "b")] {
         replica.damage(key);
     }
     let with_one_down = [Some(&second), None];
 
-    assert_unrepaired(first.repair(&[Some(&second)], None), 1, RepairObstacle::NoCopy);
-    assert_unrepaired(first.repair(&[Some(&second)], permit(0..1, true)), 1, RepairObstacle::NoCopy);
+    assert_unrepaired(
+        first.repair(&[Some(&second)], None),
+        1,
+        RepairObstacle::NoCopy,
+    );
+    assert_unrepaired(
+        first.repair(&[Some(&second)], permit(0..1, true)),
+        1,
+        RepairObstacle::NoCopy,
+    );
     let unforced = first.repair(&with_one_down, permit(0..2, false));
     assert_unrepaired(unforced, 1, RepairObstacle::Unavailable(1));
 
-    let discarded = first.repair(&with_one_down, permit(0..2, true)).expect("discard");
+    let discarded = first
+        .repair(&with_one_down, permit(0..2, true))
+        .expect("discard");
     assert_eq!(discarded, vec![Offset(1)..Offset(2); 1]);
     second.repair(&[Some(&first)], None).expect("repair");
     assert_eq!([first.values(), second.values()], ["a", "a"]);
 
     // A consumer gets past the discarded end of the log.
-    let end = first.handle.read(Offset(1), FetchIsolation::HighWatermark, 1).expect("read");
+    let end = first
+        .handle
+        .read(Offset(1), FetchIsolation::HighWatermark, 1)
+        .expect("read");
     assert_eq!(crate::next_offset(&end, Offset(1)), Offset(2));
 }
 
 #[test]
 fn value_does_not_return_after_its_tombstone_was_purged_here() {
     let keys = ["a", "b", "c", "d", "e", "-b", "f"];
-    let [compacted, behind] = [(); 2].map(|()| Replica::with_records(CleanupPolicy::Compact, &keys));
+    let [compacted, behind] =
+        [(); 2].map(|()| Replica::with_records(CleanupPolicy::Compact, &keys));
     compacted.purge("g");
     behind.write(&["g"]);
 
@@ -207,7 +229,8 @@ fn value_does_not_return_after_its_tombstone_was_purged_here() {
 #[test]
 fn value_does_not_stay_after_its_tombstone_was_purged_on_the_peer() {
     let keys = ["a", "b", "c", "d", "e", "-b", "f"];
-    let [behind, compacted] = [(); 2].map(|()| Replica::with_records(CleanupPolicy::Compact, &keys));
+    let [behind, compacted] =
+        [(); 2].map(|()| Replica::with_records(CleanupPolicy::Compact, &keys));
     compacted.purge("g");
     behind.write(&["g"]);
 

@@ -11,7 +11,6 @@ use corruption::{files, find, flip_bit};
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::{Role, TopicConfig};
-use millrace_raft::RaftError;
 use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle, ReadError};
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
@@ -223,7 +222,7 @@ fn manifest_corruption_takes_its_directory_offline() {
 }
 
 #[test]
-fn sealed_run_corruption_takes_only_its_partition_offline() {
+fn damaged_run_fails_only_its_own_reads() {
     // These IDs are equal modulo 16, so all groups share one column family. The corrupt record is
     // in a closed run of the big partition, and in the open run of the small one.
     let (big, small, neighbors) = (316, 332, [348, 364]);
@@ -255,18 +254,10 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
             error.to_string().contains(name),
             "expected {name} in: {error}"
         );
-        assert_eq!(
-            handle.fault().map(ToString::to_string),
-            Some(error.to_string())
-        );
-        wait_until("the replica to go offline", || {
-            handle.positions().role == Role::Leaderless
-        });
-        let rejected = append(&handle, 0).expect_err("the replica is offline");
-        assert_matches!(&rejected, AppendError::Failed(RaftError::Faulty(reason)) if reason.contains(name));
+        assert!(handle.is_damaged() && !handle.is_offline());
+        append(&handle, records + 1).expect("the replica keeps accepting appends");
         contents(&handle).expect_err("the range is still corrupt");
-        let reported = log().lines_with(&format!("group={id} "));
-        assert_eq!(reported.len(), 1, "{reported:?}");
+
         for (neighbor, written) in neighbors.iter().zip(&mut written) {
             let handle = engine
                 .partition(RaftGroupId(*neighbor))
@@ -284,7 +275,7 @@ fn sealed_run_corruption_takes_only_its_partition_offline() {
             &engine
                 .partition(RaftGroupId(id))
                 .expect("the partition exists"),
-            records + 1,
+            records + 2,
         );
     }
 }

@@ -1,5 +1,5 @@
-//! Corrupts a replica's sealed data in a running cluster. The replica must be abandoned and rebuilt
-//! from the other replicas, unlike a replica that has violated an invariant.
+//! Corrupts a replica's unsealed records in a running cluster. The replica must be abandoned and
+//! rebuilt from the other replicas, unlike a replica that has violated an invariant.
 
 use crate::support::contents;
 use crate::support::corruption;
@@ -19,7 +19,6 @@ use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use millrace_wire::uuid;
 use ports::free_port;
 use raft::eraftpb::{Message, MessageType};
-use std::path::Path;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -108,8 +107,8 @@ impl Harness {
     }
 
     /// Creates a single-partition topic on all brokers, with broker 0 as preferred leader. Produces
-    /// `records` records and seals them on every replica.
-    async fn create_sealed_topic(&self, topic: &str, records: usize) {
+    /// `records` records, and waits until every replica has them.
+    async fn create_topic(&self, topic: &str, records: usize) {
         let new = NewTopic {
             name: topic.to_owned(),
             partitions: None,
@@ -130,9 +129,6 @@ impl Harness {
                 handle.is_some_and(|handle| handle.positions().high_watermark.0 == records as i64)
             })
             .await;
-            let engine = self.server(n).broker.replicas.engine().clone();
-            let sealed = tokio::task::spawn_blocking(move || engine.seal_all());
-            sealed.await.expect("seal all records");
         }
     }
 
@@ -154,21 +150,17 @@ impl Harness {
         self.servers[n].as_ref().expect("the broker is running")
     }
 
-    /// Flips a bit in the broker's sealed data. The broker is stopped meanwhile, because it would
-    /// otherwise serve the data from its cache.
+    /// Flips a bit in the broker's shared log. The broker is restarted first, because it would
+    /// otherwise serve the record from its cache.
     async fn corrupt(&mut self, n: usize, needle: &str) {
-        let corrupt = |log_dir: &Path| {
-            let (file, at) = find(&log_dir.join("families"), needle);
-            flip_bit(&file, at);
-        };
-        self.restart(n, corrupt).await;
+        self.restart(n).await;
+        let (file, at) = find(&self.dirs[n].path().join("data/log"), needle);
+        flip_bit(&file, at);
     }
 
-    /// Restarts a broker, and calls `while_stopped` with its log directory in between.
-    async fn restart(&mut self, n: usize, while_stopped: impl FnOnce(&Path)) {
+    async fn restart(&mut self, n: usize) {
         let server = self.servers[n].take().expect("the broker is running");
         server.stop().await;
-        while_stopped(&self.dirs[n].path().join("data"));
         let started = Server::start(self.configs[n].clone()).await;
         self.servers[n] = Some(started.expect("the broker starts"));
     }
@@ -249,9 +241,8 @@ fn has_exactly(handle: &PartitionHandle, topic: &str, records: usize) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn corrupt_replica_is_abandoned_and_rebuilt() {
     let mut harness = Harness::start().await;
-    // A large append to a run uses direct I/O, and a small one the page cache.
     for (topic, records) in [("large", 100), ("small", 10), ("beside", 10)] {
-        harness.create_sealed_topic(topic, records).await;
+        harness.create_topic(topic, records).await;
     }
     for (topic, mut records, victim) in [("large", 100, 1), ("small", 10, 0)] {
         harness.corrupt(victim, &format!("{topic}:4:")).await;
@@ -310,8 +301,8 @@ async fn corrupt_replica_is_abandoned_and_rebuilt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
     let mut harness = Harness::start().await;
-    harness.create_sealed_topic("buggy", 3).await;
-    harness.create_sealed_topic("corrupt", 3).await;
+    harness.create_topic("buggy", 3).await;
+    harness.create_topic("corrupt", 3).await;
     harness.corrupt(0, "corrupt:1:").await;
     for topic in ["buggy", "corrupt"] {
         harness.wait_all_in_sync(topic).await;
@@ -346,7 +337,7 @@ async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
 
     let old_peer = buggy.peer();
     drop((buggy, corrupt));
-    harness.restart(0, |_| ()).await;
+    harness.restart(0).await;
     harness
         .wait_until("the same replica to catch up", || {
             let handle = harness.replica(0, "buggy");
@@ -362,7 +353,7 @@ async fn replica_that_violates_an_invariant_keeps_its_data_until_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quiesced_partition_fails_over_when_the_worker_of_its_leader_hangs() {
     let harness = Harness::start().await;
-    harness.create_sealed_topic("idle", 1).await;
+    harness.create_topic("idle", 1).await;
     harness.make_leader(0, "idle").await;
     let is_quiesced = |n: usize| {
         let directories = harness.server(n).broker.replicas.engine().directories();

@@ -29,17 +29,18 @@ fn with_one_run() -> Harness {
 
 /// Returns the offsets at which a read fails. Every other read must return its offset.
 fn unreadable_offsets(harness: &Harness) -> Vec<i64> {
-    let is_unreadable = |offset: &i64| match harness.read(1, Offset(*offset), Offset(ENTRIES), 200_000) {
-        Ok(batches) => {
-            assert_eq!(batches[0].base_offset, *offset);
-            false
-        }
-        Err(Error::Damaged(damage)) => {
-            assert!(damage.offsets.contains(&Offset(*offset)), "{damage}");
-            true
-        }
-        Err(error) => panic!("offset {offset}: {error}"),
-    };
+    let is_unreadable =
+        |offset: &i64| match harness.read(1, Offset(*offset), Offset(ENTRIES), 200_000) {
+            Ok(batches) => {
+                assert_eq!(batches[0].base_offset, *offset);
+                false
+            }
+            Err(Error::Damaged(damage)) => {
+                assert!(damage.offsets.contains(&Offset(*offset)), "{damage}");
+                true
+            }
+            Err(error) => panic!("offset {offset}: {error}"),
+        };
     (0..ENTRIES).filter(is_unreadable).collect()
 }
 
@@ -80,8 +81,15 @@ fn repair(harness: &Harness) -> Result<Vec<i64>, Error> {
     let runs = harness.runs(1);
     let scope = RepairScope::UnreadableBlocks;
     let mut supply = OriginalEntries::default();
-    Repair::write(&harness.log_dir, group(1), &runs, scope, PurgeMark::default(), &mut supply)?
-        .commit(None)?;
+    Repair::write(
+        &harness.log_dir,
+        group(1),
+        &runs,
+        scope,
+        PurgeMark::default(),
+        &mut supply,
+    )?
+    .commit(None)?;
     Ok(supply.supplied)
 }
 
@@ -127,7 +135,9 @@ fn export_ends_before_a_bad_block() {
     let first_unreadable = Offset(unreadable_offsets(&harness)[0]);
 
     let export = |from| export::entries(&harness.log_dir, group(1), from, Offset(ENTRIES), 1 << 20);
-    let exported = export(Offset(0)).expect("export").expect("the records exist");
+    let exported = export(Offset(0))
+        .expect("export")
+        .expect("the records exist");
     assert_eq!(exported.next_offset, first_unreadable);
     assert_eq!(exported.entries.len() as i64, first_unreadable.0);
     assert!(matches!(export(first_unreadable), Err(Error::Damaged(_))));
@@ -146,7 +156,10 @@ fn crash_during_a_repair_leaves_the_old_run_or_the_new_one() {
         let has_crashed = families.has_failed();
 
         let after = unreadable_offsets(&harness.crash(ops).expect("reopen"));
-        assert!(after.is_empty() || (has_crashed && after == before), "{ops}: {after:?}");
+        assert!(
+            after.is_empty() || (has_crashed && after == before),
+            "{ops}: {after:?}"
+        );
         if !has_crashed {
             return;
         }
@@ -158,7 +171,10 @@ fn scrub_finds_damage_that_no_read_has_touched_and_remembers_it() {
     let harness = with_one_run();
     run_scrub_pass(&harness);
     assert!(damage::current(&harness.log_dir).is_empty());
-    assert_eq!(harness.log_dir.stats().scrubbed_bytes, harness.runs(1)[0].bytes);
+    assert_eq!(
+        harness.log_dir.stats().scrubbed_bytes,
+        harness.runs(1)[0].bytes
+    );
 
     harness.corrupt_entry(1, Offset(ENTRIES - 1));
     run_scrub_pass(&harness);
@@ -174,7 +190,9 @@ fn scrub_finds_a_bad_footer() {
     let harness = with_one_run();
     let run = harness.runs(1).remove(0);
     let len = run.file().expect("a file").len as usize;
-    harness.column_families.shorten_run_file(run.id(group(1)), len - 1);
+    harness
+        .column_families
+        .shorten_run_file(run.id(group(1)), len - 1);
     assert_eq!(unreadable_offsets(&harness), [0; 0]);
 
     run_scrub_pass(&harness);

@@ -171,7 +171,7 @@ fn corrupt_entry_is_reported_and_the_rest_is_salvaged() {
         let bytes: u64 = harness.runs(1).iter().map(|run| run.bytes).sum();
         harness.disk.flip_bit(OLDEST_SEGMENT, 4096 + 500, 0);
         let read = harness.read(1, Offset(0), Offset(60), 1 << 20);
-        assert!(read.is_err_and(|error| error.is_corruption()));
+        assert!(matches!(read, Err(crate::Error::Damaged(_))));
         let report = indexed::copy_out_oldest(&harness.log_dir, SealScope::All, &mut |_| ());
         assert_eq!(report.expect("copy out").corrupt[0].0, group(1));
         harness.log_dir.quarantine(group(1)).expect("quarantine");

@@ -580,7 +580,7 @@ fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
 
 #[test]
 fn directory_of_another_format_version_is_rejected() {
-    for version in [4, 7, 9] {
+    for version in [4, 8, 10] {
         let harness = Harness::new();
         let row = (
             crate::keys::FORMAT_VERSION_KEY.to_vec(),

@@ -4,6 +4,8 @@
 mod aborted;
 mod concurrent_deletion;
 mod crash;
+mod damage;
+mod early_drop;
 mod erase;
 mod harness;
 mod indexed;

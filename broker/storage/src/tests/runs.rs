@@ -218,7 +218,7 @@ fn planned_read_of_an_open_run_matches_an_ordinary_read_from_any_offset() {
 }
 
 #[test]
-fn damaged_open_run_takes_only_its_group_offline() {
+fn sealing_starts_a_new_run_after_a_damaged_one() {
     for is_missing in [false, true] {
         let harness = with_limits(1 << 20, RunLimits::default());
         seal_rounds(&harness, 2, 100);
@@ -233,15 +233,17 @@ fn damaged_open_run_takes_only_its_group_offline() {
         for id in [1, 2] {
             harness.append(id, 1, 100).expect("append");
         }
-        assert!(
-            harness
-                .seal(&[1, 2])
-                .is_err_and(|error| error.is_corruption())
-        );
+        assert!(matches!(
+            harness.seal(&[1, 2]),
+            Err(crate::Error::Damaged(_))
+        ));
         assert_eq!(harness.runs(2).len(), 1);
+        harness.seal(&[1]).expect("seal");
 
         let harness = harness.crash(1).expect("reopen");
-        assert!(harness.log_dir.groups.corrupt().into_keys().eq([group(1)]));
+        assert!(harness.log_dir.groups.corrupt().is_empty());
+        let new_run = harness.runs(1).remove(1);
+        harness.check_contiguous(1, new_run.base_offset, 1);
         harness.check_contiguous(2, Offset(0), 1);
     }
 }
